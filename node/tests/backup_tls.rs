@@ -37,9 +37,9 @@ fn call(node: &Node, path: &str, args: &Value, key: Option<&str>) -> Value {
 
 /// The response to a request that must succeed.
 fn call_in(node: &Node, path: &str, args: &Value, key: Option<&str>) -> Value {
-    let answer = send(node, path, args, key);
-    assert_eq!(answer.status, 200, "{answer:?}\n{}", node.log());
-    serde_json::from_slice(&answer.body).unwrap()
+    let response = send(node, path, args, key);
+    assert_eq!(response.status, 200, "{response:?}\n{}", node.log());
+    serde_json::from_slice(&response.body).unwrap()
 }
 
 /// Runs `flower`, which must fail with `reason`.

@@ -103,10 +103,10 @@ async fn a_backfill_survives_a_leader_change_and_refuses_no_write() {
     };
     assert_ne!(hash, before.hash);
     // The waiting caller got a response: either the activation or the progress so far.
-    let answer = deploying.await.unwrap();
+    let response = deploying.await.unwrap();
     assert!(
-        [200, 503, 504].contains(&answer.status.as_u16()),
-        "{answer:?}"
+        [200, 503, 504].contains(&response.status.as_u16()),
+        "{response:?}"
     );
     nodes.remove(0).running.stop().await.unwrap();
     for node in &nodes {

@@ -9,9 +9,9 @@ use flower_api::{
 };
 
 use crate::common::{
-    Node, eventually, fence,
+    Node, eventually,
     group::{self, form, leads, wait},
-    json,
+    json, preconditions,
 };
 
 const APP: &str = r#"
@@ -52,7 +52,7 @@ const SURVIVORS: [usize; 2] = [0, 1];
 fn catch_up(nodes: &[Node], member: MemberId) -> Result<Done, AdminError> {
     eventually("the leader responds", || {
         let leader = &nodes[group::leader(nodes, &SURVIVORS)];
-        let fence = fence(&leader.report("it responds", |_| true));
+        let fence = preconditions(&leader.report("it responds", |_| true));
         let call = OfMember { fence, member };
         let result = wait(leader.admin_client().catch_up(&leader.admin(), &call));
         let code = result.as_ref().err().and_then(AdminError::code);

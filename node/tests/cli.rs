@@ -119,8 +119,8 @@ fn checks(app: &str, admin: &str) {
         export const all = query({ args: {} }, (db) => db.others.all());"#;
     std::fs::write(other, text).unwrap();
     let losing = ["check", other, "--deployed", "--admin-url", admin];
-    let (code, _, said) = run(&losing);
-    assert!(code == 3 && said.contains("may lose data"), "{said}");
+    let (code, _, output) = run(&losing);
+    assert!(code == 3 && output.contains("may lose data"), "{output}");
     let (code, found, _) = run(&[&losing[..], &["--output", "json"]].concat());
     assert_eq!(code, 3);
     let found: Value = serde_json::from_str(&found).unwrap();
@@ -129,9 +129,9 @@ fn checks(app: &str, admin: &str) {
     misuses(other);
     renamed(app);
     std::fs::write(other, "export const x = ;").unwrap();
-    let (code, _, said) = run(&["check", other]);
-    assert_eq!(code, 1, "{said}");
-    assert!(said.contains("app.js"), "{said}");
+    let (code, _, output) = run(&["check", other]);
+    assert_eq!(code, 1, "{output}");
+    assert!(output.contains("app.js"), "{output}");
 }
 
 /// An invalid derived value is reported before anything is deployed.
@@ -141,7 +141,7 @@ fn misuses(app: &str) {
         derived("age", { other: t.id(others) }, t.int(), (db) => Date.now(), { onError: "reject" });
         export const q = query({ args: {} }, () => 1);"#;
     std::fs::write(app, text).unwrap();
-    let (code, said, why) = run(&["check", app]);
+    let (code, output, why) = run(&["check", app]);
     assert!(
         code == 1 && why.contains("derived values use forbidden operations"),
         "{why}"
@@ -151,7 +151,7 @@ fn misuses(app: &str) {
         "onError \"reject\" without materialize",
         " of 20000\n",
     ] {
-        assert!(said.contains(part), "{part}: {said}");
+        assert!(output.contains(part), "{part}: {output}");
     }
     let (code, found, _) = run(&["check", app, "--output", "json"]);
     let found: Value = serde_json::from_str(&found).unwrap();
@@ -168,15 +168,15 @@ fn renamed(app: &str) {
     let check = |bundle: &std::path::Path| {
         let bundle = std::fs::File::open(bundle).unwrap();
         let output = flower(&["check", "-"]).stdin(bundle).output().unwrap();
-        let told = [output.stdout, output.stderr].concat();
-        (output.status.code(), String::from_utf8(told).unwrap())
+        let printed = [output.stdout, output.stderr].concat();
+        (output.status.code(), String::from_utf8(printed).unwrap())
     };
-    let (code, told) = check(app.as_ref());
-    assert_eq!(code, Some(0), "{told}");
-    let (code, told) = check(&other);
-    assert_eq!(code, Some(1), "{told}");
+    let (code, printed) = check(app.as_ref());
+    assert_eq!(code, Some(0), "{printed}");
+    let (code, printed) = check(&other);
+    assert_eq!(code, Some(1), "{printed}");
     let wrong = "error: line 9: counters has no index byKey; it has byName";
-    assert!(told.contains(wrong), "{told}");
+    assert!(printed.contains(wrong), "{printed}");
 }
 
 fn calls(url: &str) {
@@ -231,22 +231,22 @@ fn calls(url: &str) {
 }
 
 fn refusals(url: &str) {
-    let (code, _, told) = run(&["call", "spend", r#"{"key":"tea","by":100}"#, "--url", url]);
-    assert_eq!(code, 3, "{told}");
+    let (code, _, output) = run(&["call", "spend", r#"{"key":"tea","by":100}"#, "--url", url]);
+    assert_eq!(code, 3, "{output}");
     assert!(
-        told.contains("fault:too-little") && told.contains(r#"{"value":7}"#),
-        "{told}"
+        output.contains("fault:too-little") && output.contains(r#"{"value":7}"#),
+        "{output}"
     );
-    let (code, _, told) = run(&["query", "reed", "{}", "--url", url]);
+    let (code, _, output) = run(&["query", "reed", "{}", "--url", url]);
     assert_eq!(code, 3);
-    assert!(told.contains("unknown-function"), "{told}");
-    let (code, _, told) = run(&["query", "read", r#"{"kee":1}"#, "--url", url]);
+    assert!(output.contains("unknown-function"), "{output}");
+    let (code, _, output) = run(&["query", "read", r#"{"kee":1}"#, "--url", url]);
     assert_eq!(code, 3);
-    assert_eq!(told.matches("/kee").count(), 1, "{told}");
-    let (code, _, told) = run(&["query", "read", "{", "--url", url]);
+    assert_eq!(output.matches("/kee").count(), 1, "{output}");
+    let (code, _, output) = run(&["query", "read", "{", "--url", url]);
     assert_eq!(code, 1);
-    assert!(told.contains("not valid JSON"), "{told}");
-    let (code, told, _) = run(&[
+    assert!(output.contains("not valid JSON"), "{output}");
+    let (code, output, _) = run(&[
         "--output",
         "json",
         "query",
@@ -259,12 +259,15 @@ fn refusals(url: &str) {
         "60",
     ]);
     assert_eq!(code, 3);
-    let told: Value = serde_json::from_str(&told).unwrap();
-    assert_eq!(told["error"]["problem"]["code"], "invalid-args", "{told}");
+    let output: Value = serde_json::from_str(&output).unwrap();
+    assert_eq!(
+        output["error"]["problem"]["code"], "invalid-args",
+        "{output}"
+    );
     let nobody = format!("http://127.0.0.1:{}", reserve_ports());
-    let (code, _, told) = run(&["query", "read", "--url", &nobody, "--timeout", "1"]);
+    let (code, _, output) = run(&["query", "read", "--url", &nobody, "--timeout", "1"]);
     assert_eq!(code, 4);
-    assert!(told.contains(&nobody), "{told}");
+    assert!(output.contains(&nobody), "{output}");
 }
 
 fn reports(admin: &str) {
@@ -352,14 +355,14 @@ fn application_errors_and_logs_are_printed_with_the_request() {
         ("query", "quiet", "a line of the app"),
     ] {
         let all = ["--output", "json", verb, name, "--url", &dev.url];
-        let (code, said, _) = run(&all);
-        assert_eq!(code, 3, "{said}");
-        assert!(!said.contains(line), "{said}");
-        let said: Value = serde_json::from_str(&said).unwrap();
-        let id = said["error"]["problem"]["requestId"].as_str().unwrap();
+        let (code, printed, _) = run(&all);
+        assert_eq!(code, 3, "{printed}");
+        assert!(!printed.contains(line), "{printed}");
+        let printed: Value = serde_json::from_str(&printed).unwrap();
+        let id = printed["error"]["problem"]["requestId"].as_str().unwrap();
         let log = std::fs::read_to_string(&log).unwrap();
-        let told = log.lines().find(|l| l.contains(id) && l.contains(line));
-        assert!(told.is_some(), "{id} {line}\n{log}");
+        let output = log.lines().find(|l| l.contains(id) && l.contains(line));
+        assert!(output.is_some(), "{id} {line}\n{log}");
     }
     dev.stop();
 
@@ -370,8 +373,8 @@ fn application_errors_and_logs_are_printed_with_the_request() {
         ("call", "boom", "boom failed: Error: a secret of the log"),
         ("query", "quiet", "quiet failed: Error: asked"),
     ] {
-        let (code, _, said) = run(&[verb, name, "--url", &dev.url]);
-        assert!(code == 3 && said.contains(line), "{said}");
+        let (code, _, printed) = run(&[verb, name, "--url", &dev.url]);
+        assert!(code == 3 && printed.contains(line), "{printed}");
     }
     dev.stop();
 }
@@ -407,12 +410,12 @@ fn a_node_waits_for_the_process_that_holds_its_data() {
 
 #[test]
 fn a_missing_file_is_named_in_the_error() {
-    let (code, _, told) = run(&["dev", "/no/such/app.js"]);
+    let (code, _, output) = run(&["dev", "/no/such/app.js"]);
     assert_eq!(code, 1);
-    assert!(told.contains("/no/such/app.js"), "{told}");
-    let (code, _, told) = run(&["deploy", "/no/such/app.js"]);
+    assert!(output.contains("/no/such/app.js"), "{output}");
+    let (code, _, output) = run(&["deploy", "/no/such/app.js"]);
     assert_eq!(code, 1);
-    assert!(told.contains("/no/such/app.js"), "{told}");
+    assert!(output.contains("/no/such/app.js"), "{output}");
 }
 
 #[test]
@@ -423,12 +426,12 @@ fn an_address_error_names_the_setting_to_change() {
     std::fs::write(app, COUNTER).unwrap();
     let port = reserve_ports();
     let nobody = format!("http://127.0.0.1:{port}");
-    let (code, _, told) = run(&["deploy", app, "--admin-url", &nobody]);
-    assert!(code == 4 && told.contains("FLOWER_ADMIN_URL"), "{told}");
+    let (code, _, output) = run(&["deploy", app, "--admin-url", &nobody]);
+    assert!(code == 4 && output.contains("FLOWER_ADMIN_URL"), "{output}");
     let held = std::net::TcpListener::bind(("127.0.0.1", port + 2)).unwrap();
-    let (code, _, told) = run(&["dev", app, "--port", &port.to_string()]);
-    assert!(code == 1 && told.contains("--port"), "{told}");
-    assert!(!told.contains("FLOWER_"), "{told}");
+    let (code, _, output) = run(&["dev", app, "--port", &port.to_string()]);
+    assert!(code == 1 && output.contains("--port"), "{output}");
+    assert!(!output.contains("FLOWER_"), "{output}");
     drop(held);
 }
 
@@ -444,10 +447,13 @@ fn invalid_settings_are_refused_at_startup() {
     .env("FLOWER_WORKR", "1")
     .output()
     .unwrap();
-    let told = String::from_utf8(output.stderr).unwrap();
+    let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1));
-    assert!(told.contains("did you mean FLOWER_WORKERS?"), "{told}");
-    let (code, _, told) = run(&[
+    assert!(
+        printed.contains("did you mean FLOWER_WORKERS?"),
+        "{printed}"
+    );
+    let (code, _, printed) = run(&[
         "serve",
         "--listen",
         "127.0.0.1",
@@ -455,7 +461,7 @@ fn invalid_settings_are_refused_at_startup() {
         "64Mi",
     ]);
     assert_eq!(code, 1);
-    assert!(told.contains("64 MiB is too small"), "{told}");
+    assert!(printed.contains("64 MiB is too small"), "{printed}");
 }
 
 #[test]

@@ -248,12 +248,12 @@ fn the_client_works_in_node_js() {
     command.arg(script).arg(dev.url());
     let (child, mut lines) = piped(command);
     let mut process = Process(child);
-    let mut answers = process.0.stdin.take().unwrap();
+    let mut responses = process.0.stdin.take().unwrap();
     loop {
         match line(&mut lines).as_str() {
             "restart" => {
                 dev.restart();
-                writeln!(answers, "restart").unwrap();
+                writeln!(responses, "restart").unwrap();
             }
             "done" => break,
             other => println!("{other}"),
@@ -286,26 +286,26 @@ fn flower_watch_resumes_after_a_restart() {
     let (child, mut lines) = piped(flower(&args));
     let mut process = Process(child);
     let mut step = || serde_json::from_str::<Value>(&line(&mut lines)).unwrap();
-    let told = step();
+    let reported = step();
     assert_eq!(
-        (&told["value"], &told["revision"]),
+        (&reported["value"], &reported["revision"]),
         (&json!(3), &first["revision"])
     );
     call(1);
     assert_eq!(step()["value"], json!(4));
     dev.restart();
     let last = call(1);
-    let told = step();
+    let reported = step();
     assert_eq!(
-        (&told["value"], &told["revision"]),
+        (&reported["value"], &reported["revision"]),
         (&json!(5), &last["revision"])
     );
     assert!(process.0.wait().unwrap().success());
     // An invalid watch fails with a reason and an error code.
     let (code, out, _) = common::run(&["--output", "json", "watch", "a b", "--url", &url]);
-    let told: Value = serde_json::from_str(&out).unwrap();
+    let reported: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(
-        (code, &told["error"]["problem"]["code"]),
+        (code, &reported["error"]["problem"]["code"]),
         (3, &json!("unknown-function"))
     );
     let nobody = ["watch", "read", "--url", "http://127.0.0.1:1"];

@@ -11,7 +11,7 @@ use std::{
 };
 
 use flower_api::{
-    admin::{AdminApi, Endpoint, Fence},
+    admin::{AdminApi, Endpoint, Preconditions},
     report::Report,
 };
 use flower_cli::{
@@ -128,8 +128,8 @@ impl Drop for Process {
 pub fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
-        if let Some(answer) = ask() {
-            return answer;
+        if let Some(response) = ask() {
+            return response;
         }
         assert!(start.elapsed() < PATIENCE, "never: {what}");
         std::thread::sleep(Duration::from_millis(50));
@@ -302,7 +302,7 @@ impl Node {
 }
 
 /// A precondition on the configuration in `report`, as a user would send it.
-pub fn fence(report: &Report) -> Fence {
+pub fn preconditions(report: &Report) -> Preconditions {
     let configuration = report.configuration.as_ref().map(|c| c.version);
     serde_json::from_value(serde_json::json!({ "configuration": configuration })).unwrap()
 }

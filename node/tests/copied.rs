@@ -2,7 +2,7 @@
 
 use std::{io::ErrorKind, net::TcpListener, path::Path};
 
-use flower_api::admin::{AdminApi, Fence, Fork};
+use flower_api::admin::{AdminApi, Fork, Preconditions};
 
 use crate::common::{
     self, COUNTER, Node,
@@ -87,10 +87,10 @@ fn a_single_member_forks_itself_unless_an_operator_owns_it() {
     assert_eq!(bump(&moved), 2);
     let report = leads(&moved);
     assert_ne!(report.identity.cluster, cluster);
-    let owner = Fence {
+    let owner = Preconditions {
         uid: "a-flower-cluster".into(),
         generation: 1,
-        ..common::fence(&report)
+        ..common::preconditions(&report)
     };
     wait(moved.admin_client().formed(&moved.admin(), &owner)).unwrap();
     moved.kill();

@@ -55,9 +55,9 @@ impl Shop {
     }
 
     fn json(&self, args: &[&str]) -> Value {
-        let (code, said) = self.explain("json", args);
-        assert_eq!(code, 0, "{said}");
-        serde_json::from_str(&said).unwrap()
+        let (code, output) = self.explain("json", args);
+        assert_eq!(code, 0, "{output}");
+        serde_json::from_str(&output).unwrap()
     }
 }
 
@@ -108,9 +108,9 @@ async fn explains_a_cells_dependencies_and_readers() {
         (["cell", "total", r#"{"customer":"x"}"#], "invalid key"),
         (["cell", "total", "7"], "invalid key"),
     ] {
-        let (code, said) = shop.explain("text", &args);
-        assert_eq!(code, 3, "{said}");
-        assert!(said.contains(why), "{said}");
+        let (code, output) = shop.explain("text", &args);
+        assert_eq!(code, 3, "{output}");
+        assert!(output.contains(why), "{output}");
     }
 }
 
@@ -156,8 +156,8 @@ async fn explains_a_querys_reads_and_resource_use() {
     let refused = shop.json(&["query", "ordersOf"]);
     assert_eq!(refused["problem"]["code"], "invalid-args", "{refused}");
     assert_eq!(refused["budgets"], json!([]), "it did not begin");
-    let (code, said) = shop.explain("text", &["query", "ordersOf", "{"]);
-    assert_eq!(code, 1, "{said}");
+    let (code, output) = shop.explain("text", &["query", "ordersOf", "{"]);
+    assert_eq!(code, 1, "{output}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -213,11 +213,11 @@ async fn reports_a_querys_exception_with_its_location() {
           db.tasks.byOld.range().all());"#;
     let node = TestNode::serving(source, quick()).await;
     let admin = format!("http://{}", node.http.admin);
-    let (code, said, _) = run(&["explain", "query", "old", "--admin-url", &admin]);
-    assert_eq!(code, 0, "{said}");
-    assert!(said.contains("(internal): TypeError: "), "{said}");
-    assert!(said.contains("app.js:3"), "{said}");
-    assert!(!said.contains("the node's log"), "{said}");
+    let (code, output, _) = run(&["explain", "query", "old", "--admin-url", &admin]);
+    assert_eq!(code, 0, "{output}");
+    assert!(output.contains("(internal): TypeError: "), "{output}");
+    assert!(output.contains("app.js:3"), "{output}");
+    assert!(!output.contains("the node's log"), "{output}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

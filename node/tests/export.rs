@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     common::{self, json, run},
-    support::{self, TestNode, no_fence, quick},
+    support::{self, TestNode, no_preconditions, quick},
 };
 
 /// An application with every kind of derived value, including one that fails for some keys.
@@ -77,7 +77,7 @@ fn lines(file: &Path) -> BTreeMap<String, Vec<Value>> {
     found
 }
 
-async fn place(node: &TestNode, key: &str, customer: &str, cents: &[u64]) -> support::Got {
+async fn place(node: &TestNode, key: &str, customer: &str, cents: &[u64]) -> support::HttpResponse {
     let args = json!({ "customer": customer, "cents": cents });
     node.http.mutate("place", key, args).await
 }
@@ -115,9 +115,9 @@ async fn an_export_round_trips() {
     );
     assert_eq!(summary["cells"], 20 + 20 + 3);
     let to = empty().await;
-    let (code, said, wrong) = flower(&["import", file], &to);
-    assert_eq!(code, 0, "{said}{wrong}");
-    assert!(said.contains("50 rows"), "{said}");
+    let (code, output, wrong) = flower(&["import", file], &to);
+    assert_eq!(code, 0, "{output}{wrong}");
+    assert!(output.contains("50 rows"), "{output}");
 
     export(&to, &second);
     let (before, after) = (lines(&first), lines(&second));
@@ -160,11 +160,11 @@ async fn an_export_round_trips() {
     };
     assert_eq!(spent(ask(&from)).await, spent(ask(&to)).await);
 
-    let (code, _, said) = flower(&["import", file], &to);
+    let (code, _, output) = flower(&["import", file], &to);
     assert_eq!(code, 3);
     assert!(
-        said.contains("not-empty") && said.contains("create a new cluster"),
-        "{said}"
+        output.contains("not-empty") && output.contains("create a new cluster"),
+        "{output}"
     );
 }
 
@@ -192,20 +192,20 @@ async fn a_damaged_or_foreign_file_is_refused_before_anything_is_written() {
     ] {
         let file = dir.path().join(name);
         std::fs::write(&file, bad).unwrap();
-        let (code, _, said) = flower(&["import", file.to_str().unwrap()], &to);
-        assert_eq!(code, 1, "{said}");
-        assert!(said.contains(why) && said.contains(name), "{said}");
+        let (code, _, output) = flower(&["import", file.to_str().unwrap()], &to);
+        assert_eq!(code, 1, "{output}");
+        assert!(output.contains(why) && output.contains(name), "{output}");
     }
     assert_eq!(to.http.admin_get(path::DEPLOYMENT).await.ok(), Value::Null);
     // A failed export leaves no partial file either.
     let missing = dir.path().join("no/such/folder");
-    let (code, _, said) = flower(&["export", missing.to_str().unwrap()], &to);
-    assert_eq!(code, 1, "{said}");
+    let (code, _, output) = flower(&["export", missing.to_str().unwrap()], &to);
+    assert_eq!(code, 1, "{output}");
 }
 
-async fn step(node: &TestNode, import: &str, step: Step, lines: &str) -> support::Got {
+async fn step(node: &TestNode, import: &str, step: Step, lines: &str) -> support::HttpResponse {
     let call = Import {
-        fence: no_fence(),
+        fence: no_preconditions(),
         import: import.to_owned(),
         step,
     };
@@ -250,8 +250,8 @@ async fn an_interrupted_import_resumes_and_blocks_other_writes() {
     let stranger = step(&to, "another", Step::Page { at: 4 }, all[6]).await;
     assert_eq!(stranger.problem(), (409, "import-position".into()));
 
-    let (code, said, wrong) = flower(&["import", first.to_str().unwrap()], &to);
-    assert_eq!(code, 0, "{said}{wrong}");
+    let (code, output, wrong) = flower(&["import", first.to_str().unwrap()], &to);
+    assert_eq!(code, 0, "{output}{wrong}");
     let again = step(&to, import, Step::Build { most: 1 }, "").await.ok();
     assert_eq!(again["finished"], true, "{again}");
     export(&to, &second);
@@ -291,9 +291,9 @@ fn check(file: &Path) -> (i32, String) {
     let mut command = std::process::Command::new("node");
     let done = command.arg(script).arg(file).output();
     let done = done.expect("node is on PATH (Debian package nodejs, 20 or later)");
-    let said = [done.stdout, done.stderr].concat();
-    let said = String::from_utf8(said).unwrap();
-    (done.status.code().unwrap_or(-1), said)
+    let output = [done.stdout, done.stderr].concat();
+    let output = String::from_utf8(output).unwrap();
+    (done.status.code().unwrap_or(-1), output)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -301,9 +301,9 @@ async fn the_reference_accepts_correct_cells_and_finds_a_wrong_one() {
     let dir = tempfile::tempdir().unwrap();
     let whole = dir.path().join("whole");
     export(&shop(20).await, &whole);
-    let (code, said) = check(&whole);
-    assert_eq!(code, 0, "{said}");
-    assert!(said.contains("43 cells, 0 disagreements"), "{said}");
+    let (code, output) = check(&whole);
+    assert_eq!(code, 0, "{output}");
+    assert!(output.contains("43 cells, 0 disagreements"), "{output}");
     let text = std::fs::read_to_string(&whole).unwrap();
     let cell = |name: &str, holding: &str| {
         let begin = format!("{{\"cell\":{{\"derived\":\"{name}\"");
@@ -340,9 +340,9 @@ async fn the_reference_accepts_correct_cells_and_finds_a_wrong_one() {
         assert_ne!(bad, text);
         let file = dir.path().join("bad");
         std::fs::write(&file, bad).unwrap();
-        let (code, said) = check(&file);
-        assert_eq!(code, 1, "{why}: {said}");
-        assert!(said.contains(why), "{why}: {said}");
+        let (code, output) = check(&file);
+        assert_eq!(code, 1, "{why}: {output}");
+        assert!(output.contains(why), "{why}: {output}");
     }
     let cut = dir.path().join("cut");
     std::fs::write(&cut, &text[..text.len() / 2]).unwrap();
@@ -375,14 +375,14 @@ async fn a_nonterminating_function_is_skipped_and_the_rest_is_checked() {
     }
     let file = dir.path().join("whole");
     export(&node, &file);
-    let (code, said) = check(&file);
+    let (code, output) = check(&file);
     let expected =
         "9 cells, 0 disagreements; 2 ended at a limit of the node and were not recomputed";
-    assert_eq!((code, said.trim()), (0, expected));
+    assert_eq!((code, output.trim()), (0, expected));
     let text = std::fs::read_to_string(&file).unwrap();
     std::fs::write(&file, text.replace("\"value\":5", "\"value\":6")).unwrap();
-    let (code, said) = check(&file);
-    assert_eq!(code, 1, "{said}");
+    let (code, output) = check(&file);
+    assert_eq!(code, 1, "{output}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

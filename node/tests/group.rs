@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::support::{
     self,
     group::{group, member, transfer},
-    no_fence, quick,
+    no_preconditions, quick,
 };
 
 const APP: &str = r#"
@@ -43,7 +43,10 @@ async fn forty_bumps(http: support::Http, client: usize) {
 /// Sends leader-only requests to a follower that cannot reach the leader's admin port.
 async fn followers_refuse(nodes: &[support::TestNode]) {
     // A follower refuses a leader-only request.
-    let refused = nodes[1].http.admin_post(path::FORMED, &no_fence()).await;
+    let refused = nodes[1]
+        .http
+        .admin_post(path::FORMED, &no_preconditions())
+        .await;
     assert_eq!(refused.problem(), (409, "not-leader".into()));
     // It forwards a deployment, and reports that the leader is unreachable.
     let refused = nodes[1].http.deploy(APP).await;
@@ -131,9 +134,9 @@ async fn any_node_takes_calls_and_keys_survive_the_leader() {
         .await;
     // If it received the leadership before the majority was lost, its entry waits until the
     // timeout.
-    let told = alone.problem();
+    let problem = alone.problem();
     let expected = [(503, "no-quorum"), (504, "timeout")].map(|(s, c)| (s, c.to_owned()));
-    assert!(expected.contains(&told), "{told:?}");
+    assert!(expected.contains(&problem), "{problem:?}");
     let stale = nodes[0]
         .http
         .query("read", "local", json!({ "name": "a" }))

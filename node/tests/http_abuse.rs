@@ -19,7 +19,7 @@ use std::{
 };
 
 use flower_server::config::ServeSettings;
-use flower_store::fuzz::Dice;
+use flower_store::fuzz::SeededRng;
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -158,27 +158,27 @@ async fn send(at: SocketAddr, bytes: &[u8]) -> TcpStream {
     stream
 }
 
-async fn read_until_closed(mut stream: TcpStream, mut said: Vec<u8>) -> Vec<u8> {
-    let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut said)).await;
+async fn read_until_closed(mut stream: TcpStream, mut received: Vec<u8>) -> Vec<u8> {
+    let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut received)).await;
     assert!(read.is_ok(), "a connection that was given up is still open");
-    said
+    received
 }
 
 /// Sends bytes and returns everything received until the server closes.
-async fn say(at: SocketAddr, bytes: &[u8]) -> Vec<u8> {
+async fn exchange(at: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     read_until_closed(send(at, bytes).await, Vec::new()).await
 }
 
-/// Like [`say`], but closes the sending side, which the server treats as a disconnect. If the
+/// Like [`exchange`], but closes the sending side, which the server treats as a disconnect. If the
 /// request `is_complete`, its response begins before that.
 async fn say_and_leave(at: SocketAddr, bytes: &[u8], is_complete: bool) -> Vec<u8> {
     let mut stream = send(at, bytes).await;
-    let mut said = Vec::new();
+    let mut received = Vec::new();
     let limit = if is_complete { PATIENCE } else { SHORT };
-    let begun = tokio::time::timeout(limit, stream.read_buf(&mut said)).await;
+    let begun = tokio::time::timeout(limit, stream.read_buf(&mut received)).await;
     assert!(begun.is_ok() || !is_complete, "no response");
     let _ = stream.shutdown().await;
-    read_until_closed(stream, said).await
+    read_until_closed(stream, received).await
 }
 
 fn requests() -> Vec<Vec<u8>> {
@@ -209,14 +209,14 @@ fn requests() -> Vec<Vec<u8>> {
 }
 
 /// Corrupts a request's body and updates its content length.
-fn damaged_behind(request: &[u8], dice: &mut Dice, others: &[Vec<u8>]) -> Vec<u8> {
+fn damaged_behind(request: &[u8], rng: &mut SeededRng, others: &[Vec<u8>]) -> Vec<u8> {
     let end = b"\r\n\r\n";
     let Some(at) = request.windows(4).position(|four| four == end) else {
         return request.to_vec();
     };
     let head = String::from_utf8_lossy(&request[..at]).into_owned();
     let mut body = request[at + 4..].to_vec();
-    dice.damage(&mut body, others);
+    rng.damage(&mut body, others);
     let kept = head
         .lines()
         .filter(|line| !line.starts_with("content-length"));
@@ -232,30 +232,30 @@ async fn corrupted_requests_are_answered_or_closed() {
     }
     let node = TestNode::serving(APP, quick()).await;
     let valid = requests();
-    let mut dice = Dice::new(21);
+    let mut rng = SeededRng::new(21);
     let before = descriptors();
     let (quiet, mut meanwhile) = (Latencies::quiet(&node).await, Latencies::default());
     let (mut damaged, mut answered, mut understood) = (0, 0, 0);
     for round in 0..400 {
         let mut bytes = match round % 8 {
-            0 => dice.bytes(),
-            _ => valid[dice.below(valid.len())].clone(),
+            0 => rng.bytes(),
+            _ => valid[rng.below(valid.len())].clone(),
         };
         match round % 8 {
             0 => {}
             // Corrupt only the body, and keep its length correct.
-            1..=4 => bytes = damaged_behind(&bytes, &mut dice, &valid),
-            _ => dice.damage(&mut bytes, &valid),
+            1..=4 => bytes = damaged_behind(&bytes, &mut rng, &valid),
+            _ => rng.damage(&mut bytes, &valid),
         }
-        let at = [node.http.calls, node.http.admin][dice.below(2)];
-        let said = say_and_leave(at, &bytes, matches!(round % 8, 1..=4)).await;
+        let at = [node.http.calls, node.http.admin][rng.below(2)];
+        let received = say_and_leave(at, &bytes, matches!(round % 8, 1..=4)).await;
         if round % 4 == 0 {
             meanwhile.call(&node).await;
         }
         damaged += 1;
-        answered += u32::from(!said.is_empty());
+        answered += u32::from(!received.is_empty());
         // This status shows that the head was parsed, whatever was wrong with the body.
-        let line = String::from_utf8_lossy(&said[..said.len().min(12)]).into_owned();
+        let line = String::from_utf8_lossy(&received[..received.len().min(12)]).into_owned();
         understood += u32::from(line.starts_with("HTTP/1.1 ") && !line.ends_with("400"));
         assert!(
             !line.ends_with("500"),
@@ -288,21 +288,24 @@ async fn bad_utf8_and_oversized_bodies_are_refused() {
         );
         [head.as_bytes(), body].concat()
     };
-    let said = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
+    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     let body = b"{\"text\":\"\xff\xfe\"}";
-    let told = said(say(at, &call(body, body.len())).await);
+    let response = text(exchange(at, &call(body, body.len())).await);
     assert!(
-        told.starts_with("HTTP/1.1 400") && told.contains("UTF-8"),
-        "{told}"
+        response.starts_with("HTTP/1.1 400") && response.contains("UTF-8"),
+        "{response}"
     );
     // A huge declared length is refused without waiting for the body.
-    let told = said(say(at, &call(b"{", 1 << 40)).await);
-    assert!(told.starts_with("HTTP/1.1 413"), "{told}");
+    let response = text(exchange(at, &call(b"{", 1 << 40)).await);
+    assert!(response.starts_with("HTTP/1.1 413"), "{response}");
     // An endless header.
     let mut head = b"GET /readyz HTTP/1.1\r\nhost: localhost\r\nx: ".to_vec();
     head.extend(std::iter::repeat_n(b'a', 1 << 20));
-    let told = said(say(at, &head).await);
-    assert!(told.is_empty() || told.starts_with("HTTP/1.1 4"), "{told}");
+    let response = text(exchange(at, &head).await);
+    assert!(
+        response.is_empty() || response.starts_with("HTTP/1.1 4"),
+        "{response}"
+    );
     serves(&node).await;
 }
 
@@ -363,8 +366,8 @@ async fn slow_and_endless_senders_use_bounded_memory_and_are_closed() {
     }
     assert!(cut > 20, "{cut} of 40 bodies without end were cut off");
     for mut stream in slow {
-        let mut said = Vec::new();
-        let ended = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut said)).await;
+        let mut received = Vec::new();
+        let ended = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut received)).await;
         assert!(
             ended.is_ok(),
             "a head that stopped in the middle is still waited for"
@@ -410,9 +413,9 @@ async fn many_connections_do_not_lock_out_other_clients() {
     );
     let mut watch = TcpStream::connect(node.http.calls).await.unwrap();
     watch.write_all(open.as_bytes()).await.unwrap();
-    let mut said = Vec::new();
-    while !String::from_utf8_lossy(&said).contains("pong") {
-        assert_ne!(watch.read_buf(&mut said).await.unwrap(), 0);
+    let mut received = Vec::new();
+    while !String::from_utf8_lossy(&received).contains("pong") {
+        assert_ne!(watch.read_buf(&mut received).await.unwrap(), 0);
     }
     for (at, path) in [
         (node.http.calls, "/v1/p/_/q/ping"),
@@ -433,8 +436,9 @@ async fn many_connections_do_not_lock_out_other_clients() {
         for _ in 0..50 {
             let request =
                 format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
-            let told = String::from_utf8_lossy(&say(at, request.as_bytes()).await).into_owned();
-            assert!(told.starts_with("HTTP/1.1 200"), "{told}");
+            let response =
+                String::from_utf8_lossy(&exchange(at, request.as_bytes()).await).into_owned();
+            assert!(response.starts_with("HTTP/1.1 200"), "{response}");
             assert!(accepted(at) <= 32, "{} connections", accepted(at));
         }
     }

@@ -14,9 +14,9 @@ use flower_api::admin::AdminApi;
 use serde_json::{Value, json};
 
 use crate::common::{
-    self, COUNTER, Node, eventually, fence,
+    self, COUNTER, Node, eventually,
     group::{form, join, leader, leads, start, transfer, wait},
-    run,
+    preconditions, run,
 };
 
 const APP: &str = include_str!("jobs/app.js");

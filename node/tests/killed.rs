@@ -176,11 +176,14 @@ fn agreed(nodes: &[Node], dir: &Path) {
     json(&["export", "--cells", file, "--admin-url", &admin]);
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("sdk/reference/check.mjs");
     let checked = Command::new("node").arg(script).arg(file).output().unwrap();
-    let said = String::from_utf8_lossy(&checked.stdout);
+    let output = String::from_utf8_lossy(&checked.stdout);
     assert!(
         checked.status.success(),
-        "{said}{}",
+        "{output}{}",
         String::from_utf8_lossy(&checked.stderr)
     );
-    assert!(!said.starts_with("0 cells"), "nothing was compared: {said}");
+    assert!(
+        !output.starts_with("0 cells"),
+        "nothing was compared: {output}"
+    );
 }

@@ -61,13 +61,13 @@ fn the_history_stays_valid_with_a_killed_and_a_paused_leader() {
     let app = load(&["app"]).output().unwrap();
     form(&nodes, &text(&app));
     let history = dir.path().join("history.jsonl");
-    let told = dir.path().join("told");
+    let output = dir.path().join("told");
     let mut command = load(&["run", "--clients", "32", "--seconds", "600"]);
     command.arg("--history").arg(&history);
     for node in &nodes {
         command.args(["--url", &node.client()]);
     }
-    let out = File::create(&told).unwrap();
+    let out = File::create(&output).unwrap();
     command.stderr(out.try_clone().unwrap()).stdout(out);
     let mut clients = Process(command.spawn().unwrap());
     let mut marks = vec![written(&nodes, &[0, 1, 2])];
@@ -90,9 +90,9 @@ fn the_history_stays_valid_with_a_killed_and_a_paused_leader() {
 
     clients.signal(libc::SIGINT);
     let code = eventually("the verdict", || clients.0.try_wait().unwrap()).code();
-    let told = std::fs::read_to_string(&told).unwrap();
-    assert_eq!(code, Some(0), "{told}");
-    println!("{told}");
+    let output = std::fs::read_to_string(&output).unwrap();
+    assert_eq!(code, Some(0), "{output}");
+    println!("{output}");
     let checked = load(&["check"]).arg(&history).output().unwrap();
     assert!(checked.status.success(), "{}", text(&checked));
     let acknowledged = acknowledged(&history);

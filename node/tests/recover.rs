@@ -29,8 +29,8 @@ fn recover(node: &Node, accept: Option<u64>) -> (i32, String) {
             .iter()
             .flat_map(|index| ["--accept-loss-after", index.as_str()]),
     );
-    let (code, told, why) = run(&args);
-    (code, told + &why)
+    let (code, output, why) = run(&args);
+    (code, output + &why)
 }
 
 fn is_given_up(report: &Report) -> bool {
@@ -40,13 +40,13 @@ fn is_given_up(report: &Report) -> bool {
 
 /// While there is a leader, no loss is reported and no recovery is accepted.
 fn is_refused_while_there_is_a_leader(node: &Node, head: u64) {
-    let (code, told) = recover(node, None);
+    let (code, output) = recover(node, None);
     assert!(
-        code == 0 && told.contains("recovery would be refused: the group has a leader"),
-        "{told}"
+        code == 0 && output.contains("recovery would be refused: the group has a leader"),
+        "{output}"
     );
-    let (code, told) = recover(node, Some(head));
-    assert!(code == 3 && told.contains("unsafe"), "{code}: {told}");
+    let (code, output) = recover(node, Some(head));
+    assert!(code == 3 && output.contains("unsafe"), "{code}: {output}");
 }
 
 #[test]
@@ -68,21 +68,21 @@ fn a_survivor_forms_the_group_and_abandoned_members_never_rejoin() {
     nodes[first].kill();
     nodes[second].kill();
     let shown = common::eventually("a recovery would be accepted", || {
-        let (code, told) = recover(&nodes[survivor], None);
-        assert_eq!(code, 0, "{told}");
-        told.contains("--accept-loss-after").then_some(told)
+        let (code, output) = recover(&nodes[survivor], None);
+        assert_eq!(code, 0, "{output}");
+        output.contains("--accept-loss-after").then_some(output)
     });
     let last: u64 = shown.trim().rsplit(' ').next().unwrap().parse().unwrap();
     assert!(last >= head, "{shown}");
 
     // The acknowledgement must repeat the number that was shown.
-    let (code, told) = recover(&nodes[survivor], Some(last + 1));
+    let (code, output) = recover(&nodes[survivor], Some(last + 1));
     assert!(
-        code == 3 && told.contains("what would be lost"),
-        "{code}: {told}"
+        code == 3 && output.contains("what would be lost"),
+        "{code}: {output}"
     );
-    let (code, told) = recover(&nodes[survivor], Some(last));
-    assert!(code == 0 && told.contains("accepted"), "{code}: {told}");
+    let (code, output) = recover(&nodes[survivor], Some(last));
+    assert!(code == 0 && output.contains("accepted"), "{code}: {output}");
     assert_eq!(
         nodes[survivor].ended(),
         Some(70),

@@ -229,7 +229,7 @@ impl Workload {
     }
 
     /// Stops the workload, and checks every state seen against the history.
-    async fn judge(self) {
+    async fn verify(self) {
         for (_, resumed) in &self.checkers {
             until("watches are resumed", async || {
                 resumed.load(Ordering::Relaxed) > 20
@@ -286,7 +286,7 @@ async fn watches_see_only_real_states_in_order_ending_with_the_latest() {
     // The leader stops, and tells its watches to reconnect elsewhere.
     nodes.pop().unwrap().running.stop().await.unwrap();
     work.goes_on().await;
-    work.judge().await;
+    work.verify().await;
 }
 
 /// Uses real processes, so that they can be killed at any point.
@@ -314,7 +314,7 @@ fn a_killed_leader_leaves_no_gap_in_watches() {
         nodes[killed].restart(&MORE);
         nodes[killed].report("it is back", |r| r.ready);
     }
-    runtime.block_on(work.judge());
+    runtime.block_on(work.verify());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

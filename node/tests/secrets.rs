@@ -73,7 +73,7 @@ fn write_tokens(auth: &Path, peer: &str) {
 }
 
 /// The output of `flower`, regardless of its exit code.
-fn said(args: &[&str]) -> Vec<u8> {
+fn output_of(args: &[&str]) -> Vec<u8> {
     let output = flower(args).output().unwrap();
     [output.stdout, output.stderr].concat()
 }
@@ -86,9 +86,9 @@ fn asked(port: u16, path: &str, token: &str) -> Vec<u8> {
         "GET {path} HTTP/1.1\r\nhost: h\r\nauthorization: Bearer {token}\r\nconnection: close\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).unwrap();
-    answer
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).unwrap();
+    response
 }
 
 /// Makes calls with valid, invalid and missing tokens, and returns all responses.
@@ -99,11 +99,14 @@ fn talk(node: &Node) -> Vec<(String, Vec<u8>)> {
     let mut all = Vec::new();
     for token in [CLIENT, WRONG, ADMIN] {
         let with: Vec<&str> = call.iter().copied().chain(["--token", token]).collect();
-        all.push((format!("a call with {}", &token[..5]), said(&with)));
+        all.push((format!("a call with {}", &token[..5]), output_of(&with)));
         let status = ["status", "--admin-url", &admin, "--admin-token", token];
-        all.push((format!("status with {}", &token[..5]), said(&status)));
+        all.push((format!("status with {}", &token[..5]), output_of(&status)));
         let json: Vec<&str> = ["--output", "json"].into_iter().chain(status).collect();
-        all.push((format!("status in JSON with {}", &token[..5]), said(&json)));
+        all.push((
+            format!("status in JSON with {}", &token[..5]),
+            output_of(&json),
+        ));
         for path in [
             "/metrics",
             "/v1/admin/report",
@@ -115,7 +118,7 @@ fn talk(node: &Node) -> Vec<(String, Vec<u8>)> {
     }
     let bad = r#"{"key":7}"#;
     let bad = ["call", "bump", bad, "--url", &url, "--token", CLIENT];
-    all.push(("a call with bad arguments".to_owned(), said(&bad)));
+    all.push(("a call with bad arguments".to_owned(), output_of(&bad)));
     all
 }
 
@@ -126,8 +129,8 @@ fn lowest_level(dir: &Path) -> Vec<(String, Vec<u8>)> {
         .iter()
         .filter(|(name, _)| name.ends_with(".log"))
         .count();
-    let told: usize = on_disk.iter().map(|(_, bytes)| bytes.len()).sum();
-    assert!(logs == 3 && told > 100_000, "{logs} logs, {told} bytes");
+    let stored: usize = on_disk.iter().map(|(_, bytes)| bytes.len()).sum();
+    assert!(logs == 3 && stored > 100_000, "{logs} logs, {stored} bytes");
     // Without verbose logs, the search would prove little.
     assert!(
         on_disk

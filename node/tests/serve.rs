@@ -3,12 +3,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use flower_api::admin::{Fence, path};
+use flower_api::admin::{Preconditions, path};
 use flower_server::{config::ServeSettings, host::Host, users::tokens::Tokens};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use crate::support::{Http, TestNode, no_fence, quick, until};
+use crate::support::{Http, TestNode, no_preconditions, quick, until};
 
 const APP: &str = r#"
 import { fault, mutation, query, t, table } from "@flower/sdk";
@@ -436,8 +436,12 @@ async fn a_group_takes_mutations_when_it_is_formed_and_has_an_application() {
     assert_eq!(got.problem(), (503, "not-formed".into()));
     assert!(!got.header("retry-after").is_empty());
     assert!(!http.report().await.formed);
-    http.admin_post(path::FORMED, &no_fence()).await.ok();
-    http.admin_post(path::FORMED, &no_fence()).await.ok();
+    http.admin_post(path::FORMED, &no_preconditions())
+        .await
+        .ok();
+    http.admin_post(path::FORMED, &no_preconditions())
+        .await
+        .ok();
     assert!(http.report().await.formed);
     let got = http.mutate("bump", "k", bump("a", 1)).await;
     assert_eq!(got.problem(), (503, "no-application".into()));
@@ -493,7 +497,9 @@ async fn a_delayed_deployment_does_not_replace_a_newer_one() {
     let node = TestNode::fresh(quick()).await;
     let http = &node.http;
     node.bootstrap(1).await.ok();
-    http.admin_post(path::FORMED, &no_fence()).await.ok();
+    http.admin_post(path::FORMED, &no_preconditions())
+        .await
+        .ok();
     http.deploy(APP).await.ok();
     let seen = http.report().await.deployment.unwrap().newest();
     let deploy = async |comment: &str| {
@@ -518,7 +524,9 @@ async fn users_can_deploy_again_once_no_config_map_manages_the_application() {
     let refused = http.deploy(&by_hand).await;
     assert_eq!(refused.problem(), (409, "app-managed".into()));
     for _ in 0..2 {
-        http.admin_post(path::RELEASE_APP, &no_fence()).await.ok();
+        http.admin_post(path::RELEASE_APP, &no_preconditions())
+            .await
+            .ok();
         assert_eq!(manager().await, None);
     }
     http.deploy(&by_hand).await.ok();
@@ -571,7 +579,7 @@ async fn admin_calls_check_the_owner_and_the_token() {
         .consensus
         .listening()
         .to_string();
-    let fence = |uid: &str, generation: i64, adopt: bool| Fence {
+    let fence = |uid: &str, generation: i64, adopt: bool| Preconditions {
         configuration: None,
         deployment: None,
         uid: uid.into(),
@@ -587,7 +595,7 @@ async fn admin_calls_check_the_owner_and_the_token() {
         post(path::BOOTSTRAP, unknown).await.problem(),
         (400, "malformed".into())
     );
-    let formed = async |fence: Fence| post(path::FORMED, json!(fence)).await;
+    let formed = async |fence: Preconditions| post(path::FORMED, json!(fence)).await;
     assert_eq!(
         formed(fence("a", 1, false)).await.problem(),
         (409, "stale-spec".into())

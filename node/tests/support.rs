@@ -18,7 +18,7 @@ use std::{
 use bytes::Bytes;
 use flower_api::{
     ClusterId, GroupId,
-    admin::{Bootstrap, Deploy, Fence, path},
+    admin::{Bootstrap, Deploy, Preconditions, path},
     report::{Identity, Report},
     wire::Problem,
 };
@@ -57,13 +57,13 @@ pub struct TestNode {
 
 /// An HTTP response.
 #[derive(Debug)]
-pub struct Got {
+pub struct HttpResponse {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub body: Bytes,
 }
 
-impl Got {
+impl HttpResponse {
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body)
             .unwrap_or_else(|e| panic!("{e}: {}", String::from_utf8_lossy(&self.body)))
@@ -133,7 +133,7 @@ impl Http {
         path: &str,
         headers: &[(&str, &str)],
         body: impl Into<Bytes>,
-    ) -> Got {
+    ) -> HttpResponse {
         let sent = self.try_send(at, method, path, headers, body).await;
         sent.expect("an answer")
     }
@@ -146,18 +146,18 @@ impl Http {
         path: &str,
         headers: &[(&str, &str)],
         body: impl Into<Bytes>,
-    ) -> Option<Got> {
+    ) -> Option<HttpResponse> {
         let request = self.request(method, format!("http://{at}{path}"), headers);
         let request = request.body(Full::new(body.into())).unwrap();
         let (head, body) = self.client.request(request).await.ok()?.into_parts();
-        Some(Got {
+        Some(HttpResponse {
             status: head.status,
             headers: head.headers,
             body: body.collect().await.ok()?.to_bytes(),
         })
     }
 
-    pub async fn mutate(&self, name: &str, key: &str, args: Value) -> Got {
+    pub async fn mutate(&self, name: &str, key: &str, args: Value) -> HttpResponse {
         let path = format!("/v1/p/_/m/{name}");
         let key: &[_] = &[("idempotency-key", key)];
         let headers = if key[0].1.is_empty() { &[] } else { key };
@@ -165,22 +165,22 @@ impl Http {
             .await
     }
 
-    pub async fn query(&self, name: &str, class: &str, args: Value) -> Got {
+    pub async fn query(&self, name: &str, class: &str, args: Value) -> HttpResponse {
         let path = format!("/v1/p/_/q/{name}");
         let class = [("flower-read", class)];
         self.send(self.calls, Method::POST, &path, &class, args.to_string())
             .await
     }
 
-    pub async fn get(&self, path: &str) -> Got {
+    pub async fn get(&self, path: &str) -> HttpResponse {
         self.send(self.calls, Method::GET, path, &[], "").await
     }
 
-    pub async fn admin_get(&self, path: &str) -> Got {
+    pub async fn admin_get(&self, path: &str) -> HttpResponse {
         self.send(self.admin, Method::GET, path, &[], "").await
     }
 
-    pub async fn admin_post(&self, path: &str, body: &impl serde::Serialize) -> Got {
+    pub async fn admin_post(&self, path: &str, body: &impl serde::Serialize) -> HttpResponse {
         let body = serde_json::to_vec(body).unwrap();
         self.send(self.admin, Method::POST, path, &[], body).await
     }
@@ -193,9 +193,9 @@ impl Http {
         serde_json::from_value(self.admin_get(path::IDENTITY).await.ok()).unwrap()
     }
 
-    pub async fn deploy(&self, source: &str) -> Got {
+    pub async fn deploy(&self, source: &str) -> HttpResponse {
         let call = Deploy {
-            fence: no_fence(),
+            fence: no_preconditions(),
             source: source.to_owned(),
             managed_by: None,
         };
@@ -203,7 +203,7 @@ impl Http {
     }
 }
 
-pub fn no_fence() -> Fence {
+pub fn no_preconditions() -> Preconditions {
     serde_json::from_value(json!({})).unwrap()
 }
 
@@ -280,10 +280,10 @@ impl TestNode {
         Self::start(Arc::new(tempfile::tempdir().unwrap()), serve, Tokens::off()).await
     }
 
-    pub async fn bootstrap(&self, size: u32) -> Got {
+    pub async fn bootstrap(&self, size: u32) -> HttpResponse {
         let service = self.running.service().unwrap();
         let call = Bootstrap {
-            fence: no_fence(),
+            fence: no_preconditions(),
             cluster: ClusterId("cluster".into()),
             group: GroupId(0),
             member: service.consensus.me().member,

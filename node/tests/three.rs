@@ -11,9 +11,9 @@ use flower_api::admin::{AdminApi, Deploy};
 use flower_cli::admin_client::AdminClient;
 
 use crate::common::{
-    COUNTER, fence,
+    COUNTER,
     group::{form, leader, leads, start, wait, write_until},
-    json,
+    json, preconditions,
 };
 
 #[test]
@@ -36,7 +36,7 @@ fn three_nodes_lose_nothing() {
     let led = leader(&nodes, &[0, 1, 2]);
     let follower = &nodes[(led + 1) % 3];
     let call = Deploy {
-        fence: fence(&leads(&nodes[led])),
+        fence: preconditions(&leads(&nodes[led])),
         source: format!("{COUNTER}\n// sent through a follower\n"),
         managed_by: None,
     };

@@ -194,17 +194,17 @@ async fn a_watch_sends_only_changed_results() {
     assert_eq!((&*step.name, step.id), ("step", Some(first)));
     assert_eq!(step.data["from"], 0);
     let expected = [("a", 1), ("again", 1), ("b", 0)].map(|(q, v)| (q.to_owned(), json!(v)));
-    let mut told = changes(&step);
-    told.sort_by(|x, y| x.0.cmp(&y.0));
-    assert_eq!(told, expected);
+    let mut sent = changes(&step);
+    sent.sort_by(|x, y| x.0.cmp(&y.0));
+    assert_eq!(sent, expected);
 
     let second = bump(http, "b").await;
-    let step = watch.news().await;
+    let step = watch.next_update().await;
     assert_eq!(changes(&step), [("b".to_owned(), json!(1))]);
     assert_eq!((step.id, &step.data["from"]), (Some(second), &json!(first)));
     // The query without a result gets one, because its read set was written.
     let third = bump(http, "c").await;
-    let step = watch.news().await;
+    let step = watch.next_update().await;
     assert_eq!(changes(&step), [("gone".to_owned(), json!(1))]);
     assert_eq!(step.id, Some(third));
 
@@ -217,11 +217,11 @@ async fn a_watch_sends_only_changed_results() {
     let change = json!({ "remove": ["again", "b"], "add": [read("b", "z"), read("new", "b")] });
     let patched = http.change_watch(&id, change).await.ok();
     assert_eq!(patched, json!({ "watch": id, "queries": 4 }));
-    let step = watch.news().await;
-    let mut told = changes(&step);
-    told.sort_by(|x, y| x.0.cmp(&y.0));
+    let step = watch.next_update().await;
+    let mut sent = changes(&step);
+    sent.sort_by(|x, y| x.0.cmp(&y.0));
     assert_eq!(
-        told,
+        sent,
         [("b".to_owned(), json!(1)), ("new".to_owned(), json!(1))]
     );
     assert_eq!(http.metric("flower_watches").await, 1);
@@ -241,11 +241,11 @@ async fn a_watch_sends_only_changed_results() {
 async fn each_update_starts_where_the_previous_one_ended() {
     let node = TestNode::serving(APP, quick()).await;
     let http = &node.http;
-    let mut told = bump(http, "a").await;
+    let mut sent = bump(http, "a").await;
     let mut watch = http.watch(json!([read("a", "a")])).await;
-    let step = watch.news().await;
+    let step = watch.next_update().await;
     assert_eq!((&*step.name, step.id), ("open", None));
-    assert_eq!(watch.news().await.id, Some(told));
+    assert_eq!(watch.next_update().await.id, Some(sent));
     // A write that leaves the result unchanged advances the watch without notifying the client.
     let evaluations = async || http.metric("flower_query_evaluations_total").await;
     let before = evaluations().await;
@@ -259,9 +259,9 @@ async fn each_update_starts_where_the_previous_one_ended() {
         if event.name == "step" {
             break event;
         }
-        told = event.id.unwrap_or(told);
+        sent = event.id.unwrap_or(sent);
     };
-    assert_eq!(step.data["from"], told);
+    assert_eq!(step.data["from"], sent);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -336,10 +336,10 @@ async fn invalid_watches_are_refused_with_specific_errors() {
         (got.problem(), got.json())
     };
     let many: Vec<Value> = (0..1_001).map(|i| read(&i.to_string(), "a")).collect();
-    let (problem, told) = refused(&[], &json!({ "queries": many }).to_string()).await;
+    let (problem, sent) = refused(&[], &json!({ "queries": many }).to_string()).await;
     assert_eq!(problem, (413, "too-large".into()));
-    assert_eq!(told["setting"], "FLOWER_LIMIT_WATCH_QUERIES");
-    assert!(told["detail"].as_str().unwrap().contains("1000"), "{told}");
+    assert_eq!(sent["setting"], "FLOWER_LIMIT_WATCH_QUERIES");
+    assert!(sent["detail"].as_str().unwrap().contains("1000"), "{sent}");
     // The refusal comes before any wait for a future revision.
     let ahead = [("last-event-id", "999999999")];
     let (problem, _) = refused(&ahead, &json!({ "queries": many }).to_string()).await;
@@ -445,23 +445,23 @@ async fn an_invalid_query_does_not_end_the_others_in_its_watch() {
     let change = format!(r#"{{"add":[{half},{name},{deep}]}}"#);
     let changed = http.send(http.calls, Method::PATCH, &path, &[], change);
     assert_eq!(changed.await.ok()["queries"], 4);
-    let mut told = Vec::new();
+    let mut sent = Vec::new();
     for _ in 0..3 {
         let error = watch.find("error").await;
         let (of, why) = (&error.data["q"], &error.data["problem"]["code"]);
-        told.push(format!(
+        sent.push(format!(
             "{} {}",
             of.as_str().unwrap(),
             why.as_str().unwrap()
         ));
     }
-    told.sort();
+    sent.sort();
     let expected = [
         "deep invalid-args",
         "half invalid-args",
         "name unknown-function",
     ];
-    assert_eq!(told, expected);
+    assert_eq!(sent, expected);
     bump(http, "a").await;
     let step = loop {
         let step = changes(&watch.find("step").await);
@@ -486,7 +486,7 @@ async fn each_query_is_evaluated_once_for_all_its_watchers() {
     assert_eq!(http.metric("flower_watched_queries").await, 2);
     let revision = bump(http, "a").await;
     for watch in &mut watches {
-        let step = watch.news().await;
+        let step = watch.next_update().await;
         assert_eq!(
             (step.id, changes(&step)),
             (Some(revision), vec![("a".to_owned(), json!(1))])
@@ -536,7 +536,7 @@ async fn a_watch_follows_deployments_and_sends_heartbeats() {
         }
     }
     bump(http, "a").await;
-    assert_eq!(changes(&watch.news().await).len(), 2);
+    assert_eq!(changes(&watch.next_update().await).len(), 2);
     let next = APP
         .replace("export const must", "export const other")
         .replace(
@@ -544,15 +544,18 @@ async fn a_watch_follows_deployments_and_sends_heartbeats() {
             "row ? -row.value : 0; });\nexport",
         );
     http.deploy(&next).await.ok();
-    let reload = watch.news().await;
+    let reload = watch.next_update().await;
     assert_eq!(reload.name, "reload");
     assert!(!reload.data["deployment"].as_str().unwrap().is_empty());
-    let error = watch.news().await;
+    let error = watch.next_update().await;
     assert_eq!(
         (&error.data["q"], &error.data["problem"]["code"]),
         (&json!("must"), &json!("unknown-function"))
     );
-    assert_eq!(changes(&watch.news().await), [("a".to_owned(), json!(-1))]);
+    assert_eq!(
+        changes(&watch.next_update().await),
+        [("a".to_owned(), json!(-1))]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -583,7 +586,7 @@ async fn revoking_a_token_ends_its_watches() {
         if busy {
             bump(&node.http, "a").await;
         }
-        let end = watch.news().await;
+        let end = watch.next_update().await;
         let code = &end.data["problem"]["code"];
         assert_eq!((&*end.name, code), ("error", &json!("unauthenticated")));
         assert!(watch.next().await.is_none());
@@ -607,11 +610,11 @@ async fn a_watch_sends_heartbeats_during_unrelated_writes() {
             http.mutate("bump", "", nothing).await.ok();
         }
     };
-    let told = tokio::select! {
-        told = watch.next() => told.unwrap(),
+    let sent = tokio::select! {
+        sent = watch.next() => sent.unwrap(),
         () = writes => unreachable!("they do not end"),
     };
-    assert_eq!(told.name, "same");
+    assert_eq!(sent.name, "same");
 }
 
 /// A distinct query with a result of `size` bytes.
@@ -663,13 +666,13 @@ async fn an_uncached_result_is_reevaluated_only_when_its_read_set_is_written() {
     for value in 1..=5 {
         bump(http, "z").await;
         assert_eq!(
-            changes(&watch.news().await),
+            changes(&watch.next_update().await),
             [("z".to_owned(), json!(value))]
         );
         assert_eq!(evaluations().await, before + value);
     }
     bump(http, "a").await;
-    assert_eq!(changes(&watch.news().await).len() as u64, count - 1);
+    assert_eq!(changes(&watch.next_update().await).len() as u64, count - 1);
     assert_eq!(evaluations().await, before + 5 + count - 1);
 }
 
@@ -764,7 +767,7 @@ async fn a_stalled_client_is_disconnected_and_the_others_miss_nothing() {
     );
     for value in 1..=20 {
         bump(http, "a").await;
-        let step = good.news().await;
+        let step = good.next_update().await;
         let seen = changes(&step)[0].1.as_u64().unwrap();
         assert_eq!(seen, value, "no step waits for another client");
         // Regardless of the clients, memory is bounded by two frames of two updates each, plus
@@ -833,13 +836,13 @@ async fn a_connection_storm_is_spread_out_and_the_number_of_watches_is_bounded()
     let body = json!({ "queries": [read("a", "a")] }).to_string();
     let storm = (0..60).map(|_| http.try_watch(&[], &body));
     let start = Instant::now();
-    let answers = futures::future::join_all(storm).await;
+    let responses = futures::future::join_all(storm).await;
     // The rate limit admits five at once, and five more each second.
     let refilled = start.elapsed().as_millis() as u64 / 200 + 1;
     let mut waits = Vec::new();
     let mut open: Vec<Watch> = Vec::new();
-    for answer in answers {
-        match answer {
+    for response in responses {
+        match response {
             Ok(watch) => open.push(watch),
             Err(got) => {
                 assert_eq!(got.problem(), (429, "overloaded".into()));
@@ -866,7 +869,10 @@ async fn a_connection_storm_is_spread_out_and_the_number_of_watches_is_bounded()
     // Calls continue, and new watches are accepted once there is capacity.
     bump(http, "a").await;
     for watch in &mut open {
-        assert_eq!(changes(&watch.news().await), [("a".to_owned(), json!(1))]);
+        assert_eq!(
+            changes(&watch.next_update().await),
+            [("a".to_owned(), json!(1))]
+        );
     }
     drop(open);
     until("there is room again", async || {

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use flower_api::{
     admin::{AdminApi, AdminError, Endpoint},
-    transport::{AdminRequest, AdminResponse, AdminTransport, Patience},
+    transport::{AdminRequest, AdminResponse, AdminTransport, TimeoutClass},
 };
 use http::{Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
@@ -27,7 +27,7 @@ const CHANGE: Duration = Duration::from_secs(10);
 /// Timeout for a deployment, which may backfill indexes.
 const DEPLOY: Duration = Duration::from_secs(60);
 /// Maximum size of a response body.
-const ANSWER_BYTES: usize = 8 << 20;
+const RESPONSE_BYTES: usize = 8 << 20;
 
 /// Creates clients that share one connection pool.
 #[derive(Clone)]
@@ -92,12 +92,12 @@ impl AdminTransport for HttpAdmin {
         request: AdminRequest,
     ) -> Result<AdminResponse, AdminError> {
         let limit = match request.patience {
-            Patience::Read => READ,
-            Patience::Change => CHANGE,
-            Patience::Long => DEPLOY,
+            TimeoutClass::Read => READ,
+            TimeoutClass::Change => CHANGE,
+            TimeoutClass::Long => DEPLOY,
         };
         let body = request.body.map(Bytes::from);
-        let mut answer = None;
+        let mut response = None;
         for token in &self.tokens {
             let sent = self.send(at, request.path, body.clone(), token);
             let (status, text) = tokio::time::timeout(limit, sent)
@@ -109,7 +109,7 @@ impl AdminTransport for HttpAdmin {
                     })
                 })?;
             let refused = status == StatusCode::UNAUTHORIZED;
-            answer = Some(AdminResponse {
+            response = Some(AdminResponse {
                 status: status.as_u16(),
                 body: text.into(),
             });
@@ -117,7 +117,7 @@ impl AdminTransport for HttpAdmin {
                 break;
             }
         }
-        answer.ok_or_else(|| AdminError::Garbled {
+        response.ok_or_else(|| AdminError::Garbled {
             endpoint: at.0.clone(),
             why: "no admin token is configured".to_owned(),
         })
@@ -154,7 +154,7 @@ impl HttpAdmin {
         };
         let response = response.map_err(|error| unreachable(error.root_cause().to_string()))?;
         let status = response.status();
-        let body = Limited::new(response.into_body(), ANSWER_BYTES)
+        let body = Limited::new(response.into_body(), RESPONSE_BYTES)
             .collect()
             .await
             .map_err(|error| unreachable(error.to_string()))?;

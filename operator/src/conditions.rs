@@ -8,6 +8,9 @@ use k8s_openapi::{
 
 pub(crate) mod kstatus;
 
+#[doc(hidden)]
+pub use DesiredCondition as Wanted;
+
 /// Types of conditions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Type {
@@ -420,7 +423,7 @@ impl Reason {
 
 /// The desired value of a condition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wanted {
+pub struct DesiredCondition {
     /// Type.
     pub type_: Type,
     /// True or False; the operator never reports Unknown.
@@ -432,7 +435,12 @@ pub struct Wanted {
 }
 
 /// Writes one condition. The transition time moves only when the status flips.
-pub fn set(conditions: &mut Vec<Condition>, wanted: Wanted, generation: i64, now: Timestamp) {
+pub fn set(
+    conditions: &mut Vec<Condition>,
+    wanted: DesiredCondition,
+    generation: i64,
+    now: Timestamp,
+) {
     let status = if wanted.status { "True" } else { "False" };
     let type_ = wanted.type_.as_str();
     let old = conditions.iter_mut().find(|one| one.type_ == type_);
@@ -472,8 +480,8 @@ pub fn is_true(conditions: &[Condition], type_: Type) -> bool {
 mod tests {
     use super::*;
 
-    fn wanted(status: bool, message: &str) -> Wanted {
-        Wanted {
+    fn wanted(status: bool, message: &str) -> DesiredCondition {
+        DesiredCondition {
             type_: Type::Ready,
             status,
             reason: Reason::Healthy,

@@ -16,6 +16,9 @@ use parking_lot::Mutex;
 
 use crate::{backoff::Backoff, events::Events, metrics::Metrics};
 
+#[doc(hidden)]
+pub use DeferredBundle as PutOff;
+
 /// Creates admin clients that present the given tokens, newest first.
 pub trait Connect: Send + Sync {
     /// Creates a plaintext client.
@@ -94,7 +97,7 @@ pub struct Ctx {
     pub refused: Mutex<HashMap<String, RefusedBundle>>,
     /// Deployments that a group could not accept yet. They are deferred so that they block no other
     /// step.
-    pub put_off: Mutex<HashMap<String, PutOff>>,
+    pub put_off: Mutex<HashMap<String, DeferredBundle>>,
     /// Whether the PodMonitor CRD exists, and when that was checked.
     pub pod_monitors: Mutex<Option<(Instant, bool)>>,
     /// Wall clock.
@@ -119,7 +122,7 @@ pub(crate) const PARTITIONS_REJECTED: &str = "the rows of some partitions do not
 
 /// A deferred deployment, which a group could not accept yet.
 #[derive(Debug, Clone)]
-pub struct PutOff {
+pub struct DeferredBundle {
     /// Hash of its bundle.
     pub hash: String,
     /// The reason.
@@ -163,7 +166,7 @@ impl Ctx {
     }
     /// Defers this bundle's deployment, so that other steps can run first.
     pub fn defer(&self, uid: &str, hash: &str, why: &str) {
-        let put_off = PutOff {
+        let put_off = DeferredBundle {
             hash: hash.to_owned(),
             why: why.to_owned(),
             at: Instant::now(),

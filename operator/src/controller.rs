@@ -1,4 +1,4 @@
-//! The FlowerCluster controller. Each reconciliation ("pass") is a pipeline: validate → observe →
+//! The FlowerCluster controller. Each reconciliation is a pipeline: validate → observe →
 //! plan → build → apply → act → status. Validation, planning and building are pure.
 
 use std::{any::Any, panic::AssertUnwindSafe, sync::Arc, time::Duration};
@@ -48,12 +48,12 @@ mod measure;
 pub mod metadata;
 pub mod observe;
 mod origin;
-pub mod pass;
 pub mod plan;
 pub mod preview;
 pub(crate) mod protection;
 mod quiet;
 mod quota;
+pub mod reconciliation;
 mod references;
 mod report;
 mod requests;
@@ -69,6 +69,9 @@ pub use self::{
     observe::{observed, pinned, raft_view},
     status::{footprint, health, refused},
 };
+
+#[doc(hidden)]
+pub use reconciliation as pass;
 
 /// A watched FlowerCluster. The guard keeps one malformed object from failing the whole list; that
 /// object's reconciliation rereads it and reports the error.
@@ -219,8 +222,8 @@ async fn reconcile(
         let limit = ctx.settings.pass_limit;
         // All reconciliations share one process, so a panic caused by one object must not stop the
         // others.
-        let pass = AssertUnwindSafe(quiet.reconcile(&ctx, &object)).catch_unwind();
-        let result = match tokio::time::timeout(limit, pass).await {
+        let reconciliation = AssertUnwindSafe(quiet.reconcile(&ctx, &object)).catch_unwind();
+        let result = match tokio::time::timeout(limit, reconciliation).await {
             Ok(ended) => ended.unwrap_or_else(|panic| Err(Error::Panicked(words(&*panic)))),
             Err(_) => Err(Error::TimedOut(limit)),
         };

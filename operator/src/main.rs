@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
-use flower_api::TELL_HEADERS;
+use flower_api::HEADER_LOG_TARGETS;
 use flower_operator::{crd, run};
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::{
@@ -104,7 +104,7 @@ fn logs(format: LogFormat) {
 fn no_headers() -> Targets {
     Targets::new()
         .with_default(LevelFilter::TRACE)
-        .with_targets(TELL_HEADERS.map(|target| (target, LevelFilter::INFO)))
+        .with_targets(HEADER_LOG_TARGETS.map(|target| (target, LevelFilter::INFO)))
 }
 
 #[cfg(test)]

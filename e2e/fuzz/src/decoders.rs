@@ -10,8 +10,8 @@ use flower_engine::{
     js::{self, source_map},
 };
 use flower_store::{
-    ImageError, ImageReader, LogPosition, LogRecord, Payload, Received, Receiving, SimDisk, State,
-    Verified,
+    LogPosition, LogRecord, Payload, Received, Receiving, SimDisk, SnapshotError, SnapshotReader,
+    State, Verified,
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -170,7 +170,7 @@ fn sample_snapshot(format: Option<StorageFormat>) -> Vec<u8> {
     // A copy has no buffered writes, so that a dense one has blocks.
     let copy = Verified::copy_of(state.view(), disk, 1 << 20).unwrap();
     copy.install(&mut state).unwrap();
-    let frames = ImageReader::with_blocks(state.view()).map(|frame| unsealed(&frame.unwrap()));
+    let frames = SnapshotReader::with_blocks(state.view()).map(|frame| unsealed(&frame.unwrap()));
     frames
         .flat_map(|frame| [&frame, FRAME_END].concat())
         .collect()
@@ -185,8 +185,8 @@ fn snapshot(mut input: &[u8]) -> bool {
         match receiving.accept(&sealed(&input[..end])) {
             Ok(Received::More(more)) => receiving = *more,
             Ok(Received::Whole(_)) => return true,
-            Err(ImageError::Refused(_)) => return false,
-            Err(ImageError::Fatal(fatal)) => panic!("bad input stopped the node: {fatal}"),
+            Err(SnapshotError::Refused(_)) => return false,
+            Err(SnapshotError::Fatal(fatal)) => panic!("bad input stopped the node: {fatal}"),
         }
         input = &input[end + FRAME_END.len()..];
     }

@@ -14,6 +14,9 @@ use crate::{
     wire::Problem,
 };
 
+#[doc(hidden)]
+pub use Preconditions as Fence;
+
 /// Paths of the admin API under port 7702. `GET` for identity and report, `POST` otherwise.
 pub mod path {
     /// The node's identity.
@@ -85,7 +88,7 @@ pub mod path {
 /// an older copy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Fence {
+pub struct Preconditions {
     /// The configuration that the caller saw; absent for calls that do not depend on it
     /// (bootstrap, deploy).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -112,7 +115,7 @@ pub struct Fence {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Bootstrap {
     /// Preconditions.
-    pub fence: Fence,
+    pub fence: Preconditions,
     /// The new cluster's identity, saved by the caller beforehand.
     pub cluster: ClusterId,
     /// Group.
@@ -130,7 +133,7 @@ pub struct Bootstrap {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AddLearner {
     /// Preconditions.
-    pub fence: Fence,
+    pub fence: Preconditions,
     /// The new member.
     pub member: MemberId,
     /// Its peer address, `host:port`.
@@ -142,7 +145,7 @@ pub struct AddLearner {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct OfMember {
     /// Preconditions.
-    pub fence: Fence,
+    pub fence: Preconditions,
     /// The member.
     pub member: MemberId,
 }
@@ -152,7 +155,7 @@ pub struct OfMember {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Deploy {
     /// Preconditions.
-    pub fence: Fence,
+    pub fence: Preconditions,
     /// One ES module.
     pub source: String,
     /// The ConfigMap (`namespace/name`) that manages the application. While there is one, manual
@@ -266,9 +269,9 @@ pub struct Done {
 
 /// Error codes, for `Problem::code`.
 pub mod code {
-    /// The fence's configuration is not the current one.
+    /// The configuration in the preconditions is not the current one.
     pub const STALE_CONFIGURATION: &str = "stale-configuration";
-    /// Another application was deployed since the one that the fence names.
+    /// Another application was deployed since the one in the preconditions.
     pub const STALE_DEPLOYMENT: &str = "stale-deployment";
     /// The group has seen a higher generation, or another FlowerCluster owns it.
     pub const STALE_SPEC: &str = "stale-spec";
@@ -354,9 +357,9 @@ pub trait AdminApi: Send + Sync {
     /// Hands leadership to `call.member`.
     async fn transfer(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError>;
     /// Marks the group as having reached its size.
-    async fn formed(&self, at: &Endpoint, fence: &Fence) -> Result<Done, AdminError>;
+    async fn formed(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError>;
     /// Releases the application from its ConfigMap, which allows manual deployments again.
-    async fn release_app(&self, at: &Endpoint, fence: &Fence) -> Result<Done, AdminError>;
+    async fn release_app(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError>;
     /// Makes a bundle active.
     async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError>;
     /// Like [`AdminApi::deploy`], but partitions whose rows do not fit keep their previous version.

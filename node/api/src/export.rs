@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::{
-    admin::Fence,
+    admin::Preconditions,
     ids::{ClusterId, GroupId, Revision},
     manifest::Manifest,
     migrations::Progress,
@@ -210,7 +210,7 @@ pub struct GivenUp {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Import {
     /// Preconditions.
-    pub fence: Fence,
+    pub fence: Preconditions,
     /// The export's checksum, which identifies the import.
     pub import: String,
     /// The step to perform.

@@ -137,7 +137,7 @@ impl PartitionId {
     pub const ROOT: &'static str = "_";
 }
 
-/// Position in a partition's order: drawn at admission, committed in that order, the same
+/// Position in a partition's order: assigned at admission, committed in that order, the same
 /// on every replica; also the version of each record that the mutation wrote.
 #[derive(
     Debug,

@@ -35,6 +35,9 @@ pub mod wire;
 
 pub use ids::{ClusterId, GroupId, MemberId, PartitionId, Revision};
 
+#[doc(hidden)]
+pub use HEADER_LOG_TARGETS as TELL_HEADERS;
+
 /// Log targets whose verbose levels print request headers, and therefore tokens. Nodes and the
 /// operator never log them below `info`, regardless of the configured filter.
-pub const TELL_HEADERS: [&str; 3] = ["h2", "hyper", "hyper_util"];
+pub const HEADER_LOG_TARGETS: [&str; 3] = ["h2", "hyper", "hyper_util"];

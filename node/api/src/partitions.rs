@@ -9,7 +9,7 @@ mod space;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    admin::Fence,
+    admin::Preconditions,
     ids::{GroupId, PartitionId},
     report::{BuildInfo, FailedBuildInfo},
 };
@@ -149,7 +149,7 @@ pub struct GroupAddresses {
 #[serde(deny_unknown_fields)]
 pub struct SetGroups {
     /// Precondition.
-    pub fence: Fence,
+    pub fence: Preconditions,
     /// All groups, numbered from 0. Only [`Shrink`] removes a registered group.
     pub groups: Vec<GroupAddresses>,
 }

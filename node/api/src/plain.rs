@@ -29,7 +29,7 @@ pub fn value(json: &str) -> serde_json::Result<Value> {
 /// # Errors
 /// As [`value`], and when there are more.
 pub fn value_within(json: &str, most: usize) -> serde_json::Result<Value> {
-    read(json, Any(&Room::new(most)))
+    read(json, Any(&ValueBudget::new(most)))
 }
 
 /// Parses a call's arguments. They may have [`ARGS_VALUES`] values, or more if the text is long
@@ -46,7 +46,7 @@ pub fn arguments(json: &str) -> serde_json::Result<Value> {
 /// # Errors
 /// As [`value`], and for anything else.
 pub fn object(json: &str) -> serde_json::Result<Map<String, Value>> {
-    read(json, Fields(&Room::new(usize::MAX)))
+    read(json, Fields(&ValueBudget::new(usize::MAX)))
 }
 
 /// Deserializes an optional field of any type, for `#[serde(default, deserialize_with = …)]`.
@@ -54,13 +54,15 @@ pub fn object(json: &str) -> serde_json::Result<Map<String, Value>> {
 /// # Errors
 /// Those of the deserializer.
 pub fn field<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Value>, D::Error> {
-    struct One(Value);
-    impl<'de> Deserialize<'de> for One {
+    struct SingleValue(Value);
+    impl<'de> Deserialize<'de> for SingleValue {
         fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-            Any(&Room::new(usize::MAX)).deserialize(from).map(Self)
+            Any(&ValueBudget::new(usize::MAX))
+                .deserialize(from)
+                .map(Self)
         }
     }
-    Ok(Option::<One>::deserialize(from)?.map(|one| one.0))
+    Ok(Option::<SingleValue>::deserialize(from)?.map(|one| one.0))
 }
 
 fn read<'de, S: DeserializeSeed<'de>>(json: &'de str, seed: S) -> serde_json::Result<S::Value> {
@@ -71,12 +73,12 @@ fn read<'de, S: DeserializeSeed<'de>>(json: &'de str, seed: S) -> serde_json::Re
 }
 
 /// The remaining number of values allowed.
-struct Room {
+struct ValueBudget {
     most: usize,
     left: Cell<usize>,
 }
 
-impl Room {
+impl ValueBudget {
     fn new(most: usize) -> Self {
         let left = Cell::new(most);
         Self { most, left }
@@ -93,7 +95,7 @@ impl Room {
 }
 
 #[derive(Clone, Copy)]
-struct Any<'a>(&'a Room);
+struct Any<'a>(&'a ValueBudget);
 
 impl<'de> DeserializeSeed<'de> for Any<'_> {
     type Value = Value;
@@ -152,7 +154,7 @@ impl<'de> Visitor<'de> for Any<'_> {
     }
 }
 
-struct Fields<'a>(&'a Room);
+struct Fields<'a>(&'a ValueBudget);
 
 impl<'de> DeserializeSeed<'de> for Fields<'_> {
     type Value = Map<String, Value>;

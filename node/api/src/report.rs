@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{ClusterId, GroupId, MemberId, Revision};
 use crate::staging::StageState;
 
+#[doc(hidden)]
+pub use SnapshotProgress as ImageProgress;
+
 /// Life cycle of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -155,13 +158,13 @@ pub struct FollowerLag {
     pub contact_ms: Option<u64>,
     /// The snapshot being sent to this member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub image: Option<ImageProgress>,
+    pub image: Option<SnapshotProgress>,
 }
 
 /// The progress of a snapshot transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ImageProgress {
+pub struct SnapshotProgress {
     /// Bytes sent so far.
     pub sent_bytes: u64,
     /// The estimated total size.

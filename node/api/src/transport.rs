@@ -6,8 +6,8 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     admin::{
-        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence, Fork,
-        OfMember, path,
+        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fork,
+        OfMember, Preconditions, path,
     },
     backup::{
         self, Job, Restore, TakeBackup,
@@ -24,7 +24,7 @@ const SHOWN: usize = 200;
 
 /// A request's timeout class. The transport chooses the durations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Patience {
+pub enum TimeoutClass {
     /// A read, which a healthy node serves at once.
     Read,
     /// A change waits for a commit.
@@ -41,7 +41,7 @@ pub struct AdminRequest {
     /// The JSON body of a `POST`; `None` for a `GET`.
     pub body: Option<Vec<u8>>,
     /// The timeout class.
-    pub patience: Patience,
+    pub patience: TimeoutClass,
 }
 
 impl AdminRequest {
@@ -50,16 +50,16 @@ impl AdminRequest {
         Self {
             path,
             body: None,
-            patience: Patience::Read,
+            patience: TimeoutClass::Read,
         }
     }
 
     /// A `POST` request without parameters.
-    pub fn post(path: &'static str, patience: Patience) -> Self {
+    pub fn post(path: &'static str, timeout_class: TimeoutClass) -> Self {
         Self {
             path,
             body: Some(Vec::new()),
-            patience,
+            patience: timeout_class,
         }
     }
 
@@ -70,14 +70,14 @@ impl AdminRequest {
     pub fn with(
         at: &Endpoint,
         path: &'static str,
-        patience: Patience,
+        timeout_class: TimeoutClass,
         call: &impl Serialize,
     ) -> Result<Self, AdminError> {
         let body = serde_json::to_vec(call).map_err(|error| garbled(at, error.to_string()))?;
         Ok(Self {
             path,
             body: Some(body),
-            patience,
+            patience: timeout_class,
         })
     }
 }
@@ -92,7 +92,7 @@ pub struct AdminResponse {
 }
 
 #[doc(hidden)]
-pub use AdminResponse as AdminAnswer;
+pub use self::{AdminResponse as AdminAnswer, TimeoutClass as Patience};
 
 impl AdminResponse {
     /// The body of a successful response.
@@ -146,7 +146,7 @@ pub trait AdminTransport: Send + Sync {
     ) -> Result<AdminResponse, AdminError>;
 }
 
-async fn ask<T: DeserializeOwned>(
+async fn get_json<T: DeserializeOwned>(
     over: &(impl AdminTransport + ?Sized),
     at: &Endpoint,
     path: &'static str,
@@ -156,124 +156,138 @@ async fn ask<T: DeserializeOwned>(
         .decoded(at)
 }
 
-async fn tell<T: DeserializeOwned>(
+async fn post_json<T: DeserializeOwned>(
     over: &(impl AdminTransport + ?Sized),
     at: &Endpoint,
     path: &'static str,
-    patience: Patience,
+    timeout_class: TimeoutClass,
     call: &(impl Serialize + Sync),
 ) -> Result<T, AdminError> {
-    let request = AdminRequest::with(at, path, patience, call)?;
+    let request = AdminRequest::with(at, path, timeout_class, call)?;
     over.exchange(at, request).await?.decoded(at)
 }
 
 #[async_trait]
 impl<O: AdminTransport + ?Sized> AdminApi for O {
     async fn identity(&self, at: &Endpoint) -> Result<Identity, AdminError> {
-        ask(self, at, path::IDENTITY).await
+        get_json(self, at, path::IDENTITY).await
     }
     async fn report(&self, at: &Endpoint) -> Result<Report, AdminError> {
-        ask(self, at, path::REPORT).await
+        get_json(self, at, path::REPORT).await
     }
     async fn bootstrap(&self, at: &Endpoint, call: &Bootstrap) -> Result<Done, AdminError> {
-        tell(self, at, path::BOOTSTRAP, Patience::Change, call).await
+        post_json(self, at, path::BOOTSTRAP, TimeoutClass::Change, call).await
     }
     async fn add_learner(&self, at: &Endpoint, call: &AddLearner) -> Result<Done, AdminError> {
-        tell(self, at, path::ADD_LEARNER, Patience::Change, call).await
+        post_json(self, at, path::ADD_LEARNER, TimeoutClass::Change, call).await
     }
     async fn promote(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
-        tell(self, at, path::PROMOTE, Patience::Change, call).await
+        post_json(self, at, path::PROMOTE, TimeoutClass::Change, call).await
     }
     async fn remove(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
-        tell(self, at, path::REMOVE, Patience::Change, call).await
+        post_json(self, at, path::REMOVE, TimeoutClass::Change, call).await
     }
     async fn transfer(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
-        tell(self, at, path::TRANSFER, Patience::Change, call).await
+        post_json(self, at, path::TRANSFER, TimeoutClass::Change, call).await
     }
-    async fn formed(&self, at: &Endpoint, fence: &Fence) -> Result<Done, AdminError> {
-        tell(self, at, path::FORMED, Patience::Change, fence).await
+    async fn formed(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError> {
+        post_json(self, at, path::FORMED, TimeoutClass::Change, fence).await
     }
-    async fn release_app(&self, at: &Endpoint, fence: &Fence) -> Result<Done, AdminError> {
-        tell(self, at, path::RELEASE_APP, Patience::Change, fence).await
+    async fn release_app(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError> {
+        post_json(self, at, path::RELEASE_APP, TimeoutClass::Change, fence).await
     }
     async fn fork(&self, at: &Endpoint, call: &Fork) -> Result<Done, AdminError> {
-        tell(self, at, path::FORK, Patience::Change, call).await
+        post_json(self, at, path::FORK, TimeoutClass::Change, call).await
     }
     async fn catch_up(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
-        tell(self, at, path::CATCH_UP, Patience::Change, call).await
+        post_json(self, at, path::CATCH_UP, TimeoutClass::Change, call).await
     }
     async fn compact(&self, at: &Endpoint, call: &Compact) -> Result<Done, AdminError> {
-        tell(self, at, path::COMPACT, Patience::Change, call).await
+        post_json(self, at, path::COMPACT, TimeoutClass::Change, call).await
     }
     async fn scrub(
         &self,
         at: &Endpoint,
         call: &crate::integrity::Scrub,
     ) -> Result<Done, AdminError> {
-        tell(self, at, path::SCRUB, Patience::Change, call).await
+        post_json(self, at, path::SCRUB, TimeoutClass::Change, call).await
     }
     async fn tune(&self, at: &Endpoint, call: &Tune) -> Result<Done, AdminError> {
-        tell(self, at, path::TUNE, Patience::Change, call).await
+        post_json(self, at, path::TUNE, TimeoutClass::Change, call).await
     }
     async fn lower_memory(&self, at: &Endpoint, call: &LowerMemory) -> Result<Done, AdminError> {
-        tell(self, at, path::LOWER_MEMORY, Patience::Change, call).await
+        post_json(self, at, path::LOWER_MEMORY, TimeoutClass::Change, call).await
     }
 
     async fn set_groups(&self, at: &Endpoint, call: &SetGroups) -> Result<Done, AdminError> {
-        tell(self, at, partitions::path::GROUPS, Patience::Change, call).await
+        post_json(
+            self,
+            at,
+            partitions::path::GROUPS,
+            TimeoutClass::Change,
+            call,
+        )
+        .await
     }
     async fn backup(&self, at: &Endpoint, call: &TakeBackup) -> Result<Job, AdminError> {
-        tell(self, at, backup::path::BACKUP, Patience::Change, call).await
+        post_json(self, at, backup::path::BACKUP, TimeoutClass::Change, call).await
     }
     async fn pin_snapshot(
         &self,
         at: &Endpoint,
         call: &backup::kept::PinSnapshot,
     ) -> Result<Job, AdminError> {
-        tell(self, at, backup::path::PIN, Patience::Change, call).await
+        post_json(self, at, backup::path::PIN, TimeoutClass::Change, call).await
     }
     async fn set_schedules(
         &self,
         at: &Endpoint,
         call: &backup::Schedules,
     ) -> Result<Done, AdminError> {
-        tell(self, at, backup::path::SCHEDULES, Patience::Change, call).await
+        post_json(
+            self,
+            at,
+            backup::path::SCHEDULES,
+            TimeoutClass::Change,
+            call,
+        )
+        .await
     }
     async fn restore(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
-        tell(self, at, backup::path::RESTORE, Patience::Change, call).await
+        post_json(self, at, backup::path::RESTORE, TimeoutClass::Change, call).await
     }
     async fn rejoin(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
-        tell(self, at, backup::path::REJOIN, Patience::Change, call).await
+        post_json(self, at, backup::path::REJOIN, TimeoutClass::Change, call).await
     }
     async fn archives(
         &self,
         at: &Endpoint,
         call: &backup::ListArchives,
     ) -> Result<backup::Archives, AdminError> {
-        tell(self, at, backup::path::ARCHIVES, Patience::Change, call).await
+        post_json(self, at, backup::path::ARCHIVES, TimeoutClass::Change, call).await
     }
     async fn follow(&self, at: &Endpoint, call: &Follow) -> Result<FollowerStatus, AdminError> {
-        tell(self, at, backup::path::FOLLOW, Patience::Read, call).await
+        post_json(self, at, backup::path::FOLLOW, TimeoutClass::Read, call).await
     }
     async fn promote_standby(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
-        tell(
+        post_json(
             self,
             at,
             backup::path::PROMOTE_STANDBY,
-            Patience::Change,
+            TimeoutClass::Change,
             call,
         )
         .await
     }
     async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
-        tell(self, at, path::DEPLOY, Patience::Long, call).await
+        post_json(self, at, path::DEPLOY, TimeoutClass::Long, call).await
     }
     async fn deploy_partial(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
-        tell(
+        post_json(
             self,
             at,
             partitions::path::DEPLOY_PARTIAL,
-            Patience::Long,
+            TimeoutClass::Long,
             call,
         )
         .await
@@ -284,7 +298,7 @@ impl<O: AdminTransport + ?Sized> AdminApi for O {
 mod tests {
     use super::*;
 
-    fn answer(status: u16, body: &str) -> AdminResponse {
+    fn new_response(status: u16, body: &str) -> AdminResponse {
         AdminResponse {
             status,
             body: body.into(),
@@ -294,16 +308,16 @@ mod tests {
     #[test]
     fn distinguishes_rejections_from_malformed_responses() {
         let at = Endpoint("http://h:1".into());
-        let done = answer(200, r#"{"configuration":null}"#).decoded::<Done>(&at);
+        let done = new_response(200, r#"{"configuration":null}"#).decoded::<Done>(&at);
         assert!(done.is_ok(), "{done:?}");
         let problem = Problem::new(409, "stale-configuration", "Stale", "planned long ago");
         let text = serde_json::to_string(&problem).unwrap();
-        let refused = answer(409, &text).decoded::<Done>(&at).unwrap_err();
+        let refused = new_response(409, &text).decoded::<Done>(&at).unwrap_err();
         assert_eq!(refused.code(), Some("stale-configuration"));
-        let page = answer(502, "<html>").accepted(&at).unwrap_err();
+        let page = new_response(502, "<html>").accepted(&at).unwrap_err();
         assert!(matches!(page, AdminError::Garbled { .. }), "{page}");
         assert!(page.to_string().contains("502"), "{page}");
-        let short = answer(200, "{").decoded::<Done>(&at).unwrap_err();
+        let short = new_response(200, "{").decoded::<Done>(&at).unwrap_err();
         assert!(matches!(short, AdminError::Garbled { .. }), "{short}");
     }
 }

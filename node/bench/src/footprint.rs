@@ -7,10 +7,10 @@ use flower_engine::Space;
 
 use crate::{
     alloc::live_bytes,
+    database::{Caches, Database, micros},
     machine, ops, reads,
     run::{BESIDE, Class, Heap, Mutation, Run, Start, Work, percentile, sorted},
     sizes::{each, samples, sizes},
-    world::{Caches, World, micros},
 };
 
 /// Orders per mutation while seeding.
@@ -33,21 +33,21 @@ const USUAL: Caches = Caches {
 /// Starts of each kind. The one with the median first mutation is reported.
 const STARTS: usize = 5;
 
-fn seed(world: &mut World, orders: u64, say: &dyn Fn(&str)) -> Result<(f64, f64)> {
-    world.deploy()?;
+fn seed(db: &mut Database, orders: u64, log: &dyn Fn(&str)) -> Result<(f64, f64)> {
+    db.deploy()?;
     let mut took = Vec::new();
     let mut from = 0;
     while from < orders {
         let count = BATCH.min(orders - from);
         let args = format!(r#"{{"from":{from},"count":{count}}}"#);
-        let done = world.mutate("seed", &args)?;
+        let done = db.mutate("seed", &args)?;
         took.push((done.evaluate_us + done.apply_us) / 1e3);
         from += count;
         if from.is_multiple_of(50 * BATCH) {
-            say(&format!("seeded {from} of {orders} orders"));
+            log(&format!("seeded {from} of {orders} orders"));
         }
     }
-    world.checkpoint()?;
+    db.checkpoint()?;
     let eighth = (took.len() / 8).max(1);
     let median = |part: &[f64]| percentile(&sorted(part.to_vec()), 50);
     Ok((
@@ -61,45 +61,45 @@ fn seed(world: &mut World, orders: u64, say: &dyn Fn(&str)) -> Result<(f64, f64)
 /// # Errors
 /// If the directory cannot be used.
 pub fn fixed(dir: &Path, orders: u64) -> Result<(Vec<Class>, Vec<Work>)> {
-    let mut world = World::open(dir, ROOMY)?;
-    seed(&mut world, orders, &|_| ())?;
-    let sizes = sizes(&*world.view())?;
+    let mut db = Database::open(dir, ROOMY)?;
+    seed(&mut db, orders, &|_| ())?;
+    let sizes = sizes(&*db.view())?;
     let work = ops::work(ops::Side {
-        world: &mut world,
+        db: &mut db,
         orders,
         next: orders,
     })?;
     Ok((sizes, work))
 }
 
-/// Runs the whole benchmark in an empty directory, and reports progress to `say`.
+/// Runs the whole benchmark in an empty directory, and reports progress to `log`.
 ///
 /// # Errors
 /// If the directory cannot be used.
-pub fn footprint(dir: &Path, orders: u64, say: &dyn Fn(&str)) -> Result<Run> {
-    say("seeding");
-    let mut world = World::open(dir, ROOMY)?;
-    let seeding_ms = seed(&mut world, orders, say)?;
-    let sizes = sizes(&*world.view())?;
-    let file_bytes = world.state.stats().file_bytes;
+pub fn footprint(dir: &Path, orders: u64, log: &dyn Fn(&str)) -> Result<Run> {
+    log("seeding");
+    let mut db = Database::open(dir, ROOMY)?;
+    let seeding_ms = seed(&mut db, orders, log)?;
+    let sizes = sizes(&*db.view())?;
+    let file_bytes = db.state.stats().file_bytes;
     let work = ops::work(ops::Side {
-        world: &mut world,
+        db: &mut db,
         orders,
         next: orders,
     })?;
-    let spread = samples(&*world.view(), orders, 2 * STARTS as u64)?;
-    world.close(false)?;
+    let spread = samples(&*db.view(), orders, 2 * STARTS as u64)?;
+    db.close(false)?;
 
-    say("measuring the heap");
+    log("measuring the heap");
     let mut heap = heap(dir)?;
-    say("starting");
+    log("starting");
     let mut starts = Vec::new();
     for kind in ["cold", "warm"] {
         starts.push(start(dir, &spread, kind)?);
     }
-    say("mutating single orders");
+    log("mutating single orders");
     let (mutations, beside) = mutations(dir, orders)?;
-    say("reading");
+    log("reading");
     let (reads, map) = reads::reads(dir)?;
     heap.map = map;
     Ok(Run {
@@ -122,14 +122,14 @@ pub fn footprint(dir: &Path, orders: u64, say: &dyn Fn(&str)) -> Result<Run> {
 /// Measures single-order mutations: first with all pages cached, alternating with a small database,
 /// and then with a typical node's caches.
 fn mutations(dir: &Path, orders: u64) -> Result<(Vec<Mutation>, Vec<Mutation>)> {
-    let mut world = filled(dir, ROOMY)?;
+    let mut db = filled(dir, ROOMY)?;
     let mut sides = vec![ops::Side {
-        world: &mut world,
+        db: &mut db,
         orders,
         next: 2 * orders,
     }];
     let folder = tempfile::tempdir_in(dir)?;
-    let mut small = World::open(folder.path(), ROOMY)?;
+    let mut small = Database::open(folder.path(), ROOMY)?;
     if orders > BESIDE {
         seed(&mut small, BESIDE, &|_| ())?;
         // Reopen it, because seeding left all its values cached, unlike those of the large
@@ -137,7 +137,7 @@ fn mutations(dir: &Path, orders: u64) -> Result<(Vec<Mutation>, Vec<Mutation>)> 
         small.close(false)?;
         small = filled(folder.path(), ROOMY)?;
         sides.push(ops::Side {
-            world: &mut small,
+            db: &mut small,
             orders: BESIDE,
             next: BESIDE,
         });
@@ -149,36 +149,36 @@ fn mutations(dir: &Path, orders: u64) -> Result<(Vec<Mutation>, Vec<Mutation>)> 
     );
     small.close(false)?;
     folder.close()?;
-    world.close(false)?;
-    let mut world = filled(dir, USUAL)?;
+    db.close(false)?;
+    let mut db = filled(dir, USUAL)?;
     let side = ops::Side {
-        world: &mut world,
+        db: &mut db,
         orders,
         next: 3 * orders,
     };
     mutations.extend(ops::mutations(&mut [side], USUAL.page_mib)?.concat());
-    world.close(false)?;
+    db.close(false)?;
     Ok((mutations, beside))
 }
 
 /// Opens a database and warms its caches.
-fn filled(dir: &Path, caches: Caches) -> Result<World> {
-    let mut world = World::open(dir, caches)?;
-    world.load()?;
+fn filled(dir: &Path, caches: Caches) -> Result<Database> {
+    let mut db = Database::open(dir, caches)?;
+    db.load()?;
     for space in Space::ALL {
-        each(&*world.view(), space, &mut |_, _| ())?;
+        each(&*db.view(), space, &mut |_, _| ())?;
     }
-    Ok(world)
+    Ok(db)
 }
 
 fn heap(dir: &Path) -> Result<Heap> {
     let before = live_bytes();
-    let mut world = World::open(dir, TIGHT)?;
+    let mut db = Database::open(dir, TIGHT)?;
     let opened = live_bytes() - before;
-    let opened_pages = Some(world.state.stats().page_cache.bytes);
-    world.load()?;
+    let opened_pages = Some(db.state.stats().page_cache.bytes);
+    db.load()?;
     let loaded = live_bytes() - before;
-    let view = world.view();
+    let view = db.view();
     for space in Space::ALL {
         let mut keys = Vec::new();
         let get = |keys: &mut Vec<Vec<u8>>| {
@@ -197,9 +197,9 @@ fn heap(dir: &Path) -> Result<Heap> {
     }
     drop(view);
     let all = live_bytes() - before;
-    let stats = world.state.stats();
+    let stats = db.state.stats();
     let (page_cache, value_cache) = (stats.page_cache.bytes, stats.value_cache.bytes);
-    world.close(false)?;
+    db.close(false)?;
     Ok(Heap {
         opened,
         opened_pages,
@@ -218,19 +218,19 @@ fn start(dir: &Path, spread: &[(String, String)], kind: &str) -> Result<Start> {
     let cold = kind == "cold";
     let mine = spread.iter().skip(if cold { 0 } else { STARTS });
     for (n, (line, order)) in mine.take(STARTS).enumerate() {
-        World::open(dir, USUAL)?.close(cold)?;
+        Database::open(dir, USUAL)?.close(cold)?;
         let begun = Instant::now();
-        let mut world = World::open(dir, USUAL)?;
+        let mut db = Database::open(dir, USUAL)?;
         let open_ms = micros(begun) / 1e3;
         let begun = Instant::now();
-        world.load()?;
+        db.load()?;
         let load_ms = micros(begun) / 1e3;
-        world.lead()?;
+        db.lead()?;
         let begun = Instant::now();
-        world.query("totalOf", &format!(r#"{{"order":"{order}"}}"#))?;
+        db.query("totalOf", &format!(r#"{{"order":"{order}"}}"#))?;
         let query_ms = micros(begun) / 1e3;
         let args = format!(r#"{{"line":"{line}","qty":{}}}"#, 901 + n);
-        let done = world.mutate("update", &args)?;
+        let done = db.mutate("update", &args)?;
         let mutation_ms = (done.evaluate_us + done.apply_us) / 1e3;
         all.push(Start {
             kind: kind.to_owned(),
@@ -239,7 +239,7 @@ fn start(dir: &Path, spread: &[(String, String)], kind: &str) -> Result<Start> {
             query_ms,
             mutation_ms,
         });
-        world.close(false)?;
+        db.close(false)?;
     }
     all.sort_by(|a, b| a.mutation_ms.total_cmp(&b.mutation_ms));
     let middle = all.len() / 2;

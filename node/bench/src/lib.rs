@@ -2,6 +2,7 @@
 //! disk space, heap and time. Nothing here is part of a node.
 
 pub mod alloc;
+mod database;
 pub mod footprint;
 mod machine;
 mod ops;
@@ -9,4 +10,3 @@ pub mod page;
 mod reads;
 pub mod run;
 mod sizes;
-mod world;

@@ -58,8 +58,8 @@ fn main() -> Result<()> {
                 Some(dir) => tempfile::tempdir_in(dir)?,
                 None => tempfile::tempdir()?,
             };
-            let say = |what: &str| eprintln!("{what}");
-            let run = footprint::footprint(dir.path(), orders.max(1), &say)?;
+            let log = |what: &str| eprintln!("{what}");
+            let run = footprint::footprint(dir.path(), orders.max(1), &log)?;
             match output {
                 Output::Text => println!("{}", page::page(&[run])),
                 Output::Json => println!("{}", serde_json::to_string_pretty(&run)?),

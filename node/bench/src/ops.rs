@@ -3,9 +3,9 @@
 use anyhow::Result;
 
 use crate::{
+    database::{Database, MutationCost},
     run::{Mutation, Work, percentile, sorted},
     sizes::samples,
-    world::{Done, World},
 };
 
 /// Number of orders to update, and likewise to delete and to create.
@@ -16,12 +16,12 @@ const WARM_UP: usize = 50;
 /// The samples for one kind of mutation.
 struct Kind {
     name: &'static str,
-    done: Vec<Done>,
+    done: Vec<MutationCost>,
 }
 
 /// A database under test.
 pub(crate) struct Side<'a> {
-    pub world: &'a mut World,
+    pub db: &'a mut Database,
     pub orders: u64,
     /// The number of the next order.
     pub next: u64,
@@ -33,7 +33,7 @@ fn all(sides: &mut [Side], count: u64) -> Result<Vec<[Kind; 3]>> {
     let mut spreads = Vec::new();
     let mut kinds = Vec::new();
     for side in sides.iter() {
-        let mut spread = samples(&*side.world.view(), side.orders, count)?;
+        let mut spread = samples(&*side.db.view(), side.orders, count)?;
         // Neighboring keys share pages, so visit them out of key order.
         let half = spread.split_off(spread.len() / 2);
         let mixed = half.into_iter().zip(spread).flat_map(|(a, b)| [a, b]);
@@ -54,7 +54,7 @@ fn all(sides: &mut [Side], count: u64) -> Result<Vec<[Kind; 3]>> {
                     _ => format!(r#"{{"order":"{order}"}}"#),
                 };
                 side.next += u64::from(what == "create");
-                kinds[kind].done.push(side.world.mutate(what, &args)?);
+                kinds[kind].done.push(side.db.mutate(what, &args)?);
             }
         }
         Ok(())
@@ -69,7 +69,7 @@ fn all(sides: &mut [Side], count: u64) -> Result<Vec<[Kind; 3]>> {
 pub(crate) fn work(side: Side) -> Result<Vec<Work>> {
     let kinds = all(&mut [side], 50)?;
     let work = kinds.iter().flatten().map(|kind| {
-        let mean = |of: fn(&Done) -> u64| {
+        let mean = |of: fn(&MutationCost) -> u64| {
             let sum: u64 = kind.done.iter().map(of).sum();
             (sum as f64 / kind.done.len() as f64 * 10.0).round() / 10.0
         };
@@ -89,7 +89,7 @@ pub(crate) fn mutations(sides: &mut [Side], page_cache_mib: u64) -> Result<Vec<V
     let databases = all(sides, SAMPLES + WARM_UP as u64)?;
     let reported = |kind: &Kind| {
         let done = kind.done.get(WARM_UP..).unwrap_or(&kind.done);
-        let of = |of: fn(&Done) -> f64| sorted(done.iter().map(of).collect());
+        let of = |of: fn(&MutationCost) -> f64| sorted(done.iter().map(of).collect());
         let whole = of(|d| d.evaluate_us + d.apply_us);
         Mutation {
             mutation: kind.name.to_owned(),

@@ -8,9 +8,9 @@ use flower_engine::{Space, View};
 
 use crate::{
     alloc::live_bytes,
+    database::{Caches, Database, processor_us},
     run::Reads,
     sizes::each,
-    world::{Caches, World, processor_us},
 };
 
 /// Number of sampled keys, and of reads.
@@ -20,9 +20,9 @@ const KEYS: usize = 200_000;
 const CACHES: [(u64, u64); 5] = [(4, 0), (64, 0), (2_048, 0), (64, 64), (64, 1_024)];
 
 /// A random generator that gives the same sequence on every platform.
-struct Chance(u64);
+struct SeededRng(u64);
 
-impl Chance {
+impl SeededRng {
     fn below(&mut self, bound: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -33,17 +33,17 @@ impl Chance {
 
 /// A uniform sample of up to [`KEYS`] row and cell keys, in random order.
 fn sample(view: &dyn View) -> Result<Vec<Vec<u8>>> {
-    let (mut chance, mut seen, mut keys) = (Chance(0x9e37_79b9), 0, Vec::new());
+    let (mut rng, mut seen, mut keys) = (SeededRng(0x9e37_79b9), 0, Vec::new());
     each(view, Space::Data, &mut |key, _| {
         seen += 1;
         if keys.len() < KEYS {
             keys.push(key.to_vec());
-        } else if let Some(kept) = keys.get_mut(chance.below(seen)) {
+        } else if let Some(kept) = keys.get_mut(rng.below(seen)) {
             *kept = key.to_vec();
         }
     })?;
     for at in (1..keys.len()).rev() {
-        keys.swap(at, chance.below(at + 1));
+        keys.swap(at, rng.below(at + 1));
     }
     Ok(keys)
 }
@@ -75,14 +75,14 @@ pub(crate) fn reads(dir: &Path) -> Result<(Vec<Reads>, i64)> {
     let mut out = Vec::new();
     let mut keys = Vec::new();
     for (page_mib, value_mib) in CACHES {
-        let world = World::open(
+        let db = Database::open(
             dir,
             Caches {
                 page_mib,
                 value_mib,
             },
         )?;
-        let view = world.view();
+        let view = db.view();
         if keys.is_empty() {
             keys = sample(&*view)?;
         }
@@ -90,7 +90,7 @@ pub(crate) fn reads(dir: &Path) -> Result<(Vec<Reads>, i64)> {
         let from = name(page_mib, value_mib);
         out.push(Reads { from, ns });
     }
-    let world = World::open(
+    let db = Database::open(
         dir,
         Caches {
             page_mib: 4,
@@ -102,7 +102,7 @@ pub(crate) fn reads(dir: &Path) -> Result<(Vec<Reads>, i64)> {
     let mut rest = Vec::<BTreeMap<Vec<u8>, Bytes>>::new();
     for space in Space::ALL {
         let mut of = BTreeMap::new();
-        each(&*world.view(), space, &mut |key, value| {
+        each(&*db.view(), space, &mut |key, value| {
             of.insert(key.to_vec(), Bytes::copy_from_slice(value));
         })?;
         match space {
@@ -110,7 +110,7 @@ pub(crate) fn reads(dir: &Path) -> Result<(Vec<Reads>, i64)> {
             _ => rest.push(of),
         }
     }
-    let cache = world.state.stats().page_cache.bytes;
+    let cache = db.state.stats().page_cache.bytes;
     let heap = live_bytes() - before - cache as i64;
     let ns = timed(&keys, |key| Ok(map.get(key).is_some_and(|v| !v.is_empty())))?;
     let from = "a map of keys and values in memory".to_owned();

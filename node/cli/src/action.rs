@@ -13,7 +13,7 @@ use super::{
     client::NoAnswer,
     partition::Scope,
     print,
-    progress::showing,
+    progress::with_spinner,
 };
 
 #[derive(Debug, Args)]
@@ -37,7 +37,7 @@ pub(super) async fn action(args: ActionArgs, output: Output) -> Result<(), Failu
     let lost = |why: String| {
         Failure::uncertain(format!("{why}; the action may have run, wholly or in part"))
     };
-    let response = match showing(&format!("running {}", args.name), sent).await {
+    let response = match with_spinner(&format!("running {}", args.name), sent).await {
         Ok(response) => response,
         Err(why @ NoAnswer::Lost { .. }) => return Err(lost(why.to_string())),
         Err(why) => return Err(why.into()),

@@ -11,7 +11,7 @@ use flower_api::{
     export::{Import, Imported},
     logs,
     partitions::path::scoped,
-    transport::{AdminRequest, AdminResponse, AdminTransport, Patience},
+    transport::{AdminRequest, AdminResponse, AdminTransport, TimeoutClass},
     wire::ReadClass,
 };
 use flower_engine::{deploy::Inputs, partition::Partition};
@@ -27,11 +27,11 @@ const CHANGE_LIMIT: Duration = Duration::from_secs(15);
 const LONG_LIMIT: Duration = Duration::from_secs(60);
 
 /// A call's timeout, shared by the CLI and the simulator.
-pub fn limit(patience: Patience) -> Duration {
-    match patience {
-        Patience::Read => READ_LIMIT,
-        Patience::Change => CHANGE_LIMIT,
-        Patience::Long => LONG_LIMIT,
+pub fn limit(timeout_class: TimeoutClass) -> Duration {
+    match timeout_class {
+        TimeoutClass::Read => READ_LIMIT,
+        TimeoutClass::Change => CHANGE_LIMIT,
+        TimeoutClass::Long => LONG_LIMIT,
     }
 }
 
@@ -134,7 +134,7 @@ impl AdminClient {
         at: &Endpoint,
         ask: &AskCell,
     ) -> Result<CellExplained, AdminError> {
-        let request = AdminRequest::with(at, path::EXPLAIN_CELL, Patience::Long, ask)?;
+        let request = AdminRequest::with(at, path::EXPLAIN_CELL, TimeoutClass::Long, ask)?;
         self.exchange(at, request).await?.decoded(at)
     }
 
@@ -147,7 +147,7 @@ impl AdminClient {
         at: &Endpoint,
         ask: &AskQuery,
     ) -> Result<QueryExplained, AdminError> {
-        let request = AdminRequest::with(at, path::EXPLAIN_QUERY, Patience::Long, ask)?;
+        let request = AdminRequest::with(at, path::EXPLAIN_QUERY, TimeoutClass::Long, ask)?;
         self.exchange(at, request).await?.decoded(at)
     }
 
@@ -177,7 +177,7 @@ impl AdminClient {
         let opened = api.open(Method::GET, &path, &[], Bytes::new(), LONG_LIMIT);
         match opened.await.map_err(|why| unreachable(at, why))? {
             Ok(chunks) => Ok(chunks),
-            Err(answer) => Err(whole(answer).refusal(at)),
+            Err(response) => Err(whole(response).refusal(at)),
         }
     }
 
@@ -191,7 +191,7 @@ impl AdminClient {
         call: &Import,
         lines: &str,
     ) -> Result<Imported, AdminError> {
-        let mut request = AdminRequest::with(at, path::IMPORT, Patience::Long, call)?;
+        let mut request = AdminRequest::with(at, path::IMPORT, TimeoutClass::Long, call)?;
         if let Some(body) = &mut request.body {
             body.push(b'\n');
             body.extend_from_slice(lines.as_bytes());
@@ -204,7 +204,7 @@ impl AdminClient {
     /// # Errors
     /// See [`AdminError`].
     pub async fn checkpoint(&self, at: &Endpoint) -> Result<(), AdminError> {
-        let request = AdminRequest::post(path::CHECKPOINT, Patience::Change);
+        let request = AdminRequest::post(path::CHECKPOINT, TimeoutClass::Change);
         self.exchange(at, request).await?.accepted(at).map(drop)
     }
 
@@ -215,7 +215,7 @@ impl AdminClient {
     pub async fn survey(&self, at: &Endpoint) -> Result<Survey, AdminError> {
         let mut request = AdminRequest::get(path::RECOVERY);
         // The node asks the other members first.
-        request.patience = Patience::Change;
+        request.patience = TimeoutClass::Change;
         self.exchange(at, request).await?.decoded(at)
     }
 
@@ -224,7 +224,7 @@ impl AdminClient {
     /// # Errors
     /// See [`AdminError`].
     pub async fn recover(&self, at: &Endpoint, call: &Recover) -> Result<Done, AdminError> {
-        let request = AdminRequest::with(at, path::RECOVER, Patience::Change, call)?;
+        let request = AdminRequest::with(at, path::RECOVER, TimeoutClass::Change, call)?;
         self.exchange(at, request).await?.decoded(at)
     }
 
@@ -233,7 +233,7 @@ impl AdminClient {
     /// # Errors
     /// See [`AdminError`].
     pub async fn prepare_stop(&self, at: &Endpoint) -> Result<(), AdminError> {
-        let request = AdminRequest::post(path::PREPARE_STOP, Patience::Long);
+        let request = AdminRequest::post(path::PREPARE_STOP, TimeoutClass::Long);
         self.exchange(at, request).await?.accepted(at).map(drop)
     }
 
@@ -268,10 +268,10 @@ impl AdminTransport for AdminClient {
     }
 }
 
-fn whole(answer: BufferedResponse) -> AdminResponse {
+fn whole(response: BufferedResponse) -> AdminResponse {
     AdminResponse {
-        status: answer.status.as_u16(),
-        body: answer.body.into(),
+        status: response.status.as_u16(),
+        body: response.body.into(),
     }
 }
 

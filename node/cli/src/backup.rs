@@ -14,7 +14,7 @@ use flower_api::{
         Job, Phase, Snapshot, Source, TakeBackup, Window, encryption::NeededKey, kept::KeptSnapshot,
     },
     report::Role,
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_server::backup::{
     catalog::{self, Catalog, format_time, format_window},
@@ -105,7 +105,10 @@ pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failu
 
 async fn cancel_promotion(target: &AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = target.client()?;
-    let request = AdminRequest::post(flower_api::backup::path::CANCEL_PROMOTION, Patience::Long);
+    let request = AdminRequest::post(
+        flower_api::backup::path::CANCEL_PROMOTION,
+        TimeoutClass::Long,
+    );
     let done: flower_api::admin::Done = client.exchange(&at, request).await?.decoded(&at)?;
     if output == Output::Json {
         return print::json(&done);
@@ -287,7 +290,7 @@ async fn timelines(store: &StoreArgs) -> anyhow::Result<Vec<Timeline>> {
 }
 
 async fn list(store: &StoreArgs, output: Output) -> Result<(), Failure> {
-    let all = progress::showing("Reading the archive", timelines(store)).await;
+    let all = progress::with_spinner("Reading the archive", timelines(store)).await;
     let all = all.map_err(|error| Failure::here(format!("{error:#}")))?;
     if output == Output::Json {
         return print::json(&all);

@@ -9,22 +9,22 @@ use std::{
 };
 
 use flower_api::{
-    admin::{Deployed, Fence},
+    admin::{Deployed, Preconditions},
     limits,
     manifest::Manifest,
     partitions::WARNING,
 };
 use flower_engine::{
     js,
-    lint::{self, Found},
+    lint::{self, LintReport},
 };
 use flower_server::config::CallLimits;
 
 use esbuild::Esbuild;
 
 /// The preconditions of a manual request: no FlowerCluster and no expected configuration.
-pub(crate) fn manual_fence() -> Fence {
-    Fence {
+pub(crate) fn no_preconditions() -> Preconditions {
+    Preconditions {
         configuration: None,
         deployment: None,
         uid: String::new(),
@@ -88,15 +88,15 @@ fn source(input: impl Read) -> io::Result<String> {
 
 /// A bundle's declarations, and the problems found in it even though it loads. A gas limit ensures
 /// termination.
-pub(crate) fn inspect_bundle(source: &str, limits: &CallLimits) -> Option<(Manifest, Found)> {
+pub(crate) fn inspect_bundle(source: &str, limits: &CallLimits) -> Option<(Manifest, LintReport)> {
     let (limits, deadline) = (limits.engine(), js::Deadline::never());
     let manifest = js::inspect(source, &limits, &deadline).ok()?;
-    let found = lint::look(source, &manifest, &limits).ok()?;
+    let found = lint::run(source, &manifest, &limits).ok()?;
     Some((manifest, found))
 }
 
 /// One line for each function or derived value that would always fail.
-pub(crate) fn errors(found: &Found) -> Vec<String> {
+pub(crate) fn errors(found: &LintReport) -> Vec<String> {
     let misuses = found.misuses.iter().map(|misuse| {
         let line = misuse
             .line

@@ -14,7 +14,7 @@ use super::{
     client::{Api, BufferedResponse, NoAnswer},
     partition::Scope,
     print,
-    progress::showing,
+    progress::with_spinner,
 };
 
 /// The timeout of one attempt. The node's own deadline is shorter.
@@ -64,7 +64,7 @@ pub(super) struct QueryArgs {
 
 /// The classification of one attempt.
 #[derive(Debug, PartialEq)]
-enum Verdict {
+enum AttemptClass {
     /// A result.
     Done,
     /// A final error that a retry would repeat.
@@ -78,26 +78,30 @@ enum Verdict {
 }
 
 /// Classifies one attempt.
-fn classify(attempt: &Result<BufferedResponse, NoAnswer>) -> Verdict {
-    let answer = match attempt {
-        Ok(answer) => answer,
-        Err(lost @ NoAnswer::Lost { .. }) => return Verdict::Unknown(lost.to_string()),
-        Err(not_sent) => return Verdict::NotReached(not_sent.clone()),
+fn classify(attempt: &Result<BufferedResponse, NoAnswer>) -> AttemptClass {
+    let response = match attempt {
+        Ok(response) => response,
+        Err(lost @ NoAnswer::Lost { .. }) => return AttemptClass::Unknown(lost.to_string()),
+        Err(not_sent) => return AttemptClass::NotReached(not_sent.clone()),
     };
-    if answer.status.is_success() {
-        return Verdict::Done;
+    if response.status.is_success() {
+        return AttemptClass::Done;
     }
-    match serde_json::from_slice::<Problem>(&answer.body) {
+    match serde_json::from_slice::<Problem>(&response.body) {
         // The outcome under this key can never be learned.
-        Ok(problem) if problem.code == code::KEY_EXPIRED => Verdict::Final(Box::new(problem)),
-        Ok(problem) if problem.outcome == Outcome::Unknown => Verdict::Unknown(problem.to_string()),
+        Ok(problem) if problem.code == code::KEY_EXPIRED => AttemptClass::Final(Box::new(problem)),
+        Ok(problem) if problem.outcome == Outcome::Unknown => {
+            AttemptClass::Unknown(problem.to_string())
+        }
         // Retrying until something is deployed would look like a hang.
-        Ok(problem) if problem.code == code::NO_APPLICATION => Verdict::Final(Box::new(problem)),
-        Ok(problem) if problem.retryable => Verdict::Again(Box::new(problem)),
-        Ok(problem) => Verdict::Final(Box::new(problem)),
-        Err(_) => Verdict::Unknown(format!(
+        Ok(problem) if problem.code == code::NO_APPLICATION => {
+            AttemptClass::Final(Box::new(problem))
+        }
+        Ok(problem) if problem.retryable => AttemptClass::Again(Box::new(problem)),
+        Ok(problem) => AttemptClass::Final(Box::new(problem)),
+        Err(_) => AttemptClass::Unknown(format!(
             "HTTP status {} without a Flower error body; check the URL and any proxy",
-            answer.status
+            response.status
         )),
     }
 }
@@ -138,8 +142,8 @@ async fn persist(
             .send(Method::POST, path, headers, body, left.min(ATTEMPT))
             .await;
         let (retry_limit, failure) = match classify(&attempt) {
-            Verdict::Done => return attempt.map_err(Failure::from),
-            Verdict::Final(problem) => {
+            AttemptClass::Done => return attempt.map_err(Failure::from),
+            AttemptClass::Final(problem) => {
                 return Err(match doubt.filter(|_| key.is_some()) {
                     Some(why) if !covers_all_attempts(&problem) => {
                         unknown(&format!("{why}; {problem}"))
@@ -147,9 +151,9 @@ async fn persist(
                     _ => (*problem).into(),
                 });
             }
-            Verdict::Again(problem) => (limit, Failure::from(*problem)),
-            Verdict::NotReached(why) => (limit.min(REACH), Failure::from(why)),
-            Verdict::Unknown(why) => {
+            AttemptClass::Again(problem) => (limit, Failure::from(*problem)),
+            AttemptClass::NotReached(why) => (limit.min(REACH), Failure::from(why)),
+            AttemptClass::Unknown(why) => {
                 doubt = Some(why.clone());
                 (limit, unknown(&why))
             }
@@ -184,28 +188,28 @@ pub(super) async fn call(args: CallArgs, output: Output) -> Result<(), Failure> 
     let headers = [(header::IDEMPOTENCY_KEY, key.clone())];
     let limit = Duration::from_secs(args.timeout);
     let sending = persist(&api, &path, &headers, Some(&key), &json, limit);
-    let answer = showing(&format!("calling {} with key {key}", args.name), sending).await?;
-    if !is_kept(&answer) {
-        print::complain(format_args!(
+    let response = with_spinner(&format!("calling {} with key {key}", args.name), sending).await?;
+    if !is_kept(&response) {
+        print::error_line(format_args!(
             "{} was applied, but its result was too large to store for a retry",
             args.name
         ));
     }
     match output {
-        Output::Text => print::json(&result(&answer)?),
-        Output::Json => print::json(&called(&answer, &key)?),
+        Output::Text => print::json(&result(&response)?),
+        Output::Json => print::json(&called(&response, &key)?),
     }
 }
 
 /// The JSON output for a committed mutation.
-fn called(answer: &BufferedResponse, key: &str) -> Result<Value, Failure> {
+fn called(response: &BufferedResponse, key: &str) -> Result<Value, Failure> {
     Ok(json!({
-        "result": result(answer)?,
-        "resultKept": is_kept(answer),
+        "result": result(response)?,
+        "resultKept": is_kept(response),
         "key": key,
-        "revision": number(answer, header::REVISION),
-        "replayed": answer.header(header::REPLAYED) == Some("true"),
-        "receiptExpires": answer.header(header::RECEIPT_EXPIRES),
+        "revision": number(response, header::REVISION),
+        "replayed": response.header(header::REPLAYED) == Some("true"),
+        "receiptExpires": response.header(header::RECEIPT_EXPIRES),
     }))
 }
 
@@ -216,27 +220,27 @@ pub(super) async fn query(args: QueryArgs, output: Output) -> Result<(), Failure
     let headers = [(header::READ, args.read.to_string())];
     let limit = Duration::from_secs(args.timeout);
     let sending = persist(&api, &path, &headers, None, &json, limit);
-    let answer = showing(&format!("querying {}", args.name), sending).await?;
+    let response = with_spinner(&format!("querying {}", args.name), sending).await?;
     match output {
-        Output::Text => print::json(&result(&answer)?),
+        Output::Text => print::json(&result(&response)?),
         Output::Json => print::json(&json!({
-            "result": result(&answer)?,
-            "revision": number(&answer, header::REVISION),
-            "served": answer.header(header::READ_SERVED),
+            "result": result(&response)?,
+            "revision": number(&response, header::REVISION),
+            "served": response.header(header::READ_SERVED),
         })),
     }
 }
 
 /// Whether the response has the mutation's result. A replayed one may not.
-fn is_kept(answer: &BufferedResponse) -> bool {
-    answer.header(header::RESULT) != Some(header::NOT_KEPT)
+fn is_kept(response: &BufferedResponse) -> bool {
+    response.header(header::RESULT) != Some(header::NOT_KEPT)
 }
 
-pub(super) fn result(answer: &BufferedResponse) -> Result<Value, Failure> {
-    let body: &[u8] = if answer.body.is_empty() {
+pub(super) fn result(response: &BufferedResponse) -> Result<Value, Failure> {
+    let body: &[u8] = if response.body.is_empty() {
         b"null"
     } else {
-        &answer.body
+        &response.body
     };
     serde_json::from_slice(body)
         .or_else(|_| serde_json::from_str(&well_formed(&String::from_utf8_lossy(body))))
@@ -267,8 +271,8 @@ fn well_formed(json: &str) -> String {
         .join(r"\\")
 }
 
-fn number(answer: &BufferedResponse, name: &str) -> Option<u64> {
-    answer.header(name)?.parse().ok()
+fn number(response: &BufferedResponse, name: &str) -> Option<u64> {
+    response.header(name)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -278,7 +282,7 @@ mod tests {
     use super::*;
     use crate::exit;
 
-    fn answered(status: u16, problem: Option<Problem>) -> Result<BufferedResponse, NoAnswer> {
+    fn response_with(status: u16, problem: Option<Problem>) -> Result<BufferedResponse, NoAnswer> {
         let body = problem.map_or_else(|| "7".to_owned(), |p| serde_json::to_string(&p).unwrap());
         let status = http::StatusCode::from_u16(status).unwrap();
         Ok(BufferedResponse {
@@ -291,42 +295,45 @@ mod tests {
     #[test]
     fn prints_a_result_with_a_lone_surrogate() {
         let body = r#"["a\ud83d!", "C:\\udder"]"#.into();
-        let answer = BufferedResponse {
+        let response = BufferedResponse {
             body,
-            ..answered(200, None).unwrap()
+            ..response_with(200, None).unwrap()
         };
-        assert_eq!(result(&answer).unwrap(), json!(["a\u{fffd}!", r"C:\udder"]));
+        assert_eq!(
+            result(&response).unwrap(),
+            json!(["a\u{fffd}!", r"C:\udder"])
+        );
     }
 
     #[test]
     fn classifies_each_response() {
         let problem = |status, code: &str| Problem::new(status, code, "t", "d");
-        assert_eq!(classify(&answered(200, None)), Verdict::Done);
+        assert_eq!(classify(&response_with(200, None)), AttemptClass::Done);
         let fault = problem(409, "fault:sold-out");
         assert_eq!(
-            classify(&answered(409, Some(fault.clone()))),
-            Verdict::Final(fault.into())
+            classify(&response_with(409, Some(fault.clone()))),
+            AttemptClass::Final(fault.into())
         );
         let busy = problem(429, code::OVERLOADED).retryable();
         assert_eq!(
-            classify(&answered(429, Some(busy.clone()))),
-            Verdict::Again(busy.into())
+            classify(&response_with(429, Some(busy.clone()))),
+            AttemptClass::Again(busy.into())
         );
         let expired = problem(410, code::KEY_EXPIRED).unknown();
         assert_eq!(
-            classify(&answered(410, Some(expired.clone()))),
-            Verdict::Final(expired.into())
+            classify(&response_with(410, Some(expired.clone()))),
+            AttemptClass::Final(expired.into())
         );
         let nothing = problem(503, code::NO_APPLICATION).retryable();
-        let verdict = classify(&answered(503, Some(nothing.clone())));
-        assert_eq!(verdict, Verdict::Final(nothing.into()));
-        let unknown = |verdict| matches!(verdict, Verdict::Unknown(_));
-        assert!(unknown(classify(&answered(
+        let verdict = classify(&response_with(503, Some(nothing.clone())));
+        assert_eq!(verdict, AttemptClass::Final(nothing.into()));
+        let unknown = |verdict| matches!(verdict, AttemptClass::Unknown(_));
+        assert!(unknown(classify(&response_with(
             504,
             Some(problem(504, code::TIMEOUT).unknown())
         ))));
         assert!(
-            unknown(classify(&answered(502, None))),
+            unknown(classify(&response_with(502, None))),
             "a proxy's response leaves the outcome unknown"
         );
         let lost = NoAnswer::Lost {
@@ -340,22 +347,22 @@ mod tests {
         };
         assert_eq!(
             classify(&Err(not_sent.clone())),
-            Verdict::NotReached(not_sent)
+            AttemptClass::NotReached(not_sent)
         );
     }
 
     #[test]
     fn distinguishes_an_unstored_result_from_null() {
-        let mut answer = answered(200, None).unwrap();
-        answer.body = "null".into();
-        assert_eq!(called(&answer, "k").unwrap()["resultKept"], true);
+        let mut response = response_with(200, None).unwrap();
+        response.body = "null".into();
+        assert_eq!(called(&response, "k").unwrap()["resultKept"], true);
         let not_kept = http::HeaderValue::from_static(header::NOT_KEPT);
-        answer.headers.insert(header::RESULT, not_kept);
-        assert_eq!(called(&answer, "k").unwrap()["resultKept"], false);
+        response.headers.insert(header::RESULT, not_kept);
+        assert_eq!(called(&response, "k").unwrap()["resultKept"], false);
     }
 
     /// The failure of a call whose first response is lost and whose second is `problem`.
-    async fn after_a_lost_answer(key: Option<&str>, problem: Problem) -> Failure {
+    async fn after_a_lost_response(key: Option<&str>, problem: Problem) -> Failure {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let api = Api::new(&url, None).unwrap();
@@ -367,8 +374,8 @@ mod tests {
             assert!(second.read(&mut [0; 4_096]).await.unwrap() > 0);
             let body = serde_json::to_string(&problem).unwrap();
             let (status, length) = (problem.status, body.len());
-            let answer = format!("HTTP/1.1 {status} x\r\ncontent-length: {length}\r\n\r\n{body}");
-            second.write_all(answer.as_bytes()).await.unwrap();
+            let response = format!("HTTP/1.1 {status} x\r\ncontent-length: {length}\r\n\r\n{body}");
+            second.write_all(response.as_bytes()).await.unwrap();
             // Keep the connection open until the response is read.
             second
         };
@@ -387,7 +394,7 @@ mod tests {
             (Some("k"), 422, code::KEY_REUSED, exit::REFUSED),
             (None, 401, code::UNAUTHENTICATED, exit::REFUSED),
         ] {
-            let failure = after_a_lost_answer(key, Problem::new(status, code, "t", "d")).await;
+            let failure = after_a_lost_response(key, Problem::new(status, code, "t", "d")).await;
             assert_eq!(failure.code(), expected, "{code} {key:?}");
         }
     }

@@ -12,7 +12,7 @@ use flower_engine::{
     Deployment, Isolate,
     deploy::{Difference, Impact, Inputs, compare_with},
     jobs, js,
-    lint::{self, Found},
+    lint::{self, LintReport},
 };
 use flower_server::config::CallLimits;
 use serde::Serialize;
@@ -62,15 +62,15 @@ struct Report {
     reload_warning: Option<String>,
     manifest: Manifest,
     #[serde(flatten)]
-    found: Found,
+    found: LintReport,
     /// `None` if no node was contacted.
     #[serde(skip_serializing_if = "Option::is_none")]
-    against: Option<Against>,
+    against: Option<Comparison>,
 }
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Against {
+struct Comparison {
     /// The active deployment's hash, if any.
     hash: Option<String>,
     differences: Vec<Difference>,
@@ -86,7 +86,7 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
     let hash = deployment.hash.clone();
     let isolate = Isolate::new(deployment.into(), &limits.engine())
         .map_err(|why| Failure::here(why.to_string()))?;
-    let found = lint::look(&source, &manifest, &limits.engine())
+    let found = lint::run(&source, &manifest, &limits.engine())
         .map_err(|why| Failure::here(why.to_string()))?;
     let against = match args.deployed {
         true => Some(differences(&args.at, &source, &manifest).await?),
@@ -106,7 +106,7 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
         manifest,
         against,
     };
-    let losses = report.against.as_ref().map_or(0, Against::losses);
+    let losses = report.against.as_ref().map_or(0, Comparison::losses);
     if let (Some(file), 0, None) = (&args.emit, losses, wrong(&report.found)) {
         emit(&args.app, &source, file).map_err(Failure::here)?;
     }
@@ -155,7 +155,7 @@ fn emit(app: &Path, source: &str, file: &Path) -> Result<(), String> {
 }
 
 /// The reason why the bundle would fail regardless of the current deployment, if any.
-fn wrong(found: &Found) -> Option<&'static str> {
+fn wrong(found: &LintReport) -> Option<&'static str> {
     match (&found.misuses[..], &found.missing[..]) {
         ([], []) => None,
         ([], _) => Some("functions read undeclared tables or indexes"),
@@ -163,7 +163,7 @@ fn wrong(found: &Found) -> Option<&'static str> {
     }
 }
 
-impl Against {
+impl Comparison {
     fn losses(&self) -> usize {
         let loses = |d: &&Difference| d.impact == Impact::LosesData;
         self.differences.iter().filter(loses).count()
@@ -174,7 +174,7 @@ async fn differences(
     at: &AdminTarget,
     source: &str,
     manifest: &Manifest,
-) -> Result<Against, Failure> {
+) -> Result<Comparison, Failure> {
     let (client, at) = at.client()?;
     let running = client.deployment(&at).await?;
     crate::versions::warn_of_edits(&client, &at, source, manifest).await;
@@ -185,7 +185,7 @@ async fn differences(
         true => client.derived_inputs(&at).await?,
         false => Inputs::new(),
     };
-    Ok(Against {
+    Ok(Comparison {
         hash,
         differences: compare_with(&before, manifest, &inputs),
     })
@@ -275,7 +275,7 @@ fn print_declarations(manifest: &flower_api::manifest::Manifest) {
     }
 }
 
-fn print_found(found: &Found) {
+fn print_found(found: &LintReport) {
     for error in bundle::errors(found) {
         print::line(format_args!("  {error}"));
     }
@@ -293,7 +293,7 @@ fn print_found(found: &Found) {
     }
 }
 
-fn print_against(against: &Against, checked: &str) {
+fn print_against(against: &Comparison, checked: &str) {
     match &against.hash {
         None => print::line("nothing is deployed yet"),
         Some(hash) if hash == checked => print::line("this bundle is already deployed"),

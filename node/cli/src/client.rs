@@ -17,7 +17,7 @@ pub use flower_server::net::dial::BufferedResponse as Answer;
 pub use tls::{Connector, TlsArgs};
 
 /// The response size limit.
-const ANSWER_BYTES_MAX: usize = 128 << 20;
+const RESPONSE_BYTES_MAX: usize = 128 << 20;
 
 /// Why a request has no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -180,7 +180,7 @@ impl Api {
         head: http::response::Parts,
         body: hyper::body::Incoming,
     ) -> Result<BufferedResponse, NoAnswer> {
-        let read = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
+        let read = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
         Ok(BufferedResponse {
             status: head.status,
             headers: head.headers,

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use flower_api::{
     clock::{ClockRequest, ClockStatus, PATH},
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_server::backup::catalog::format_time;
 
@@ -32,7 +32,7 @@ pub(super) async fn clock(args: ClockArgs, output: Output) -> Result<(), Failure
         None => (args.at, false),
     };
     let (client, at) = target.client()?;
-    let request = AdminRequest::with(&at, PATH, Patience::Long, &ClockRequest { reset })?;
+    let request = AdminRequest::with(&at, PATH, TimeoutClass::Long, &ClockRequest { reset })?;
     let status: ClockStatus = client.exchange(&at, request).await?.decoded(&at)?;
     if output == Output::Json {
         return print::json(&status);

@@ -12,13 +12,13 @@ use flower_api::{
     admin::{AdminApi, AdminError, Deploy, Deployed, Endpoint, code, path},
     partitions::{self, WARNING},
     report::BuildInfo,
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_server::config::CallLimits;
 use serde::Serialize;
 
 use super::{
-    AdminTarget, Failure, Output, admin_client::AdminClient, bundle, print, progress::showing,
+    AdminTarget, Failure, Output, admin_client::AdminClient, bundle, print, progress::with_spinner,
     status::admin_url,
 };
 
@@ -51,13 +51,13 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
     let source = bundle::given(app).map_err(Failure::here)?;
     let (client, at) = args.at.client()?;
     let call = Deploy {
-        fence: bundle::manual_fence(),
+        fence: bundle::no_preconditions(),
         source,
         managed_by: None,
     };
     let looked = bundle::inspect_bundle(&call.source, &CallLimits::default());
     for error in looked.iter().flat_map(|(_, found)| bundle::errors(found)) {
-        print::complain(format_args!("{}: {error}", app.display()));
+        print::error_line(format_args!("{}: {error}", app.display()));
     }
     if let Some((manifest, _)) = &looked {
         crate::versions::warn_of_edits(&client, &at, &call.source, manifest).await;
@@ -70,7 +70,7 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
         true => partitions::path::DEPLOY_PARTIAL,
         false => path::DEPLOY,
     };
-    let deployed = match showing(&what, deploy_at_leader(&client, &at, path, &call)).await {
+    let deployed = match with_spinner(&what, deploy_at_leader(&client, &at, path, &call)).await {
         Ok(deployed) => deployed,
         Err(error) => match begun(&error) {
             None => {
@@ -80,7 +80,7 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
             }
             Some(deployed) => {
                 warn(&deployed);
-                let ended = built(&client, &at, &deployed.hash, |b| print::complain(b)).await?;
+                let ended = built(&client, &at, &deployed.hash, |b| print::error_line(b)).await?;
                 ended.map_err(Failure::here)?;
                 rolled_out(&client, &at, call, &deployed.hash).await?;
                 deployed
@@ -99,7 +99,7 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
 /// Prints the warnings of a deployment whose rollout may wait or fail.
 fn warn(deployed: &Deployed) {
     let warnings = deployed.changes.iter().filter(|c| c.starts_with(WARNING));
-    warnings.for_each(print::complain);
+    warnings.for_each(print::error_line);
 }
 
 /// Waits until the named partitions have accepted or rejected the bundle that `_` runs.
@@ -125,7 +125,7 @@ async fn rolled_out(
     loop {
         match deploy_at_leader(client, at, path::DEPLOY, &call).await {
             Err(AdminError::Refused(problem)) if problem.code == code::BUILDING => {
-                print::complain(problem.detail.split(';').next().unwrap_or_default());
+                print::error_line(problem.detail.split(';').next().unwrap_or_default());
             }
             result => return Ok(result.map(drop)?),
         }
@@ -153,17 +153,17 @@ pub(crate) async fn built(
     hash: &str,
     mut on_progress: impl FnMut(&BuildInfo),
 ) -> Result<Result<(), String>, AdminError> {
-    let mut answered = Instant::now();
+    let mut last_response = Instant::now();
     loop {
         let found = match client.deployment(at).await {
             Ok(found) => found,
-            Err(error) if may_pass(&error) && answered.elapsed() < RETRY_TIMEOUT => {
+            Err(error) if is_transient(&error) && last_response.elapsed() < RETRY_TIMEOUT => {
                 tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             }
             Err(error) => return Err(error),
         };
-        answered = Instant::now();
+        last_response = Instant::now();
         let Some(found) = found else {
             return Ok(Err("no deployment is active".to_owned()));
         };
@@ -183,7 +183,7 @@ pub(crate) async fn built(
 }
 
 /// Whether a restarting node could explain the error.
-fn may_pass(error: &AdminError) -> bool {
+fn is_transient(error: &AdminError) -> bool {
     match error {
         AdminError::Unreachable { .. } => true,
         AdminError::Refused(problem) => problem.retryable,
@@ -218,13 +218,13 @@ pub(crate) async fn post(
     path: &'static str,
     body: &impl Serialize,
 ) -> Result<Deployed, AdminError> {
-    let request = AdminRequest::with(at, path, Patience::Long, body)?;
+    let request = AdminRequest::with(at, path, TimeoutClass::Long, body)?;
     loop {
         match client.exchange(at, request.clone()).await?.decoded(at) {
             Err(AdminError::Refused(problem))
                 if problem.code == code::BUILDING && problem.data.is_none() =>
             {
-                print::complain(problem.detail.split(';').next().unwrap_or_default());
+                print::error_line(problem.detail.split(';').next().unwrap_or_default());
             }
             result => return result,
         }
@@ -233,7 +233,7 @@ pub(crate) async fn post(
 
 pub(super) async fn prepare_stop(at: AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = at.client()?;
-    showing("transferring leadership", client.prepare_stop(&at)).await?;
+    with_spinner("transferring leadership", client.prepare_stop(&at)).await?;
     match output {
         Output::Json => print::json(&serde_json::json!({ "safeToStop": true })),
         Output::Text => {
@@ -280,8 +280,8 @@ mod tests {
                 assert!(stream.read(&mut [0; 4_096]).await.unwrap() > 0);
                 let length = body.len();
                 let head = format!("HTTP/1.1 {status} x\r\nconnection: close\r\n");
-                let answer = format!("{head}content-length: {length}\r\n\r\n{body}");
-                stream.write_all(answer.as_bytes()).await.unwrap();
+                let response = format!("{head}content-length: {length}\r\n\r\n{body}");
+                stream.write_all(response.as_bytes()).await.unwrap();
                 open.push(stream);
             }
             open

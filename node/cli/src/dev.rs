@@ -17,7 +17,7 @@ use flower_api::{
     report::{BuildInfo, Lifecycle, Report},
 };
 use flower_server::{
-    config::{self, BadSettings, Config, Given, ProviderOptions, unknown_variables},
+    config::{self, BadSettings, Config, ProviderOptions, RawSettings, unknown_variables},
     host::{
         Host,
         cgroup::{Cgroup, memory_limit},
@@ -116,7 +116,7 @@ fn settings(
     &DevArgs { ref app, port, .. }: &DevArgs,
     mut environment: Vec<(String, String)>,
     host: &Host,
-) -> Result<(Config, Given), String> {
+) -> Result<(Config, RawSettings), String> {
     let wrong = unknown_variables(&environment);
     if !wrong.is_empty() {
         return Err(BadSettings(wrong).to_string());
@@ -129,7 +129,7 @@ fn settings(
         Ok::<_, String>(port.to_string())
     };
     let (peer, admin) = (above(1)?, above(2)?);
-    let fixed = Given::of([
+    let fixed = RawSettings::of([
         ("data", data.display().to_string()),
         ("name", "dev".to_owned()),
         ("advertise", format!("127.0.0.1:{peer}")),
@@ -203,7 +203,7 @@ async fn session(
     args: &DevArgs,
     options: Options,
     prepared: Prepared,
-    given: &Given,
+    given: &RawSettings,
     reporter: &Reporter,
 ) -> Result<(), String> {
     let ports = prepared.config.ports;
@@ -296,7 +296,7 @@ impl Dev {
     /// Deploys; true when it was accepted.
     async fn deploy(&self, source: String, url: &str, hint: bool, reporter: &Reporter) -> bool {
         let call = Deploy {
-            fence: bundle::manual_fence(),
+            fence: bundle::no_preconditions(),
             source: source.clone(),
             managed_by: None,
         };
@@ -361,7 +361,7 @@ impl Dev {
         match (report.identity.lifecycle, report.identity.member) {
             (Lifecycle::Uninitialized, Some(member)) => {
                 let call = Bootstrap {
-                    fence: bundle::manual_fence(),
+                    fence: bundle::no_preconditions(),
                     cluster: ClusterId(uuid::Uuid::now_v7().to_string()),
                     group: report.identity.group,
                     member,

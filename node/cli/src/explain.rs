@@ -7,7 +7,7 @@ use flower_api::{
 };
 use serde_json::{Map, Value};
 
-use super::{Failure, Output, PartitionTarget, arguments, print, progress::showing};
+use super::{Failure, Output, PartitionTarget, arguments, print, progress::with_spinner};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Explain {
@@ -24,7 +24,7 @@ pub(super) struct CellArgs {
     /// The key, as JSON; for a single-field key, the field's value is enough.
     key: String,
     #[command(flatten)]
-    how: How,
+    how: ReadArgs,
 }
 
 #[derive(Debug, Args)]
@@ -35,11 +35,11 @@ pub(super) struct QueryArgs {
     #[arg(default_value = "{}")]
     args: String,
     #[command(flatten)]
-    how: How,
+    how: ReadArgs,
 }
 
 #[derive(Debug, Args)]
-struct How {
+struct ReadArgs {
     /// Read class: fresh, local, 'bounded; ms=AGE' or 'session; min=REVISION'.
     #[arg(long, value_name = "CLASS", default_value = "fresh")]
     read: ReadClass,
@@ -57,7 +57,7 @@ pub(super) async fn explain(what: Explain, output: Output) -> Result<(), Failure
                 key: serde_json::from_str(&args.key).unwrap_or_else(|_| args.key.into()),
                 read: Some(args.how.read.to_string()),
             };
-            let found = showing("querying the node", client.explain_cell(&at, &ask)).await?;
+            let found = with_spinner("querying the node", client.explain_cell(&at, &ask)).await?;
             show(&found, cell_text, output)
         }
         Explain::Query(args) => {
@@ -68,7 +68,7 @@ pub(super) async fn explain(what: Explain, output: Output) -> Result<(), Failure
                 args: serde_json::from_str(&json).unwrap_or_default(),
                 read: Some(args.how.read.to_string()),
             };
-            let found = showing("querying the node", client.explain_query(&at, &ask)).await?;
+            let found = with_spinner("querying the node", client.explain_query(&at, &ask)).await?;
             show(&found, query_text, output)
         }
     }

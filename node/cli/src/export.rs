@@ -18,8 +18,8 @@ use flower_api::{
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
-use super::{Failure, Output, PartitionTarget, print, progress::showing, table};
-use check::{Check, Whole};
+use super::{Failure, Output, PartitionTarget, print, progress::with_spinner, table};
+use check::{Check, VerifiedExport};
 
 #[derive(Debug, Args)]
 pub(super) struct ExportArgs {
@@ -61,7 +61,7 @@ pub(super) struct Summary<'a> {
 }
 
 impl<'a> Summary<'a> {
-    pub(super) fn new(file: &'a Path, whole: &'a Whole) -> Self {
+    pub(super) fn new(file: &'a Path, whole: &'a VerifiedExport) -> Self {
         Self {
             file,
             header: &whole.header,
@@ -113,7 +113,7 @@ pub(super) async fn export(args: ExportArgs, output: Output) -> Result<(), Failu
     let salvage = if args.salvage { "&salvage=true" } else { "" };
     let parameters = format!("cells={}{salvage}", args.cells);
     let opening = client.export_with(&at, &parameters, args.read);
-    let mut chunks = showing("requesting the export", opening).await?;
+    let mut chunks = with_spinner("requesting the export", opening).await?;
     let mut check = Check::default();
     let bar = ProgressBar::new_spinner().with_style(style());
     let unwritten =

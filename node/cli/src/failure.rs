@@ -98,7 +98,7 @@ impl Failure {
     pub(super) fn report(self, output: Output) -> ExitCode {
         match output {
             _ if self.message.is_empty() => {}
-            Output::Text => print::complain(&self.message),
+            Output::Text => print::error_line(&self.message),
             Output::Json => print::line(format_args!("{:#}", self.json())),
         }
         ExitCode::from(self.code)
@@ -131,8 +131,8 @@ impl Failure {
             Outcome::Unknown => exit::UNKNOWN,
         };
         let mut message = problem.to_string();
-        let untold = |error: &&FieldError| !problem.detail.contains(&error.detail);
-        for error in problem.errors.iter().filter(untold) {
+        let is_new = |error: &&FieldError| !problem.detail.contains(&error.detail);
+        for error in problem.errors.iter().filter(is_new) {
             let at = if error.pointer.is_empty() {
                 "the arguments"
             } else {
@@ -155,8 +155,8 @@ impl Failure {
 }
 
 impl From<NoAnswer> for Failure {
-    fn from(no_answer: NoAnswer) -> Self {
-        let message = format!("{no_answer}\n  set the address with --url or FLOWER_URL");
+    fn from(no_response: NoAnswer) -> Self {
+        let message = format!("{no_response}\n  set the address with --url or FLOWER_URL");
         Self {
             code: exit::UNREACHABLE,
             message,

@@ -6,11 +6,13 @@ use clap::{Args, Subcommand};
 use flower_api::{
     admin::{AdminError, Endpoint},
     files::{Maintain, Outcome, Task, path},
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_engine::partition::Partition;
 
-use crate::{AdminTarget, Failure, Output, admin_client::AdminClient, print, progress::showing};
+use crate::{
+    AdminTarget, Failure, Output, admin_client::AdminClient, print, progress::with_spinner,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -78,7 +80,7 @@ async fn run(
     };
     let poll = async {
         loop {
-            let request = AdminRequest::with(at, path::MAINTAIN, Patience::Long, &call)?;
+            let request = AdminRequest::with(at, path::MAINTAIN, TimeoutClass::Long, &call)?;
             let outcome: Outcome = client.exchange(at, request).await?.decoded(at)?;
             if outcome.done {
                 return Ok(outcome);
@@ -86,7 +88,7 @@ async fn run(
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    showing("reading the file store", poll).await
+    with_spinner("reading the file store", poll).await
 }
 
 /// The error to report, if any.

@@ -8,11 +8,11 @@ use flower_api::{
 };
 use serde_json::json;
 
-use super::{AdminTarget, Failure, Output, print, progress::showing};
+use super::{AdminTarget, Failure, Output, print, progress::with_spinner};
 
 pub(super) async fn footprint(at: AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = at.client()?;
-    let report = showing("querying the node", client.report(&at)).await?;
+    let report = with_spinner("querying the node", client.report(&at)).await?;
     match output {
         Output::Json => print::json(
             &json!({ "footprint": report.footprint, "disk": report.disk, "capacity": report.capacity, "resources": report.resources }),

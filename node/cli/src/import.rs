@@ -27,7 +27,7 @@ use super::{
     bundle,
     export::{
         Summary,
-        check::{Check, Whole, kind},
+        check::{Check, VerifiedExport, kind},
         style,
     },
     print, progress, table,
@@ -94,28 +94,28 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
         application::after_root_import(client, at, before.map(|active| active.hash)).await
     } else {
         let switch = application::after_named_import(client, at, &partition, sender.retry_limit);
-        let warning = progress::showing("deploying the cluster's application", switch).await;
+        let warning = progress::with_spinner("deploying the cluster's application", switch).await;
         application::join(warning, unordered)
     };
     let warning = application::join(warning, files);
     if let Some(warning) = &warning {
-        print::complain(format_args!("warning: {warning}"));
+        print::error_line(format_args!("warning: {warning}"));
     }
     for gap in &whole.end.skipped {
-        print::complain(format_args!(
+        print::error_line(format_args!(
             "warning: the file is a salvage export that lacks records of table {}",
             print::printable(gap)
         ));
     }
     let summary = Summary::new(&args.file, &whole);
     match output {
-        Output::Json => print::json(&Outcome { summary, warning }),
+        Output::Json => print::json(&ImportReport { summary, warning }),
         Output::Text => summary.show("imported", output),
     }
 }
 
 #[derive(Serialize)]
-struct Outcome<'a> {
+struct ImportReport<'a> {
     #[serde(flatten)]
     summary: Summary<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -156,7 +156,7 @@ fn spooled(path: &Path, mut input: impl Read) -> Result<File, Failure> {
 
 /// Verifies the whole file before sending anything, so that a damaged export is not partly
 /// imported.
-fn look(path: &Path, file: &mut File) -> Result<Whole, Failure> {
+fn look(path: &Path, file: &mut File) -> Result<VerifiedExport, Failure> {
     let bad = |why: String| bad(path, why);
     let mut check = Check::default();
     let mut piece = vec![0; 1 << 20];
@@ -182,14 +182,19 @@ struct Sender {
 
 /// Lines that are sent together.
 #[derive(Default)]
-struct Page {
+struct LineBatch {
     lines: Vec<String>,
     bytes: usize,
 }
 
 impl Sender {
     /// Runs all steps but the last.
-    async fn send_all(&self, path: &Path, file: File, whole: &Whole) -> Result<(), Failure> {
+    async fn send_all(
+        &self,
+        path: &Path,
+        file: File,
+        whole: &VerifiedExport,
+    ) -> Result<(), Failure> {
         let unread =
             |e: std::io::Error| Failure::here(format!("cannot read {}: {e}", path.display()));
         // The same lines that `Check` verified: trimmed, and without blank ones.
@@ -208,7 +213,7 @@ impl Sender {
         };
         let begin = Step::Begin(whole.header.clone());
         let mut done = self.step(&begin, bundle).await?;
-        let (mut page, mut seen) = (Page::default(), 0);
+        let (mut page, mut seen) = (LineBatch::default(), 0);
         let mut first = bundle.is_empty().then(|| second.clone());
         while let Some(line) = first.take().map_or_else(&mut next, |line| Ok(Some(line)))? {
             let kind = kind(line.as_bytes());
@@ -235,7 +240,7 @@ impl Sender {
     }
 
     /// Sends a batch, and halves it if evaluating it exceeds the budget of one step.
-    async fn flush(&self, page: &mut Page, mut done: Imported) -> Result<Imported, Failure> {
+    async fn flush(&self, page: &mut LineBatch, mut done: Imported) -> Result<Imported, Failure> {
         let page = std::mem::take(page);
         let mut waiting = vec![&page.lines[..]];
         while let Some(lines) = waiting.pop() {
@@ -286,7 +291,7 @@ impl Sender {
     /// Runs one step, retrying transient errors.
     async fn step(&self, step: &Step, lines: &str) -> Result<Imported, Failure> {
         let call = Import {
-            fence: bundle::manual_fence(),
+            fence: bundle::no_preconditions(),
             import: self.import.clone(),
             step: step.clone(),
         };

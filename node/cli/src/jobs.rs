@@ -6,12 +6,12 @@ use clap::{Args, Subcommand};
 use flower_api::{
     admin::{Endpoint, path},
     jobs::{Changed, Filter, Job, Kind, MAX_PAGE, Page, Selection, Summary},
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use serde::de::DeserializeOwned;
 
 use super::{
-    Failure, Output, PartitionTarget, admin_client::AdminClient, print, progress::showing,
+    Failure, Output, PartitionTarget, admin_client::AdminClient, print, progress::with_spinner,
 };
 
 const SUMMARY_COLUMNS: [&str; 6] = ["NAME", "KIND", "NEXT DUE", "OVERDUE", "PENDING", "FAILED"];
@@ -70,12 +70,12 @@ struct ChangeArgs {
     /// The declared name.
     name: String,
     #[command(flatten)]
-    which: Which,
+    which: JobSelector,
 }
 
 #[derive(Debug, Clone, Args)]
 #[group(required = true, multiple = false)]
-struct Which {
+struct JobSelector {
     /// The job with this id.
     #[arg(long)]
     id: Option<String>,
@@ -107,7 +107,8 @@ pub(super) async fn jobs(kind: Kind, args: JobsArgs, output: Output) -> Result<(
         }
         return all_partitions::run(kind, args.action, (&client, &at), output).await;
     }
-    let session = showing("querying the node", Session::open(client, at, kind, output)).await?;
+    let session =
+        with_spinner("querying the node", Session::open(client, at, kind, output)).await?;
     match args.action {
         None => session.summarize(),
         Some(Action::List(args)) => session.list(args).await,
@@ -171,7 +172,7 @@ impl Session {
                 format!("the application has no {kind} '{name}'; `flower {kind}s` lists them");
             return Err(Failure::refused(why));
         }
-        let request = AdminRequest::with(&self.at, path, Patience::Long, selection)?;
+        let request = AdminRequest::with(&self.at, path, TimeoutClass::Long, selection)?;
         Ok(self
             .client
             .exchange(&self.at, request)
@@ -207,7 +208,7 @@ impl Session {
             limit: Some(args.limit),
         };
         let page: Page =
-            showing("querying the node", self.post(path::JOBS_LIST, &selection)).await?;
+            with_spinner("querying the node", self.post(path::JOBS_LIST, &selection)).await?;
         if self.output == Output::Json {
             return print::json(&page);
         }
@@ -230,7 +231,7 @@ impl Session {
         args: ChangeArgs,
     ) -> Result<(), Failure> {
         let selection = args.selection();
-        let count = showing("updating jobs", self.apply(path, selection.clone())).await?;
+        let count = with_spinner("updating jobs", self.apply(path, selection.clone())).await?;
         if let (0, Filter::Id(which) | Filter::Key(which)) = (count, &selection.filter) {
             let name = &selection.name;
             return Err(Failure::refused(format!(

@@ -44,7 +44,7 @@ pub(super) async fn logs(args: LogsArgs, output: Output) -> Result<(), Failure> 
         let page = match client.logs(&at, &filter).await {
             Ok(page) => page,
             // The node may be restarting.
-            Err(why) if filter.cursor.is_some() && may_pass(&why) => Page {
+            Err(why) if filter.cursor.is_some() && is_transient(&why) => Page {
                 cursor: filter.cursor.clone().unwrap_or_default(),
                 unreachable: vec![at.0.clone()],
                 ..Page::default()
@@ -58,7 +58,7 @@ pub(super) async fn logs(args: LogsArgs, output: Output) -> Result<(), Failure> 
             }
         }
         if page.dropped > 0 {
-            print::complain(format!(
+            print::error_line(format!(
                 "warning: missed {} calls; narrow the filter",
                 page.dropped
             ));
@@ -68,7 +68,7 @@ pub(super) async fn logs(args: LogsArgs, output: Output) -> Result<(), Failure> 
             .iter()
             .filter(|node| !reported.contains(*node))
         {
-            print::complain(format!("warning: cannot read the calls of {node}"));
+            print::error_line(format!("warning: cannot read the calls of {node}"));
         }
         if args.no_follow {
             return Ok(());
@@ -78,7 +78,7 @@ pub(super) async fn logs(args: LogsArgs, output: Output) -> Result<(), Failure> 
     }
 }
 
-fn may_pass(error: &AdminError) -> bool {
+fn is_transient(error: &AdminError) -> bool {
     !matches!(error, AdminError::Refused(problem) if !problem.retryable)
 }
 

@@ -8,7 +8,7 @@ use clap::Args;
 use flower_api::{
     admin::Endpoint,
     migrations::{NOT_STARTED, Progress, STATUS_PATH, Status},
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_engine::partition::Partition;
 use serde::Serialize;
@@ -77,7 +77,7 @@ pub(super) async fn migrations(args: MigrationsArgs, output: Output) -> Result<(
         let Some(progress) = progress.filter(|_| args.wait && !failed) else {
             show(&all, output)?;
             if let Some(build) = build {
-                print::complain(format_args!(
+                print::error_line(format_args!(
                     "warning: a deployment may add migrations: {build}"
                 ));
             }
@@ -130,7 +130,7 @@ impl Summary {
 
 async fn statuses(client: &AdminClient, at: &Endpoint) -> Result<Vec<Status>, Failure> {
     let request = AdminRequest {
-        patience: Patience::Long,
+        patience: TimeoutClass::Long,
         ..AdminRequest::get(STATUS_PATH)
     };
     Ok(client.exchange(at, request).await?.decoded(at)?)

@@ -21,7 +21,7 @@ pub(super) struct OpenApiArgs {
 pub(super) async fn openapi(args: OpenApiArgs) -> Result<(), Failure> {
     let remote = Remote::new(&args.at)?;
     let deployment = remote.deployment().await?;
-    let about = document::About {
+    let about = document::DocumentInfo {
         title: &args.title,
         version: &deployment.hash,
         server: &args.server,

@@ -11,12 +11,14 @@ use flower_api::{
     GroupId,
     admin::{AdminError, Endpoint},
     partitions::{Create, Delete, Move, Placement, TenantInfo, TenantList, code, path},
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_engine::partition::Partition;
 use serde::Serialize;
 
-use super::{AdminTarget, Failure, Output, admin_client::AdminClient, print, progress::showing};
+use super::{
+    AdminTarget, Failure, Output, admin_client::AdminClient, print, progress::with_spinner,
+};
 
 /// How long to wait for another operation on the partition.
 const BUSY_LIMIT: Duration = Duration::from_secs(60);
@@ -183,8 +185,8 @@ async fn change(
 ) -> Result<Placement, AdminError> {
     let (started, mut moved) = (Instant::now(), false);
     loop {
-        let request = client.exchange(at, AdminRequest::with(at, path, Patience::Long, call)?);
-        match showing("waiting for the cluster", request)
+        let request = client.exchange(at, AdminRequest::with(at, path, TimeoutClass::Long, call)?);
+        match with_spinner("waiting for the cluster", request)
             .await?
             .decoded::<Placement>(at)
         {
@@ -198,7 +200,7 @@ async fn change(
                 if problem.code == code::MOVING && path == path::MOVE =>
             {
                 moved = true;
-                print::complain(problem.detail);
+                print::error_line(problem.detail);
             }
             Err(error) if error.code() == Some(code::BUSY) && started.elapsed() < BUSY_LIMIT => {}
             Err(error) => return Err(error),
@@ -209,10 +211,10 @@ async fn change(
 
 async fn tenants(client: &AdminClient, at: &Endpoint) -> Result<TenantList, AdminError> {
     let request = AdminRequest {
-        patience: Patience::Long,
+        patience: TimeoutClass::Long,
         ..AdminRequest::get(path::PARTITIONS)
     };
-    showing("querying all groups", client.exchange(at, request))
+    with_spinner("querying all groups", client.exchange(at, request))
         .await?
         .decoded(at)
 }
@@ -220,7 +222,7 @@ async fn tenants(client: &AdminClient, at: &Endpoint) -> Result<TenantList, Admi
 async fn list(client: &AdminClient, at: &Endpoint, output: Output) -> Result<(), Failure> {
     let list = tenants(client, at).await?;
     for group in &list.unavailable {
-        print::complain(format_args!(
+        print::error_line(format_args!(
             "group {group} is unavailable, so its partitions are not listed"
         ));
     }

@@ -20,12 +20,12 @@ pub(crate) fn line(text: impl Display) {
     if error.kind() == std::io::ErrorKind::BrokenPipe {
         std::process::exit(READER_GONE);
     }
-    complain(format_args!("cannot write the output: {error}"));
+    error_line(format_args!("cannot write the output: {error}"));
     std::process::exit(i32::from(super::exit::FAILED));
 }
 
 /// Prints a line to standard error, ignoring write errors.
-pub(crate) fn complain(text: impl Display) {
+pub(crate) fn error_line(text: impl Display) {
     let text = printable(&text.to_string());
     let _ = writeln!(std::io::stderr(), "flower: {text}");
 }

@@ -5,7 +5,7 @@ use std::{pin::pin, time::Duration};
 use indicatif::ProgressBar;
 
 /// Awaits `work`, showing a spinner labelled `what` after a second.
-pub(super) async fn showing<T>(what: &str, work: impl Future<Output = T>) -> T {
+pub(super) async fn with_spinner<T>(what: &str, work: impl Future<Output = T>) -> T {
     let mut work = pin!(work);
     if let Ok(done) = tokio::time::timeout(Duration::from_secs(1), &mut work).await {
         return done;

@@ -8,7 +8,7 @@ use flower_api::{
     report::ConfigVersion,
 };
 
-use super::{AdminTarget, Failure, Output, print, progress::showing};
+use super::{AdminTarget, Failure, Output, print, progress::with_spinner};
 
 #[derive(Debug, Args)]
 pub(super) struct RecoverArgs {
@@ -22,7 +22,7 @@ pub(super) struct RecoverArgs {
 
 pub(super) async fn recover(args: RecoverArgs, output: Output) -> Result<(), Failure> {
     let (client, at) = args.at.client()?;
-    let survey = showing("querying all members", client.survey(&at)).await?;
+    let survey = with_spinner("querying all members", client.survey(&at)).await?;
     let accepted = args.accept_loss_after;
     if let Some(accept_loss_after) = accepted {
         let member = survey.identity.member.ok_or_else(|| {

@@ -146,7 +146,7 @@ pub(super) fn parse_time(text: &str) -> Result<u64, &'static str> {
 }
 
 #[derive(Serialize)]
-struct Outcome {
+struct RestoreSummary {
     #[serde(flatten)]
     restored: Restored,
     /// Number of groups in the source.
@@ -195,16 +195,16 @@ pub(super) async fn restore(mut args: RestoreArgs, output: Output) -> Result<(),
 
 fn warn(restored: &Restored) {
     for why in &restored.warnings {
-        print::complain(format_args!("warning: {why}"));
+        print::error_line(format_args!("warning: {why}"));
     }
 }
 
-async fn run(args: &RestoreArgs, data: &Path) -> Result<Outcome> {
+async fn run(args: &RestoreArgs, data: &Path) -> Result<RestoreSummary> {
     let random = || uuid::Uuid::new_v4().to_string();
     let cluster = ClusterId(args.cluster.clone().unwrap_or_else(random));
     let group = GroupId(args.group.unwrap_or(0));
     let (mut plan, source, groups) =
-        progress::showing("Reading the archive", plan(args, &cluster, group)).await?;
+        progress::with_spinner("Reading the archive", plan(args, &cluster, group)).await?;
     let cluster = if args.rejoin { source } else { cluster };
     let env = Env::real(Arc::new(open_empty(data)?))?;
     let mut signals = Signals::new()?;
@@ -217,7 +217,7 @@ async fn run(args: &RestoreArgs, data: &Path) -> Result<Outcome> {
             let _ = env.disk.remove(file);
         }
     }
-    Ok(Outcome {
+    Ok(RestoreSummary {
         restored: built?,
         groups,
         group,

@@ -11,7 +11,7 @@ use std::{process::ExitCode, sync::Arc, time::Duration};
 use flower_api::{limits::MIB, sizing::MemoryPlan};
 use flower_server::{
     capacity::limits::Policy,
-    config::{BadSettings, Config, Given, Options, ProviderOptions, unknown_variables},
+    config::{BadSettings, Config, Options, ProviderOptions, RawSettings, unknown_variables},
     env::Fatal,
     error,
     host::{
@@ -127,7 +127,7 @@ fn read_settings(matches: &clap::ArgMatches, host: &Host) -> Result<Config, BadS
     } else {
         name.trim()
     };
-    let config = Config::from_given(&Given::collect(matches, &environment), name);
+    let config = Config::from_given(&RawSettings::collect(matches, &environment), name);
     let mut wrong = unknown_variables(&environment);
     match config {
         Ok(config) if wrong.is_empty() => Ok(config),
@@ -188,7 +188,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Runs a node until a signal or a fatal error.
 pub fn run(matches: &clap::ArgMatches) -> ExitCode {
     let host = Host::default();
-    let given = Given::collect(matches, &environment());
+    let given = RawSettings::collect(matches, &environment());
     let prepared = read_settings(matches, &host).map_err(|e| e.to_string());
     let prepared = prepared.and_then(|config| {
         logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
@@ -246,7 +246,7 @@ fn restart() -> std::io::Error {
 
 async fn until_stopped(
     prepared: Prepared,
-    given: &Given,
+    given: &RawSettings,
     consensus: Option<Handle>,
 ) -> Result<Stop, Fatal> {
     let spare_files = open_files::spare(&prepared.config);

@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::{
     AdminTarget, Failure, Output, admin_client::AdminClient, client::UNRESOLVED, print,
-    progress::showing,
+    progress::with_spinner,
 };
 
 /// A member that responded to its leader this recently counts as running.
@@ -67,7 +67,7 @@ struct Status {
     /// The report of the node that was asked.
     report: Report,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    other_groups: Vec<groups::Other>,
+    other_groups: Vec<groups::OtherGroup>,
 }
 
 type Responses = BTreeMap<MemberId, Result<Report, AdminError>>;
@@ -98,8 +98,8 @@ fn rows(queried: &Report, responses: &Responses) -> Vec<Row> {
         })
     };
     let row = |(id, address): (&MemberId, &String)| {
-        let answer = responses.get(id);
-        let report = answer.and_then(|answer| answer.as_ref().ok());
+        let response = responses.get(id);
+        let report = response.and_then(|response| response.as_ref().ok());
         Row {
             member: *id,
             name: report.map(|r| r.identity.name.clone()),
@@ -109,7 +109,7 @@ fn rows(queried: &Report, responses: &Responses) -> Vec<Row> {
                 (false, true) => "voter",
                 (false, false) => "learner",
             },
-            state: state(*id, answer, follower(*id).map(in_contact)),
+            state: state(*id, response, follower(*id).map(in_contact)),
             applied: report.map(|r| r.positions.applied),
             lag_entries: follower(*id)
                 .map(|f| f.lag_entries)
@@ -126,10 +126,10 @@ fn rows(queried: &Report, responses: &Responses) -> Vec<Row> {
 /// `in_contact` is whether the member responded to its leader recently, if the leader reports that.
 fn state(
     id: MemberId,
-    answer: Option<&Result<Report, AdminError>>,
+    response: Option<&Result<Report, AdminError>>,
     in_contact: Option<bool>,
 ) -> String {
-    match answer {
+    match response {
         // The name resolves only inside the cluster's network.
         Some(Err(AdminError::Unreachable { why, .. })) if why.starts_with(UNRESOLVED) => {
             let here = "not reachable from here (name cannot be resolved)";
@@ -176,14 +176,14 @@ async fn fetch_reports(client: &AdminClient, queried: &Report, at: &Endpoint) ->
         } else {
             sibling_url(at, address)
         };
-        let answer = match endpoint {
+        let response = match endpoint {
             Some(endpoint) => client.report(&endpoint).await,
             None => Err(AdminError::Unreachable {
                 endpoint: address.clone(),
                 why: "its address has no port".to_owned(),
             }),
         };
-        (*id, answer)
+        (*id, response)
     });
     futures::future::join_all(asking)
         .await
@@ -242,7 +242,7 @@ pub(super) async fn status(at: AdminTarget, output: Output) -> Result<(), Failur
             ..gather(&client, queried, &at).await
         })
     };
-    let status = showing("querying all members", asking).await?;
+    let status = with_spinner("querying all members", asking).await?;
     match output {
         Output::Json => print::json(&status),
         Output::Text => {

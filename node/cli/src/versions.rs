@@ -68,7 +68,7 @@ pub(crate) async fn warn_of_edits(
         return;
     }
     let active = client.source(at).await.unwrap_or_else(|why| {
-        print::complain(format!(
+        print::error_line(format!(
             "warning: cannot check for edits under an unchanged version: {why}"
         ));
         None
@@ -78,7 +78,7 @@ pub(crate) async fn warn_of_edits(
     {
         versions.deployed(&active, &before, &limits);
         let warnings = versions.deployed(source, manifest, &limits);
-        warnings.iter().for_each(print::complain);
+        warnings.iter().for_each(print::error_line);
     }
 }
 

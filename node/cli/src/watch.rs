@@ -53,7 +53,7 @@ struct Follower {
 
 /// The meaning of an event.
 #[derive(Debug)]
-enum Meaning {
+enum EventKind {
     /// A new result.
     Result(Box<RawValue>),
     /// The query currently fails.
@@ -69,7 +69,7 @@ enum Meaning {
 }
 
 impl Follower {
-    fn take(&mut self, event: &Event) -> Result<Meaning, serde_json::Error> {
+    fn take(&mut self, event: &Event) -> Result<EventKind, serde_json::Error> {
         let meaning = match event.name.as_str() {
             frame::STEP => {
                 let step: Step = serde_json::from_str(&event.data)?;
@@ -77,9 +77,9 @@ impl Follower {
                     Some(Changed { etag, value, .. }) => {
                         self.etag = Some(etag);
                         self.steps += 1;
-                        Meaning::Result(value)
+                        EventKind::Result(value)
                     }
-                    None => Meaning::Nothing,
+                    None => EventKind::Nothing,
                 }
             }
             frame::ERROR => {
@@ -87,25 +87,25 @@ impl Follower {
                 match failed.q {
                     // No later write can make an invalid call succeed.
                     Some(_) if self.steps == 0 && is_wrong_call(&failed.problem) => {
-                        Meaning::Ended(Box::new(failed.problem))
+                        EventKind::Ended(Box::new(failed.problem))
                     }
                     Some(_) => {
                         self.etag = None;
                         self.steps += 1;
-                        Meaning::NoResult(Box::new(failed.problem))
+                        EventKind::NoResult(Box::new(failed.problem))
                     }
-                    None => Meaning::Ended(Box::new(failed.problem)),
+                    None => EventKind::Ended(Box::new(failed.problem)),
                 }
             }
             frame::RELOAD => {
                 let reload: Reload = serde_json::from_str(&event.data)?;
-                Meaning::Reload(reload.deployment)
+                EventKind::Reload(reload.deployment)
             }
             frame::MOVED => {
                 let moved: Moved = serde_json::from_str(&event.data)?;
-                Meaning::Moved(Duration::from_millis(moved.retry_ms))
+                EventKind::Moved(Duration::from_millis(moved.retry_ms))
             }
-            _ => Meaning::Nothing,
+            _ => EventKind::Nothing,
         };
         if let Some(id) = &event.id {
             self.revision = Some(id.clone());
@@ -132,15 +132,15 @@ fn is_wrong_call(problem: &Problem) -> bool {
 }
 
 /// The retry delay after an error response, or the failure if it is final.
-fn refused(answer: &BufferedResponse, pause: Duration) -> Result<Duration, Failure> {
-    let retry_after = answer.header("retry-after").and_then(|s| s.parse().ok());
+fn refused(response: &BufferedResponse, pause: Duration) -> Result<Duration, Failure> {
+    let retry_after = response.header("retry-after").and_then(|s| s.parse().ok());
     let pause = retry_after.map_or(pause, Duration::from_secs);
-    match serde_json::from_slice::<Problem>(&answer.body) {
+    match serde_json::from_slice::<Problem>(&response.body) {
         // Retrying until something is deployed would look like a hang.
         Ok(problem) if problem.code == code::NO_APPLICATION => Err(problem.into()),
         Ok(problem) if !problem.retryable => Err(problem.into()),
         Ok(problem) if [CALL_QUOTA, WATCH_QUOTA].contains(&&*problem.code) => {
-            print::complain(format_args!("{problem}; retrying"));
+            print::error_line(format_args!("{problem}; retrying"));
             Ok(pause)
         }
         _ => Ok(pause),
@@ -166,9 +166,9 @@ pub(super) async fn watch(args: WatchArgs, output: Output) -> Result<(), Failure
                     Next::After(retry_after) => wait = retry_after,
                 }
             }
-            Ok(Err(answer)) => {
+            Ok(Err(response)) => {
                 reached = true;
-                wait = refused(&answer, pause)?;
+                wait = refused(&response, pause)?;
             }
             Err(why) if !reached && begun.elapsed() >= REACH => return Err(why.into()),
             Err(why) => report_lost(&why, reached),
@@ -181,7 +181,7 @@ pub(super) async fn watch(args: WatchArgs, output: Output) -> Result<(), Failure
 /// Reports a lost connection, if one had been established.
 fn report_lost(why: &NoAnswer, reached: bool) {
     if reached {
-        print::complain(format_args!("{why}; retrying"));
+        print::error_line(format_args!("{why}; retrying"));
     }
 }
 
@@ -231,22 +231,22 @@ async fn follow(
             .as_deref()
             .and_then(|r| r.parse::<u64>().ok());
         match (meaning, output) {
-            (Meaning::Result(value), Output::Text) => print::line(value),
-            (Meaning::Result(value), Output::Json) => {
+            (EventKind::Result(value), Output::Text) => print::line(value),
+            (EventKind::Result(value), Output::Json) => {
                 let etag = &follower.etag;
                 print::line(json!({ "revision": revision, "etag": etag, "value": value }));
             }
-            (Meaning::NoResult(problem), Output::Text) => print::complain(problem),
-            (Meaning::NoResult(problem), Output::Json) => {
+            (EventKind::NoResult(problem), Output::Text) => print::error_line(problem),
+            (EventKind::NoResult(problem), Output::Json) => {
                 let at = problem.revision;
                 print::line(json!({ "revision": at, "problem": problem }));
             }
-            (Meaning::Reload(hash), _) => {
-                print::complain(format_args!("deployment {hash} is now active"))
+            (EventKind::Reload(hash), _) => {
+                print::error_line(format_args!("deployment {hash} is now active"))
             }
-            (Meaning::Moved(after), _) => return Ok(Next::After(after)),
-            (Meaning::Ended(problem), _) => return Err((*problem).into()),
-            (Meaning::Nothing, _) => {}
+            (EventKind::Moved(after), _) => return Ok(Next::After(after)),
+            (EventKind::Ended(problem), _) => return Err((*problem).into()),
+            (EventKind::Nothing, _) => {}
         }
         if args.steps.is_some_and(|steps| follower.steps >= steps) {
             return Ok(Next::Done);
@@ -276,19 +276,19 @@ mod tests {
             r#"{"queries":[{"id":"q","name":"q","args":{"x":1.0}}]}"#
         );
         let open = event("open", None, "{\"watch\":\"w\",\"revision\":0}");
-        assert!(matches!(follower.take(&open), Ok(Meaning::Nothing)));
+        assert!(matches!(follower.take(&open), Ok(EventKind::Nothing)));
         let step = r#"{"from":0,"to":7,"changes":[{"q":"q","etag":"\"e\"","value":[1.0]}]}"#;
         let result = follower.take(&event("step", Some("7"), step)).unwrap();
-        assert!(matches!(result, Meaning::Result(value) if value.get() == "[1.0]"));
+        assert!(matches!(result, EventKind::Result(value) if value.get() == "[1.0]"));
         let same = event("same", Some("9"), "{\"to\":9}");
-        assert!(matches!(follower.take(&same), Ok(Meaning::Nothing)));
+        assert!(matches!(follower.take(&same), Ok(EventKind::Nothing)));
         assert_eq!(follower.revision.as_deref(), Some("9"));
         assert!(body(&follower).contains(r#""etag":"\"e\"""#));
         // After an error there is no result to resume from.
         let problem = serde_json::to_string(&Problem::new(404, "fault:gone", "Gone", "g")).unwrap();
         let error = format!("{{\"q\":\"q\",\"to\":9,\"problem\":{problem}}}");
         let failed = follower.take(&event("error", None, &error)).unwrap();
-        assert!(matches!(failed, Meaning::NoResult(_)));
+        assert!(matches!(failed, EventKind::NoResult(_)));
         assert_eq!(follower.steps, 2);
         let wrong = Problem::new(400, code::INVALID_ARGS, "Wrong", "w");
         let wrong = serde_json::to_string(&wrong).unwrap();
@@ -299,18 +299,18 @@ mod tests {
         );
         let later = follower.take(&wrong).unwrap();
         assert!(
-            matches!(later, Meaning::NoResult(_)),
+            matches!(later, EventKind::NoResult(_)),
             "a later deployment may accept the call"
         );
         let at_once = Follower::default().take(&wrong).unwrap();
-        assert!(matches!(at_once, Meaning::Ended(_)));
+        assert!(matches!(at_once, EventKind::Ended(_)));
         assert!(!body(&follower).contains("etag"));
         let ended = format!("{{\"problem\":{problem}}}");
         let ended = follower.take(&event("error", None, &ended)).unwrap();
-        assert!(matches!(ended, Meaning::Ended(_)));
+        assert!(matches!(ended, EventKind::Ended(_)));
         let moved = event("moved", None, "{\"why\":\"w\",\"retryMs\":5}");
         let moved = follower.take(&moved).unwrap();
-        assert!(matches!(moved, Meaning::Moved(after) if after.as_millis() == 5));
+        assert!(matches!(moved, EventKind::Moved(after) if after.as_millis() == 5));
         assert!(follower.take(&event("step", None, "{")).is_err());
     }
 }

@@ -20,15 +20,17 @@ use crate::{
 };
 
 pub use active::ActiveCache;
-pub(crate) use build::Step;
-pub use build::{Build, FailedBuild, failed, pending};
+pub(crate) use backfill::BackfillStep;
+pub use backfill::{Backfill, FailedBackfill, failed, pending};
+pub use batch::{
+    BackfillAbort, BackfillBatch, BatchEnd, BatchError, BatchTask, EvaluatedBatch, run_batch,
+};
 pub use compare::{Difference, Impact, compare, compare_with};
 pub use duplicates::DuplicateSearch;
 pub use history::previous;
 pub use kept::{Inputs, inputs};
 pub use layout::Layout;
 pub use migrations::{MigrationHistory, retired_migrations};
-pub use page::{Evaluated, Hopeless, Page, PageEnd, PageError, PageTask, page};
 #[cfg(feature = "planted")]
 pub use planted::Planted;
 pub use staging::plan_staging;
@@ -119,7 +121,7 @@ pub struct PlannedDeployment {
     pub changes: Vec<String>,
     /// False when this bundle is active already.
     pub changed: bool,
-    /// Whether activation waits for a backfill, which [`page`] advances.
+    /// Whether activation waits for a backfill, which [`run_batch`] advances.
     pub building: bool,
 }
 
@@ -150,7 +152,7 @@ pub fn active(view: &dyn View) -> Result<Option<(String, Revision, Option<String
 /// # Errors
 /// When the state cannot be read.
 pub fn manager(view: &dyn View) -> Result<Option<String>, ViewError> {
-    match pending(view)?.and_then(|build| build.managed_by) {
+    match pending(view)?.and_then(|backfill| backfill.managed_by) {
         Some(manager) => Ok(Some(manager)),
         None => Ok(active(view)?.and_then(|(.., manager)| manager)),
     }
@@ -165,9 +167,9 @@ pub fn release(view: &dyn View) -> Result<PatchBuilder, ViewError> {
     if let Some((hash, revision, Some(_))) = active(view)? {
         plan::activate(&mut patch, hash, revision, None);
     }
-    if let Some(mut build) = pending(view)?.filter(|build| build.managed_by.is_some()) {
-        build.managed_by = None;
-        patch.put(Space::Meta, meta::BUILD, build.encode());
+    if let Some(mut backfill) = pending(view)?.filter(|backfill| backfill.managed_by.is_some()) {
+        backfill.managed_by = None;
+        patch.put(Space::Meta, meta::BUILD, backfill.encode());
     }
     Ok(patch)
 }
@@ -181,7 +183,7 @@ pub fn newest(view: &dyn View) -> Result<Option<Revision>, ViewError> {
     let Some((_, active, _)) = active(view)? else {
         return Ok(None);
     };
-    let begun = pending(view)?.map(|build| build.since);
+    let begun = pending(view)?.map(|backfill| backfill.since);
     let failed = failed(view)?.map(|failed| failed.revision);
     let later = begun.into_iter().chain(failed);
     Ok(Some(later.fold(active, Revision::max)))
@@ -243,7 +245,7 @@ pub fn is_catching_up(view: &dyn View) -> Result<bool, ViewError> {
 pub fn is_deployed(view: &dyn View, source: &str) -> Result<bool, ViewError> {
     let hash = record::hash(source);
     Ok(active(view)?.is_some_and(|(active, ..)| active == hash)
-        || pending(view)?.is_some_and(|build| build.hash == hash))
+        || pending(view)?.is_some_and(|backfill| backfill.hash == hash))
 }
 
 /// Plans a deployment over the rows in `view`. The caller must check, with [`active`], whether it
@@ -272,7 +274,8 @@ pub fn sweep(view: &dyn View, most: usize) -> Result<Option<Patch>, ViewError> {
 }
 
 mod active;
-mod build;
+mod backfill;
+mod batch;
 mod compare;
 mod diff;
 mod duplicates;
@@ -282,7 +285,6 @@ mod jobs;
 mod kept;
 pub(crate) mod layout;
 pub(crate) mod migrations;
-mod page;
 mod plan;
 #[cfg(feature = "planted")]
 mod planted;
@@ -294,3 +296,10 @@ mod tests;
 pub(crate) mod tokenizers;
 mod unlink;
 pub(crate) mod walk;
+
+#[doc(hidden)]
+pub use self::{
+    Backfill as Build, BackfillAbort as Hopeless, BackfillBatch as Page, BatchEnd as PageEnd,
+    BatchError as PageError, BatchTask as PageTask, EvaluatedBatch as Evaluated,
+    FailedBackfill as FailedBuild, run_batch as page,
+};

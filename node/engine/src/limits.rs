@@ -8,6 +8,9 @@ use std::sync::{
 
 use flower_api::{Revision, limits};
 
+#[doc(hidden)]
+pub use CommandStamp as Drawn;
+
 /// The names of the settings behind the limits, for error messages.
 pub mod setting {
     macro_rules! settings {
@@ -203,7 +206,7 @@ pub struct Stamp {
 
 /// The revision, timestamp and seed assigned to a command on admission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Drawn {
+pub struct CommandStamp {
     /// The revision. A failed command leaves a gap.
     pub revision: Revision,
     /// The timestamp, in ms since 1970. It is never below that of an earlier command.
@@ -215,14 +218,14 @@ pub struct Drawn {
     pub seed: u64,
 }
 
-impl From<Drawn> for Stamp {
-    fn from(drawn: Drawn) -> Self {
-        let Drawn {
+impl From<CommandStamp> for Stamp {
+    fn from(assigned: CommandStamp) -> Self {
+        let CommandStamp {
             revision,
             now_ms,
             seed,
             ..
-        } = drawn;
+        } = assigned;
         Self {
             now_ms,
             revision,

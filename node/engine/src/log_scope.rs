@@ -10,9 +10,9 @@ thread_local! {
 
 /// A recipe for a request's span. Cheap to clone; the default has no span.
 #[derive(Clone, Default)]
-pub struct LogScope(Option<Arc<Request<dyn Fn() -> Span + Send + Sync>>>);
+pub struct LogScope(Option<Arc<RequestContext<dyn Fn() -> Span + Send + Sync>>>);
 
-struct Request<F: ?Sized> {
+struct RequestContext<F: ?Sized> {
     id: Option<Arc<str>>,
     trace: Option<TraceContext>,
     trace_state: Option<Arc<str>>,
@@ -31,7 +31,7 @@ pub struct TraceContext {
 impl LogScope {
     /// A scope whose log lines are written in the span that `span` returns.
     pub fn new(span: impl Fn() -> Span + Send + Sync + 'static) -> Self {
-        Self(Some(Arc::new(Request {
+        Self(Some(Arc::new(RequestContext {
             id: None,
             trace: None,
             trace_state: None,
@@ -55,7 +55,7 @@ impl LogScope {
         trace_state: Option<Arc<str>>,
         span: impl Fn() -> Span + Send + Sync + 'static,
     ) -> Self {
-        Self(Some(Arc::new(Request {
+        Self(Some(Arc::new(RequestContext {
             id: Some(id),
             trace,
             trace_state,

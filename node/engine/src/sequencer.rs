@@ -33,7 +33,7 @@ mod responses;
 mod types;
 mod waiting;
 
-pub use crate::limits::Drawn;
+pub use crate::limits::CommandStamp;
 use batch::{Batch, Proposed};
 use preparing::Preparations;
 use queue::Queue;
@@ -42,7 +42,10 @@ use waiting::Waiting;
 
 // Names of earlier releases.
 #[doc(hidden)]
-pub use self::{Sequencer as Lane, SequencerSettings as LaneSettings, types::Command as Work};
+pub use self::{
+    CommandStamp as Drawn, Sequencer as Lane, SequencerSettings as LaneSettings,
+    types::Command as Work,
+};
 
 /// The limits of a sequencer.
 #[derive(Debug, Clone)]
@@ -149,8 +152,8 @@ impl Sequencer {
     pub fn note_queries(&mut self, _count: u64) {}
 
     /// Charges a command's evaluation time to its partition and user, for fair queuing.
-    pub fn charge(&mut self, work: &Command, time: Duration) {
-        self.queue.charge(work, time);
+    pub fn charge(&mut self, command: &Command, time: Duration) {
+        self.queue.charge(command, time);
     }
 
     /// The number of commands that are being evaluated.
@@ -194,9 +197,9 @@ impl Sequencer {
         match event {
             Event::Arrived {
                 ticket,
-                work,
+                work: command,
                 deadline_ms,
-            } => self.arrived(ticket, work, deadline_ms, now, &mut out),
+            } => self.arrived(ticket, command, deadline_ms, now, &mut out),
             Event::Prepared {
                 job,
                 outcome,

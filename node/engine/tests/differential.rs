@@ -8,6 +8,7 @@
 mod app;
 mod body;
 mod case;
+mod database;
 mod deployments;
 mod reference;
 mod rng;
@@ -15,7 +16,6 @@ mod schema;
 mod shrink;
 mod steps;
 mod stored;
-mod world;
 
 use std::{
     fmt::Write,
@@ -96,23 +96,23 @@ fn failure_report(seed: u64, case: Case, why: String) -> String {
 }
 
 /// Runs cases with consecutive seeds until `steps` calls have run or a case fails.
-fn play(steps: u64, planted: Option<Planted>) -> Result<Tally, String> {
+fn execute(steps: u64, planted: Option<Planted>) -> Result<Tally, String> {
     // Injected bugs must be found within a fixed number of calls, so their seeds never vary.
     let first = if planted.is_some() { 1 } else { first_seed() };
-    let (next, played, failed) = (AtomicU64::new(first), AtomicU64::new(0), Mutex::new(None));
+    let (next, executed, failed) = (AtomicU64::new(first), AtomicU64::new(0), Mutex::new(None));
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let tallies = with_stack(threads, || {
         let mut tally = Tally::default();
-        while played.load(Ordering::Relaxed) < steps {
+        while executed.load(Ordering::Relaxed) < steps {
             let seed = next.fetch_add(1, Ordering::Relaxed);
             let case = Case::random(seed, planted);
-            match case.play() {
+            match case.execute() {
                 Ok(one) => {
-                    played.fetch_add(one.steps, Ordering::Relaxed);
+                    executed.fetch_add(one.steps, Ordering::Relaxed);
                     tally += one;
                 }
                 Err(why) => {
-                    played.store(u64::MAX / 2, Ordering::Relaxed);
+                    executed.store(u64::MAX / 2, Ordering::Relaxed);
                     let mut first = failed.lock().expect("no thread panics with it");
                     if first.is_none() {
                         *first = Some(match planted {
@@ -145,8 +145,8 @@ fn the_reference_passes_its_fixed_examples() {
 fn the_engine_agrees_with_the_reference() {
     if let Some(seed) = number("FLOWER_DIFFERENTIAL_SEED") {
         let case = Case::random(seed, None);
-        let played = with_stack(1, || case.play()).remove(0);
-        if let Err(why) = played {
+        let executed = with_stack(1, || case.execute()).remove(0);
+        if let Err(why) = executed {
             panic!(
                 "{}",
                 with_stack(1, || failure_report(seed, case.clone(), why.clone())).remove(0)
@@ -155,7 +155,7 @@ fn the_engine_agrees_with_the_reference() {
         return;
     }
     let steps = number("FLOWER_DIFFERENTIAL_STEPS").unwrap_or(DEFAULT_STEPS);
-    let tally = play(steps, None).unwrap_or_else(|failure| panic!("{failure}"));
+    let tally = execute(steps, None).unwrap_or_else(|failure| panic!("{failure}"));
     println!("{tally:?}");
     let least = required_coverage(steps);
     for (shape, times) in tally.shapes() {
@@ -172,8 +172,8 @@ fn a_backfill_between_calls_matches_the_reference() {
     let failure_report =
         |seed: u64, why: String| panic!("FLOWER_DIFFERENTIAL_SEED={seed} fails {why}");
     if let Some(seed) = number("FLOWER_DIFFERENTIAL_SEED") {
-        let played = with_stack(1, || deployments::play(seed, false)).remove(0);
-        played.unwrap_or_else(|why| failure_report(seed, why));
+        let executed = with_stack(1, || deployments::execute(seed, false)).remove(0);
+        executed.unwrap_or_else(|why| failure_report(seed, why));
         return;
     }
     let steps = number("FLOWER_DIFFERENTIAL_STEPS").unwrap_or(DEFAULT_STEPS);
@@ -187,8 +187,8 @@ fn a_backfill_between_calls_matches_the_reference() {
                 return tally;
             }
             let seed = first_seed().wrapping_add(case);
-            let played = deployments::play(seed, false);
-            tally += played.unwrap_or_else(|why| failure_report(seed, why));
+            let executed = deployments::execute(seed, false);
+            tally += executed.unwrap_or_else(|why| failure_report(seed, why));
         }
     });
     let tally = tallies
@@ -219,9 +219,9 @@ fn a_backfill_that_keeps_versioned_values_matches_the_reference() {
     let tally = with_stack(1, || {
         let mut tally = deployments::Tally::default();
         for seed in &seeds {
-            let played = deployments::play(*seed, true);
-            tally +=
-                played.unwrap_or_else(|why| panic!("FLOWER_DIFFERENTIAL_SEED={seed} fails {why}"));
+            let executed = deployments::execute(*seed, true);
+            tally += executed
+                .unwrap_or_else(|why| panic!("FLOWER_DIFFERENTIAL_SEED={seed} fails {why}"));
         }
         tally
     })
@@ -236,13 +236,13 @@ fn a_backfill_that_keeps_versioned_values_matches_the_reference() {
 fn a_failing_case_is_shrunk() {
     let failing = |seed| {
         let case = Case::random(seed, Some(Planted::KeptCell));
-        case.play().err().map(|why| (case, why))
+        case.execute().err().map(|why| (case, why))
     };
     let (before, case, why, again) = with_stack(1, || {
         let (case, why) = (1..).find_map(failing).expect("the fault is found");
         let before = case.steps.len();
         let (case, why) = shrink::shrink(case, why);
-        let again = case.play().err();
+        let again = case.execute().err();
         (before, case, why, again)
     })
     .remove(0);
@@ -261,7 +261,7 @@ fn each_injected_bug_is_found() {
         Planted::KeptCell,
         Planted::StaleCertificate,
     ] {
-        let found = play(PLANTED_STEPS, Some(planted));
+        let found = execute(PLANTED_STEPS, Some(planted));
         let why = found.expect_err(&format!(
             "{planted:?} is not found in {PLANTED_STEPS} calls"
         ));

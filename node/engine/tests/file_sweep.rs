@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flower_engine::admin::files::{
     Unused,
-    sweep::{Mark, Restorable, Span, Sweep, Verdict, object_name},
+    sweep::{Mark, Restorable, Span, Sweep, SweepDecision, object_name},
 };
 use rand_chacha::{
     ChaCha8Rng,
@@ -21,7 +21,7 @@ const SKEW: u64 = GRACE / 4;
 /// The longest that an upload takes to insert its row, and a restore to take over its files.
 const DELAY: u64 = GRACE / 2;
 
-/// Indexes of `World::names`.
+/// Indexes of `Simulation::names`.
 type Rows = BTreeSet<usize>;
 
 /// An input that is withheld from the sweep, to show that the model notices the loss.
@@ -34,7 +34,7 @@ enum Withheld {
     Grace,
 }
 
-struct World {
+struct Simulation {
     rng: ChaCha8Rng,
     withheld: Withheld,
     now: u64,
@@ -57,7 +57,7 @@ struct World {
     deleted: usize,
 }
 
-impl World {
+impl Simulation {
     fn new(seed: u64, withheld: Withheld) -> Self {
         let (now, to_ms) = (100_000, None);
         let span = (!seed.is_multiple_of(4)).then_some(Span {
@@ -214,16 +214,16 @@ impl World {
             let now_ms = self.clock();
             let verdict = self
                 .unused(mark.objects())
-                .map_or(Verdict::Wait, |current| {
+                .map_or(SweepDecision::Wait, |current| {
                     sweep.decide(&mark, stored_ms, &current, now_ms)
                 });
-            let is_kept = verdict == Verdict::Wait || has_faults && self.below(8) == 0;
+            let is_kept = verdict == SweepDecision::Wait || has_faults && self.below(8) == 0;
             match verdict {
-                Verdict::Replace(next) if !is_kept => {
+                SweepDecision::Replace(next) if !is_kept => {
                     let stored_ms = self.clock();
                     self.marks.push((next, stored_ms));
                 }
-                Verdict::Delete(names) => {
+                SweepDecision::Delete(names) => {
                     let before = self.objects.len();
                     self.objects
                         .retain(|one| !names.contains(&self.names[*one]));
@@ -269,20 +269,20 @@ impl World {
 fn no_state_that_can_be_restored_loses_a_file_and_garbage_goes() {
     let mut deleted = 0;
     for seed in 0..SEEDS {
-        let mut world = World::new(seed, Withheld::Nothing);
-        assert!(world.run(), "seed {seed} lost a file");
-        deleted += world.deleted;
+        let mut sim = Simulation::new(seed, Withheld::Nothing);
+        assert!(sim.run(), "seed {seed} lost a file");
+        deleted += sim.deleted;
 
         // The owner deletes the closed archives, and time passes.
-        world.spans.retain(|span| span.to_ms.is_none());
-        (world.undo, world.uploads, world.restoring) = (None, Vec::new(), Vec::new());
+        sim.spans.retain(|span| span.to_ms.is_none());
+        (sim.undo, sim.uploads, sim.restoring) = (None, Vec::new(), Vec::new());
         for _ in 0..14 {
-            world.now += RETENTION;
-            world.prune();
-            world.sweep(false);
+            sim.now += RETENTION;
+            sim.prune();
+            sim.sweep(false);
         }
-        assert_eq!(world.objects, world.rows_at(world.now), "seed {seed}");
-        assert_eq!(world.marks, [], "seed {seed}");
+        assert_eq!(sim.objects, sim.rows_at(sim.now), "seed {seed}");
+        assert_eq!(sim.marks, [], "seed {seed}");
     }
     assert!(deleted > 1_000, "only {deleted} objects were deleted");
 }
@@ -291,7 +291,7 @@ fn no_state_that_can_be_restored_loses_a_file_and_garbage_goes() {
 fn each_input_of_the_sweep_prevents_a_loss() {
     use Withheld::{Generation, Grace, Spans, Undo};
     for withheld in [Generation, Spans, Undo, Grace] {
-        let is_lost = (0..10 * SEEDS).any(|seed| !World::new(seed, withheld).run());
+        let is_lost = (0..10 * SEEDS).any(|seed| !Simulation::new(seed, withheld).run());
         assert!(is_lost, "{withheld:?}");
     }
 }

@@ -10,8 +10,8 @@ use flower_engine::{
     key::meta,
     receipt::{self, Ended, Fingerprint, Receipt, Scope},
     sequencer::{
-        BatchFailure, BatchId, Command, Drawn, Effect, Event, JobId, Mark, Mutation, Now, Prepared,
-        Refusal, Reply, Sequencer, SequencerSettings, Ticket,
+        BatchFailure, BatchId, Command, CommandStamp, Effect, Event, JobId, Mark, Mutation, Now,
+        Prepared, Refusal, Reply, Sequencer, SequencerSettings, Ticket,
     },
     view::MemoryView,
 };
@@ -133,14 +133,14 @@ fn unkept(bytes: usize) -> Prepared {
 }
 
 /// The only `Prepare` among the effects.
-fn preparing(effects: &[Effect]) -> (JobId, Drawn, usize) {
+fn preparing(effects: &[Effect]) -> (JobId, CommandStamp, usize) {
     let mut found = effects.iter().filter_map(|e| match e {
         Effect::Prepare {
             job,
-            drawn,
+            drawn: assigned,
             overlay,
             ..
-        } => Some((*job, *drawn, overlay.len())),
+        } => Some((*job, *assigned, overlay.len())),
         _ => None,
     });
     let first = found.next().expect("a preparation");
@@ -159,7 +159,7 @@ fn proposed(effects: &[Effect]) -> Vec<(BatchId, Entry)> {
 }
 
 /// Each caller's ticket, with a summary of its response.
-fn answers(effects: &[Effect]) -> Vec<(u64, String)> {
+fn responses(effects: &[Effect]) -> Vec<(u64, String)> {
     effects
         .iter()
         .filter_map(|e| match e {
@@ -178,9 +178,13 @@ fn answers(effects: &[Effect]) -> Vec<(u64, String)> {
                     other => format!("{other:?}"),
                 },
             )),
-            Effect::Confirm { ticket, judged, .. } => Some((
+            Effect::Confirm {
+                ticket,
+                judged: result,
+                ..
+            } => Some((
                 ticket.0,
-                match judged {
+                match result {
                     Ok(reply) => format!("if it leads: {reply:?}"),
                     Err(p) => format!("if it leads: {} {:?}", p.code, p.outcome),
                 },
@@ -193,9 +197,9 @@ fn answers(effects: &[Effect]) -> Vec<(u64, String)> {
 #[test]
 fn one_call_is_prepared_proposed_and_answered_when_applied() {
     let mut bench = Bench::leading();
-    let (job, drawn, overlay) = preparing(&bench.call(1, "k", "{}"));
-    assert_eq!((drawn.revision, overlay), (Revision(11), 0));
-    assert_eq!(drawn.now_ms, 1_000_000);
+    let (job, assigned, overlay) = preparing(&bench.call(1, "k", "{}"));
+    assert_eq!((assigned.revision, overlay), (Revision(11), 0));
+    assert_eq!(assigned.now_ms, 1_000_000);
     let effects = bench.prepared(job, 4);
     let [(batch, entry)] = &proposed(&effects)[..] else {
         panic!("{effects:?}")
@@ -211,7 +215,7 @@ fn one_call_is_prepared_proposed_and_answered_when_applied() {
     assert_eq!(&stored(meta::STAMP)[..], 1_000_000u64.to_be_bytes());
     assert!(bench.step(Event::Flushed { batch: *batch }).is_empty());
     let effects = bench.step(Event::Applied { batch: *batch });
-    assert_eq!(answers(&effects), [(1, "done".into())]);
+    assert_eq!(responses(&effects), [(1, "done".into())]);
     assert!(!bench.sequencer.in_flight(b"_\0client\0k"));
 }
 
@@ -223,8 +227,8 @@ fn the_next_batch_fills_while_the_previous_one_is_flushed() {
     assert!(bench.call(3, "c", "{}").is_empty());
     let effects = bench.prepared(a, 4);
     let first = proposed(&effects)[0].0;
-    let (b, drawn, overlay) = preparing(&effects);
-    assert_eq!((drawn.revision, overlay), (Revision(12), 1));
+    let (b, assigned, overlay) = preparing(&effects);
+    assert_eq!((assigned.revision, overlay), (Revision(12), 1));
     let effects = bench.prepared(b, 4);
     assert!(proposed(&effects).is_empty(), "still being flushed");
     let (c, _, overlay) = preparing(&effects);
@@ -237,7 +241,7 @@ fn the_next_batch_fills_while_the_previous_one_is_flushed() {
         (3, Revision(13))
     );
     let effects = bench.step(Event::Applied { batch: second.0 });
-    let responded: Vec<u64> = answers(&effects).into_iter().map(|(t, _)| t).collect();
+    let responded: Vec<u64> = responses(&effects).into_iter().map(|(t, _)| t).collect();
     assert_eq!(
         responded,
         [1, 2, 3],
@@ -271,12 +275,12 @@ fn a_retry_joins_its_call_in_flight_and_a_reused_key_is_refused() {
     let (job, ..) = preparing(&bench.call(1, "k", r#"{"n":1}"#));
     assert!(bench.call(2, "k", r#"{ "n": 1 }"#).is_empty());
     let effects = bench.call(3, "k", r#"{"n":2}"#);
-    assert_eq!(answers(&effects), [(3, "key-reused NotApplied".into())]);
+    assert_eq!(responses(&effects), [(3, "key-reused NotApplied".into())]);
     let batch = proposed(&bench.prepared(job, 4))[0].0;
     assert!(bench.call(4, "k", r#"{"n":1}"#).is_empty());
     let effects = bench.step(Event::Applied { batch });
     let want = [(1, "done"), (2, "replayed"), (4, "replayed")].map(|(t, s)| (t, s.to_owned()));
-    assert_eq!(answers(&effects), want);
+    assert_eq!(responses(&effects), want);
 }
 
 #[test]
@@ -291,21 +295,21 @@ fn a_failed_call_leaves_a_revision_gap_and_waits_for_the_patches_it_read() {
     let refused = Problem::new(409, "fault:sold-out", "Sold out", "none left");
     let effects = bench.ended(b, Prepared::Refuse(Box::new(refused)), None);
     assert!(
-        answers(&effects).is_empty(),
+        responses(&effects).is_empty(),
         "judged on a patch that is not applied"
     );
-    let (c, drawn, _) = preparing(&effects);
-    assert_eq!(drawn.revision, Revision(13));
+    let (c, assigned, _) = preparing(&effects);
+    assert_eq!(assigned.revision, Revision(13));
     bench.prepared(c, 4);
     let effects = bench.step(Event::Applied { batch: first });
     let sold_out = "if it leads: fault:sold-out NotApplied";
     let want = [(1, "done"), (2, sold_out)].map(|(t, s)| (t, s.to_owned()));
-    assert_eq!(answers(&effects), want);
+    assert_eq!(responses(&effects), want);
     // With no unapplied patches, the response is immediate.
     let mut bench = Bench::leading();
     let (job, ..) = preparing(&bench.call(1, "a", "{}"));
     let effects = bench.ended(job, Prepared::Answer(reply()), None);
-    assert_eq!(answers(&effects), [(1, "done".into())]);
+    assert_eq!(responses(&effects), [(1, "done".into())]);
 }
 
 /// A receipt that was found is final. Anything else may have changed under another leader.
@@ -344,8 +348,8 @@ fn timestamps_never_decrease() {
         stamp_ms: 5_000_000,
         seed: 1,
     });
-    let (_, drawn, _) = preparing(&bench.call(1, "a", "{}"));
-    assert_eq!(drawn.now_ms, 5_000_000, "not below what is applied");
+    let (_, assigned, _) = preparing(&bench.call(1, "a", "{}"));
+    assert_eq!(assigned.now_ms, 5_000_000, "not below what is applied");
 }
 
 /// A leader's clock jump persists in the timestamps, but must not expire keys or receipts.
@@ -358,12 +362,15 @@ fn expiry_uses_the_current_wall_clock() {
         stamp_ms: 500_000_000,
         seed: 1,
     });
-    let (job, drawn, _) = preparing(&bench.call(1, "a", "{}"));
-    assert_eq!((drawn.now_ms, drawn.wall_ms), (500_000_000, 1_000_000));
+    let (job, assigned, _) = preparing(&bench.call(1, "a", "{}"));
+    assert_eq!(
+        (assigned.now_ms, assigned.wall_ms),
+        (500_000_000, 1_000_000)
+    );
     bench.now.mono_ms = 1_000;
     let effects = bench.prepared(job, 4);
     let trim = effects.iter().find_map(|e| match e {
-        Effect::Prepare { work, .. } => Some((**work).clone()),
+        Effect::Prepare { work: command, .. } => Some((**command).clone()),
         _ => None,
     });
     let due = Command::Trim {
@@ -377,7 +384,7 @@ fn expiry_uses_the_current_wall_clock() {
 fn losing_leadership_separates_unproposed_calls_from_unknown_outcomes() {
     let mut bench = Bench::leading();
     assert_eq!(
-        answers(&Bench::new(SequencerSettings::default()).call(1, "a", "{}"))[0].1,
+        responses(&Bench::new(SequencerSettings::default()).call(1, "a", "{}"))[0].1,
         "NotLeading"
     );
     let (a, ..) = preparing(&bench.call(1, "proposed", "{}"));
@@ -389,7 +396,7 @@ fn losing_leadership_separates_unproposed_calls_from_unknown_outcomes() {
     let (b, ..) = preparing(&effects);
     let (c, ..) = preparing(&bench.prepared(b, 4));
     let effects = bench.step(Event::LostLeadership);
-    let mut responded = answers(&effects);
+    let mut responded = responses(&effects);
     responded.sort();
     assert_eq!(responded, [2, 3, 4].map(|t| (t, "NotLeading".to_owned())));
     assert!(effects.iter().any(|e| matches!(e, Effect::DropSpeculation)));
@@ -398,10 +405,10 @@ fn losing_leadership_separates_unproposed_calls_from_unknown_outcomes() {
         batch,
         why: BatchFailure::Unknown,
     });
-    assert_eq!(answers(&effects), [(1, "Unknown".into())]);
+    assert_eq!(responses(&effects), [(1, "Unknown".into())]);
     bench.lead(2);
-    let (_, drawn, overlay) = preparing(&bench.call(5, "queued", "{}"));
-    assert_eq!((drawn.revision, overlay), (Revision(11), 0));
+    let (_, assigned, overlay) = preparing(&bench.call(5, "queued", "{}"));
+    assert_eq!((assigned.revision, overlay), (Revision(11), 0));
 }
 
 #[test]
@@ -415,7 +422,7 @@ fn a_rejected_batch_ends_the_term_and_its_calls_can_be_forwarded() {
         batch,
         why: BatchFailure::NotDone,
     });
-    let mut responded = answers(&effects);
+    let mut responded = responses(&effects);
     responded.sort();
     assert_eq!(responded, [1, 2].map(|t| (t, "NotLeading".to_owned())));
     assert_eq!(bench.sequencer.term(), None);
@@ -427,7 +434,7 @@ fn a_new_term_gives_old_batches_an_unknown_outcome() {
     let (a, ..) = preparing(&bench.call(1, "a", "{}"));
     let batch = proposed(&bench.prepared(a, 4))[0].0;
     let effects = bench.lead(2);
-    assert_eq!(answers(&effects), [(1, "Unknown".into())]);
+    assert_eq!(responses(&effects), [(1, "Unknown".into())]);
     assert!(bench.step(Event::Applied { batch }).is_empty());
 }
 
@@ -439,7 +446,7 @@ fn timeouts_report_whether_the_outcome_is_known() {
     bench.now.mono_ms += 10_000;
     let effects = bench.step(Event::Deadline);
     assert_eq!(
-        answers(&effects),
+        responses(&effects),
         [
             (1, "timeout Unknown".into()),
             (2, "timeout NotApplied".into()),
@@ -458,7 +465,7 @@ fn timeouts_report_whether_the_outcome_is_known() {
         work: mutate("late", "{}"),
         deadline_ms: bench.now.mono_ms,
     });
-    assert_eq!(answers(&late), [(4, "timeout NotApplied".into())]);
+    assert_eq!(responses(&late), [(4, "timeout NotApplied".into())]);
 }
 
 #[test]
@@ -486,7 +493,7 @@ fn a_full_queue_refuses_calls_but_not_admin_commands() {
         assert!(bench.call(i, "k0", "{}").is_empty(), "joins");
     }
     assert_eq!(
-        answers(&bench.call(12, "k0", "{}"))[0].1,
+        responses(&bench.call(12, "k0", "{}"))[0].1,
         "overloaded NotApplied"
     );
     let mark = bench.step(Event::Arrived {
@@ -544,11 +551,14 @@ fn the_leader_trims_receipts_when_they_expire() {
     assert_eq!(wake(&effects), Some(1_000));
     bench.now.mono_ms = 1_000;
     let effects = bench.step(Event::Deadline);
-    let Effect::Prepare { job, work, .. } = &effects[0] else {
+    let Effect::Prepare {
+        job, work: command, ..
+    } = &effects[0]
+    else {
         panic!("{effects:?}")
     };
     assert_eq!(
-        **work,
+        **command,
         Command::Trim {
             cutoff_ms: 1_000_000,
             limit: 4_096
@@ -655,7 +665,7 @@ fn a_mutation_with_a_stale_read_set_is_reevaluated() {
     let effects = bench.ended(b, writes("y"), reads(&["x", "y"]));
     assert!(preparations(&effects).is_empty(), "the second try holds");
     let effects = bench.step(Event::Applied { batch });
-    assert_eq!(answers(&effects), [(1, "done".into())]);
+    assert_eq!(responses(&effects), [(1, "done".into())]);
 }
 
 #[test]
@@ -768,8 +778,8 @@ fn receipts_are_seen_through_the_overlay() {
     receipt::record(&mut patch, &call.scope, &call.key, &receipt);
     let base = Arc::new(MemoryView::default());
     let view = flower_engine::Overlay::new(base, vec![Arc::new(patch.seal())]);
-    let judged = receipt::judge(&view, &call.scope, &call.key, call.fingerprint, 1, 1).unwrap();
-    assert_eq!(judged, receipt::Judged::Replay(receipt));
+    let result = receipt::check(&view, &call.scope, &call.key, call.fingerprint, 1, 1).unwrap();
+    assert_eq!(result, receipt::ReceiptCheck::Replay(receipt));
 }
 
 #[test]
@@ -804,7 +814,7 @@ fn only_a_batch_proposed_after_a_rejection_confirms_the_leader() {
     let batch = proposed(&bench.step(Event::Applied { batch }))[0].0;
     let why = BatchFailure::Unknown;
     assert_eq!(
-        answers(&bench.step(Event::Failed { batch, why })),
+        responses(&bench.step(Event::Failed { batch, why })),
         [(2, "Unknown".into()), (3, "NotLeading".into())]
     );
 }

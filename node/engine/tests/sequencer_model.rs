@@ -12,10 +12,10 @@ use flower_api::Revision;
 use flower_engine::{
     Entry, Overlay, PatchBuilder, ReadSet, ReadSetBuilder, Space, View,
     key::meta,
-    receipt::{self, Ended, Fingerprint, Judged, Receipt, Scope},
+    receipt::{self, Ended, Fingerprint, Receipt, ReceiptCheck, Scope},
     sequencer::{
-        BatchFailure, BatchId, Command, Drawn, Effect, Event, JobId, Mutation, Now, Prepared,
-        Refusal, Reply, Sequencer, SequencerSettings, Ticket,
+        BatchFailure, BatchId, Command, CommandStamp, Effect, Event, JobId, Mutation, Now,
+        Prepared, Refusal, Reply, Sequencer, SequencerSettings, Ticket,
     },
     view::MemoryView,
 };
@@ -56,9 +56,9 @@ fn moves() -> impl Strategy<Value = Vec<Move>> {
     proptest::collection::vec(one, 1..200)
 }
 /// A mutation that is being evaluated, and the patches that it sees.
-type Preparing = (JobId, Arc<Command>, Drawn, Arc<dyn View>);
+type Preparing = (JobId, Arc<Command>, CommandStamp, Arc<dyn View>);
 
-struct World {
+struct Simulation {
     sequencer: Sequencer,
     now: Now,
     term: u64,
@@ -102,9 +102,13 @@ fn reads(add: u64) -> Option<Arc<ReadSet>> {
 
 /// Handles `Prepare` like a node: checks the idempotency key, and adds the number to its sum if the
 /// key is new. Odd keys also write a row whose size depends on the key, so that batches fill.
-fn prepare(view: &dyn View, work: &Command, drawn: Drawn) -> (Prepared, Option<Arc<ReadSet>>) {
-    let Command::Mutate(call) = work else {
-        let alone = match work {
+fn prepare(
+    view: &dyn View,
+    command: &Command,
+    assigned: CommandStamp,
+) -> (Prepared, Option<Arc<ReadSet>>) {
+    let Command::Mutate(call) = command else {
+        let alone = match command {
             Command::Trim { cutoff_ms, limit } => {
                 let trim = receipt::trim(view, *cutoff_ms, *limit).unwrap();
                 let reply = Reply::Trimmed {
@@ -119,9 +123,9 @@ fn prepare(view: &dyn View, work: &Command, drawn: Drawn) -> (Prepared, Option<A
         return (alone, None);
     };
     let (scope, key, print) = (&call.scope, &call.key, call.fingerprint);
-    match receipt::judge(view, scope, key, print, drawn.wall_ms, RETENTION_MS).unwrap() {
-        Judged::Refuse(problem) => (Prepared::Refuse(problem), None),
-        Judged::Replay(receipt) => {
+    match receipt::check(view, scope, key, print, assigned.wall_ms, RETENTION_MS).unwrap() {
+        ReceiptCheck::Refuse(problem) => (Prepared::Refuse(problem), None),
+        ReceiptCheck::Replay(receipt) => {
             let replay = Reply::Mutated {
                 receipt,
                 unkept: None,
@@ -130,11 +134,11 @@ fn prepare(view: &dyn View, work: &Command, drawn: Drawn) -> (Prepared, Option<A
             };
             (Prepared::Answer(replay), None)
         }
-        Judged::New => {
+        ReceiptCheck::New => {
             let add: u64 = call.args.parse().unwrap();
             let total = sum(view, add) + add;
             let mut patch = PatchBuilder::new();
-            let mut value = drawn.revision.0.to_be_bytes().to_vec();
+            let mut value = assigned.revision.0.to_be_bytes().to_vec();
             value.extend_from_slice(&total.to_be_bytes());
             patch.put(Space::Data, sum_key(add), value);
             patch.put(
@@ -143,12 +147,12 @@ fn prepare(view: &dyn View, work: &Command, drawn: Drawn) -> (Prepared, Option<A
                 vec![0; 8 + (add as usize % 2) * 400],
             );
             let receipt = Receipt {
-                revision: drawn.revision,
+                revision: assigned.revision,
                 mutation: call.name.clone(),
                 fingerprint: print,
                 ended: Ended::Result(total.to_string()),
-                created_ms: drawn.now_ms,
-                until_ms: receipt::until_ms(key, drawn.now_ms, RETENTION_MS),
+                created_ms: assigned.now_ms,
+                until_ms: receipt::until_ms(key, assigned.now_ms, RETENTION_MS),
             };
             receipt::record(&mut patch, scope, key, &receipt);
             let commit = Prepared::Commit {
@@ -165,7 +169,7 @@ fn prepare(view: &dyn View, work: &Command, drawn: Drawn) -> (Prepared, Option<A
     }
 }
 
-impl World {
+impl Simulation {
     fn new() -> Self {
         Self {
             sequencer: Sequencer::new(SequencerSettings {
@@ -197,14 +201,15 @@ impl World {
             match effect {
                 Effect::Prepare {
                     job,
-                    work,
-                    drawn,
+                    work: command,
+                    drawn: assigned,
                     overlay,
                 } => {
                     assert!(self.preparing.len() < 3, "side by side");
                     assert!(self.preparing.iter().all(|(other, ..)| *other != job));
                     let view = Overlay::new(self.state.clone(), overlay);
-                    self.preparing.push((job, work, drawn, Arc::new(view)));
+                    self.preparing
+                        .push((job, command, assigned, Arc::new(view)));
                 }
                 Effect::Propose { term, batch, entry } => {
                     assert_eq!(term, self.term);
@@ -213,7 +218,11 @@ impl World {
                 }
                 Effect::Reply { ticket, reply } => self.replied(ticket, reply),
                 Effect::Refuse { ticket, refusal } => self.refused(ticket, refusal),
-                Effect::Confirm { ticket, judged, .. } => match judged {
+                Effect::Confirm {
+                    ticket,
+                    judged: result,
+                    ..
+                } => match result {
                     Ok(reply) => self.replied(ticket, reply),
                     Err(problem) => self.refused(ticket, Refusal::Problem(problem)),
                 },
@@ -284,8 +293,8 @@ impl World {
             Move::Prepare { which } => {
                 if !self.preparing.is_empty() {
                     let which = which % self.preparing.len();
-                    let (job, work, drawn, view) = self.preparing.remove(which);
-                    let (outcome, reads) = prepare(&*view, &work, drawn);
+                    let (job, command, assigned, view) = self.preparing.remove(which);
+                    let (outcome, reads) = prepare(&*view, &command, assigned);
                     self.step(Event::Prepared {
                         job,
                         outcome,
@@ -374,26 +383,26 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
     #[test]
     fn every_call_is_answered_once_and_every_key_runs_at_most_once(plan in moves()) {
-        let mut world = World::new();
-        world.lead();
+        let mut sim = Simulation::new();
+        sim.lead();
         for it in plan {
-            world.do_move(it);
+            sim.do_move(it);
         }
-        world.settle();
-        prop_assert!(world.open.is_empty(), "unanswered: {:?}", world.open);
+        sim.settle();
+        prop_assert!(sim.open.is_empty(), "unanswered: {:?}", sim.open);
         // In the model, each key that ran added its number once, regardless of retries.
         let mut sum_of_done = 0;
         for key in 0..24u8 {
             let name = format!("k{key}").parse().unwrap();
-            if let Some(receipt) = receipt::find(&*world.state, &scope(), &name).unwrap() {
+            if let Some(receipt) = receipt::find(&*sim.state, &scope(), &name).unwrap() {
                 let right = Fingerprint::of("add", &(u64::from(key) + 1).to_string()).unwrap();
                 let wrong = receipt.fingerprint != right;
                 sum_of_done += u64::from(key) + 1 + u64::from(wrong) * 1_000;
             } else {
-                prop_assert!(!world.acknowledged.contains_key(&key), "acknowledged and gone");
+                prop_assert!(!sim.acknowledged.contains_key(&key), "acknowledged and gone");
             }
         }
-        let sums: u64 = (0..SUMS).map(|of| sum(&*world.state, of)).sum();
+        let sums: u64 = (0..SUMS).map(|of| sum(&*sim.state, of)).sum();
         prop_assert_eq!(sums, sum_of_done);
     }
 }

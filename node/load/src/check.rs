@@ -16,8 +16,11 @@ use std::collections::BTreeSet;
 
 use crate::history::Op;
 
+#[doc(hidden)]
+pub use self::{FinishedHistory as Ending, find_violation as judge};
+
 /// The inputs for checking a finished history.
-pub struct Ending<'a> {
+pub struct FinishedHistory<'a> {
     /// All calls.
     pub ops: &'a [Op],
     /// Serials of all traces in the final state, in order.
@@ -27,16 +30,16 @@ pub struct Ending<'a> {
 }
 
 /// The first violation in the history.
-pub fn judge(ending: &Ending<'_>) -> Option<String> {
-    once::judge(ending.ops, ending.traces)
-        .or_else(|| receipts::judge(ending.ops))
-        .or_else(|| registers::judge(ending.ops))
-        .or_else(|| linear::judge(ending.ops))
-        .or_else(|| lists::judge(ending.ops))
-        .or_else(|| revisions::judge(ending.ops))
-        .or_else(|| session::judge(ending.ops))
-        .or_else(|| age::judge(ending.ops))
-        .or_else(|| snapshots::judge(ending.ops, ending.each))
+pub fn find_violation(history: &FinishedHistory<'_>) -> Option<String> {
+    once::find_violation(history.ops, history.traces)
+        .or_else(|| receipts::find_violation(history.ops))
+        .or_else(|| registers::find_violation(history.ops))
+        .or_else(|| linear::find_violation(history.ops))
+        .or_else(|| lists::find_violation(history.ops))
+        .or_else(|| revisions::find_violation(history.ops))
+        .or_else(|| session::find_violation(history.ops))
+        .or_else(|| age::find_violation(history.ops))
+        .or_else(|| snapshots::find_violation(history.ops, history.each))
 }
 
 /// Abbreviates a set of serials for a message.

@@ -57,7 +57,7 @@ pub fn read(file: &Path) -> Result<(Vec<Op>, Vec<u64>)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Call, Class, Kept, Outcome};
+    use crate::history::{Call, Class, Outcome, StoredReceipt};
 
     #[test]
     fn a_history_round_trips() {
@@ -80,7 +80,7 @@ mod tests {
             ),
             Op::made(
                 Call::Receipt { of: 1 },
-                Outcome::Receipt(Kept::Written { version, revision }),
+                Outcome::Receipt(StoredReceipt::Written { version, revision }),
                 4,
                 5,
             ),

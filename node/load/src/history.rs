@@ -7,6 +7,9 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use StoredReceipt as Kept;
+
 /// A call and its outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Op {
@@ -134,7 +137,7 @@ pub enum Outcome {
     /// All lists were read.
     Lists(Box<Lists>),
     /// A receipt was looked up.
-    Receipt(Kept),
+    Receipt(StoredReceipt),
     /// A read got no response.
     None,
     /// An impossible response: a retry differed from the original, or the response was unreadable.
@@ -143,7 +146,7 @@ pub enum Outcome {
 
 /// The contents of a receipt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Kept {
+pub enum StoredReceipt {
     /// As `Outcome::Written`.
     Written {
         /// Version, or position in a list; 0 for transfers.
@@ -249,8 +252,8 @@ impl Outcome {
     pub fn revision(&self) -> Option<u64> {
         match self {
             Self::Written { revision, .. } | Self::Read { revision, .. } => Some(*revision),
-            Self::Snapshot(told) => Some(told.revision),
-            Self::Lists(told) => Some(told.revision),
+            Self::Snapshot(reported) => Some(reported.revision),
+            Self::Lists(reported) => Some(reported.revision),
             _ => None,
         }
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::{
-    answers,
     history::{Call, Class, Op, Outcome},
+    responses,
     target::{self, Target},
     watcher::{Current, KEY, Watched},
     workload::Clients,
@@ -15,7 +15,7 @@ use crate::{
 
 /// Time for the watchers to catch up. The state is then reread, because a write with unknown
 /// outcome may still take effect.
-const TOLD: Duration = Duration::from_secs(5);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of rounds. They leave time to reopen a watch whose node has gone silent.
 const ROUNDS: u32 = 12;
 /// Interval for polling the watchers.
@@ -39,7 +39,7 @@ pub async fn settle(
                 tokio::time::sleep(LOOK).await;
             }
         };
-        if tokio::time::timeout(TOLD, reported).await.is_ok() {
+        if tokio::time::timeout(REPORT_TIMEOUT, reported).await.is_ok() {
             return Ok(());
         }
         wrong = behind(&watched.current(), &last);
@@ -51,8 +51,8 @@ async fn read_all(target: &impl Target, clients: &Clients) {
     type Read = fn(&Value, u64) -> Outcome;
     let (class, none) = (Class::Fresh, json!({}));
     let reads: [(_, _, Read); 2] = [
-        ("snapshot", Call::Snapshot { class }, answers::snapshot),
-        ("catalogue", Call::Lists { class }, answers::lists),
+        ("snapshot", Call::Snapshot { class }, responses::snapshot),
+        ("catalogue", Call::Lists { class }, responses::lists),
     ];
     for (name, call, read) in reads {
         let number = clients.history.begin(0, call);

@@ -3,16 +3,19 @@
 //! network, and `flower-load` runs them against real nodes.
 #![forbid(unsafe_code)]
 
-pub mod answers;
 pub mod check;
 pub mod file;
 pub mod history;
 pub mod last;
 pub mod real;
 pub mod report;
+pub mod responses;
 pub mod target;
 pub mod watcher;
 pub mod workload;
+
+#[doc(hidden)]
+pub use responses as answers;
 
 /// The application that the clients call.
 pub const APP: &str = include_str!("app.js");

@@ -18,13 +18,13 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use flower_api::wire::code;
 use flower_load::{
     APP,
-    check::{self, Ending},
+    check::{self, FinishedHistory},
     file,
     history::{History, Op},
     last,
     real::Real,
     report::Summary,
-    target::{self, Ended, Target as _},
+    target::{self, AttemptResult, Target as _},
     watcher::{self, Watched},
     workload::{Clients, MONEY, Workload},
 };
@@ -145,7 +145,7 @@ fn main() -> ExitCode {
             Ok(None)
         }
         Command::Check { history } => file::read(&history).map(|(ops, traces)| {
-            let wrong = judge(&ops, &traces);
+            let wrong = check_history(&ops, &traces);
             match (output, &wrong) {
                 (Output::Json, _) => println!("{}", json!({ "calls": ops.len(), "wrong": wrong })),
                 (Output::Text, None) => {
@@ -172,9 +172,9 @@ fn main() -> ExitCode {
     }
 }
 
-fn judge(ops: &[Op], traces: &[u64]) -> Option<String> {
+fn check_history(ops: &[Op], traces: &[u64]) -> Option<String> {
     let each = MONEY;
-    check::judge(&Ending { ops, traces, each })
+    check::find_violation(&FinishedHistory { ops, traces, each })
 }
 
 /// Runs the load and returns the violation, if any.
@@ -209,14 +209,14 @@ async fn run(args: &RunArgs, output: Output) -> Result<Option<String>> {
     }
     let (settled, traces) = stored
         .context("cannot check the history: no node responded to the read of the final state")?;
-    let wrong = judge(&ops, &traces)
+    let wrong = check_history(&ops, &traces)
         .or_else(|| watched.wrong())
         .or_else(|| settled.err());
-    let [(_, told), _] = watched.reached();
+    let [(_, updates), _] = watched.reached();
     let summary = Summary {
         seed,
         seconds: elapsed.as_secs_f64(),
-        told,
+        told: updates,
         changed: watched.changed(),
         kinds: target.took(elapsed),
         wrong,
@@ -300,17 +300,17 @@ async fn is_empty(target: &Real, host: &str) -> Result<()> {
             .query(host, "traces", "fresh", &json!({ "after": 0 }))
             .await;
         match ended {
-            Ended::Result { value, .. } => break value,
+            AttemptResult::Result { value, .. } => break value,
             // A busy machine may need a moment.
-            Ended::Problem(problem)
+            AttemptResult::Problem(problem)
                 if tries < FIRST_TRIES && (problem.retryable || problem.code == code::BUDGET) =>
             {
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
-            Ended::Problem(problem) => {
+            AttemptResult::Problem(problem) => {
                 bail!("{problem}; deploy the application printed by `flower-load app`")
             }
-            Ended::None(_) => {
+            AttemptResult::None(_) => {
                 bail!("{host} is unreachable; check --url and that the node is running")
             }
         }

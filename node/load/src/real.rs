@@ -14,7 +14,10 @@ use flower_cli::client::{self, Api, BadUrl, Connector, Stream};
 use http::Method;
 use serde_json::Value;
 
-use crate::target::{Ended, NoAnswer, Target};
+use crate::target::{AttemptResult, NoAnswer, Target};
+
+#[doc(hidden)]
+pub use LatencySummary as Took;
 
 /// Timeout for one attempt.
 const CALL_LIMIT: Duration = Duration::from_secs(12);
@@ -23,7 +26,7 @@ const TIMES_MAX: usize = 1 << 20;
 
 /// Statistics for the attempts of one kind of call.
 #[derive(Default)]
-struct Tries {
+struct AttemptStats {
     answered: u64,
     failed: u64,
     /// Latencies of the successful attempts, in microseconds.
@@ -34,13 +37,13 @@ struct Tries {
 #[derive(Clone)]
 pub struct Real {
     apis: Arc<BTreeMap<String, Api>>,
-    tries: Arc<Mutex<BTreeMap<String, Tries>>>,
+    tries: Arc<Mutex<BTreeMap<String, AttemptStats>>>,
 }
 
 /// The latency summary for one kind of call.
 #[derive(Debug, Clone, PartialEq, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Took {
+pub struct LatencySummary {
     /// The function and its read class, or the name of another API call.
     pub kind: String,
     /// Attempts that got a result or a declared fault.
@@ -59,8 +62,8 @@ pub struct Took {
     pub max_ms: f64,
 }
 
-impl Tries {
-    fn took(&self, kind: &str, elapsed: Duration) -> Took {
+impl AttemptStats {
+    fn took(&self, kind: &str, elapsed: Duration) -> LatencySummary {
         let mut sorted = self.took.clone();
         sorted.sort_unstable();
         // The nearest-rank percentile, with `share` in thousandths.
@@ -68,7 +71,7 @@ impl Tries {
             let place = (sorted.len() * share).div_ceil(1_000).saturating_sub(1);
             f64::from(sorted.get(place).copied().unwrap_or(0)) / 1_000.0
         };
-        Took {
+        LatencySummary {
             kind: kind.to_owned(),
             answered: self.answered,
             failed: self.failed,
@@ -111,42 +114,42 @@ impl Real {
         })
     }
 
-    fn tries(&self) -> MutexGuard<'_, BTreeMap<String, Tries>> {
+    fn tries(&self) -> MutexGuard<'_, BTreeMap<String, AttemptStats>> {
         self.tries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The latency summaries so far, with rates over `elapsed`.
-    pub fn took(&self, elapsed: Duration) -> Vec<Took> {
+    pub fn took(&self, elapsed: Duration) -> Vec<LatencySummary> {
         let tries = self.tries();
         let took = tries.iter().map(|(kind, tries)| tries.took(kind, elapsed));
         took.collect()
     }
 
-    async fn send(&self, host: &str, kind: String, sent: Request<'_>) -> Ended {
+    async fn send(&self, host: &str, kind: String, sent: Request<'_>) -> AttemptResult {
         let Some(api) = self.apis.get(host) else {
-            return Ended::None(NoAnswer::NotSent);
+            return AttemptResult::None(NoAnswer::NotSent);
         };
         let begun = Instant::now();
         let path = format!("/v1/p/_/{}", sent.path);
-        let answer = api
+        let response = api
             .send(sent.method, &path, &sent.headers, sent.body, CALL_LIMIT)
             .await;
-        let ended = match answer {
-            Ok(answer) => Ended::of(&answer),
-            Err(client::NoAnswer::NotSent { .. }) => Ended::None(NoAnswer::NotSent),
-            Err(client::NoAnswer::Lost { .. }) => Ended::None(NoAnswer::Lost),
+        let ended = match response {
+            Ok(response) => AttemptResult::of(&response),
+            Err(client::NoAnswer::NotSent { .. }) => AttemptResult::None(NoAnswer::NotSent),
+            Err(client::NoAnswer::Lost { .. }) => AttemptResult::None(NoAnswer::Lost),
         };
         self.note(kind, &ended, begun.elapsed());
         ended
     }
 
-    fn note(&self, kind: String, ended: &Ended, took: Duration) {
+    fn note(&self, kind: String, ended: &AttemptResult, took: Duration) {
         let mut tries = self.tries();
         let tries = tries.entry(kind).or_default();
         let answered = match ended {
-            Ended::Result { .. } => true,
-            Ended::Problem(problem) => problem.code.starts_with("fault:"),
-            Ended::None(_) => false,
+            AttemptResult::Result { .. } => true,
+            AttemptResult::Problem(problem) => problem.code.starts_with("fault:"),
+            AttemptResult::None(_) => false,
         };
         if !answered {
             tries.failed += 1;
@@ -169,7 +172,7 @@ struct Request<'a> {
 }
 
 impl Target for Real {
-    async fn mutate(&self, host: &str, name: &str, key: &str, args: &Value) -> Ended {
+    async fn mutate(&self, host: &str, name: &str, key: &str, args: &Value) -> AttemptResult {
         let request = Request {
             method: Method::POST,
             path: &format!("m/{name}"),
@@ -179,7 +182,7 @@ impl Target for Real {
         self.send(host, name.to_owned(), request).await
     }
 
-    async fn query(&self, host: &str, name: &str, class: &str, args: &Value) -> Ended {
+    async fn query(&self, host: &str, name: &str, class: &str, args: &Value) -> AttemptResult {
         let request = Request {
             method: Method::POST,
             path: &format!("q/{name}"),
@@ -190,7 +193,13 @@ impl Target for Real {
         self.send(host, format!("{name} {class}"), request).await
     }
 
-    async fn other(&self, host: &str, method: Method, path: &str, body: Vec<u8>) -> Option<Ended> {
+    async fn other(
+        &self,
+        host: &str,
+        method: Method,
+        path: &str,
+        body: Vec<u8>,
+    ) -> Option<AttemptResult> {
         let kind = path.split('/').next().unwrap_or(path);
         let kind = format!("{method} {kind}");
         let request = Request {
@@ -224,7 +233,7 @@ mod tests {
 
     #[test]
     fn computes_percentiles() {
-        let tries = Tries {
+        let tries = AttemptStats {
             answered: 1_000,
             failed: 1,
             took: (1..=1_000).rev().map(|ms| ms * 1_000).collect(),
@@ -233,7 +242,7 @@ mod tests {
         assert_eq!((took.p50_ms, took.p99_ms), (500.0, 990.0));
         assert_eq!((took.p999_ms, took.max_ms), (999.0, 1_000.0));
         assert_eq!(took.per_second, 250.0);
-        let none = Tries::default().took("put", Duration::ZERO);
+        let none = AttemptStats::default().took("put", Duration::ZERO);
         assert_eq!((none.p50_ms, none.max_ms), (0.0, 0.0));
     }
 }

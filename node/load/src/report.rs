@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::{
     history::{Op, Outcome},
-    real::Took,
+    real::LatencySummary,
 };
 
 /// The summary of a run.
@@ -34,7 +34,7 @@ pub struct Summary {
     /// Calls that changed a watch.
     pub changed: u64,
     /// Latencies by kind of call.
-    pub kinds: Vec<Took>,
+    pub kinds: Vec<LatencySummary>,
     /// The violation, if any.
     pub wrong: Option<String>,
 }
@@ -124,7 +124,7 @@ mod tests {
         assert_eq!((summary.unknown, summary.unanswered), (1, 1));
         assert!(summary.to_string().contains("checks passed"));
         summary.wrong = Some("acknowledged and lost: serials 1".into());
-        let told = summary.to_string();
-        assert!(told.contains("consistency violation") && !told.contains("checks passed"));
+        let text = summary.to_string();
+        assert!(text.contains("consistency violation") && !text.contains("checks passed"));
     }
 }

@@ -9,6 +9,9 @@ use flower_server::net::dial::BufferedResponse;
 use http::Method;
 use serde_json::{Value, json};
 
+#[doc(hidden)]
+pub use AttemptResult as Ended;
+
 /// Delay between attempts of a call that must succeed.
 const AGAIN: Duration = Duration::from_millis(50);
 
@@ -23,7 +26,7 @@ pub enum NoAnswer {
 
 /// The result of one attempt.
 #[derive(Debug, Clone)]
-pub enum Ended {
+pub enum AttemptResult {
     /// The stored result.
     Result {
         /// JSON.
@@ -39,24 +42,29 @@ pub enum Ended {
     None(NoAnswer),
 }
 
-impl Ended {
+impl AttemptResult {
     /// Parses a response.
-    pub fn of(answer: &BufferedResponse) -> Self {
+    pub fn of(response: &BufferedResponse) -> Self {
         let garbled = |e: serde_json::Error| {
             Box::new(Problem {
                 outcome: Outcome::Unknown,
-                ..Problem::new(answer.status.as_u16(), "garbled", "Garbled", e.to_string())
+                ..Problem::new(
+                    response.status.as_u16(),
+                    "garbled",
+                    "Garbled",
+                    e.to_string(),
+                )
             })
         };
-        if !answer.status.is_success() {
-            let problem = serde_json::from_slice(&answer.body);
+        if !response.status.is_success() {
+            let problem = serde_json::from_slice(&response.body);
             return Self::Problem(problem.unwrap_or_else(garbled));
         }
-        let revision = answer.header(header::REVISION);
-        match serde_json::from_slice(&answer.body) {
+        let revision = response.header(header::REVISION);
+        match serde_json::from_slice(&response.body) {
             Ok(value) => Self::Result {
                 value,
-                replayed: answer.header(header::REPLAYED) == Some("true"),
+                replayed: response.header(header::REPLAYED) == Some("true"),
                 revision: revision.and_then(|r| r.parse().ok()).unwrap_or(0),
             },
             Err(error) => Self::Problem(garbled(error)),
@@ -73,7 +81,7 @@ pub trait Target: Sync {
         name: &str,
         key: &str,
         args: &Value,
-    ) -> impl Future<Output = Ended> + Send;
+    ) -> impl Future<Output = AttemptResult> + Send;
 
     /// Calls a query once, with the given `flower-read` header.
     fn query(
@@ -82,7 +90,7 @@ pub trait Target: Sync {
         name: &str,
         class: &str,
         args: &Value,
-    ) -> impl Future<Output = Ended> + Send;
+    ) -> impl Future<Output = AttemptResult> + Send;
 
     /// Opens a watch with the given headers and body; `None` if it is rejected or gets no response.
     fn watch(
@@ -100,7 +108,7 @@ pub trait Target: Sync {
         _method: Method,
         _path: &str,
         _body: Vec<u8>,
-    ) -> impl Future<Output = Option<Ended>> + Send {
+    ) -> impl Future<Output = Option<AttemptResult>> + Send {
         std::future::ready(None)
     }
 }
@@ -118,11 +126,11 @@ pub async fn write(
 ) -> (Value, bool) {
     for host in hosts.iter().cycle() {
         match target.mutate(host, name, key, args).await {
-            Ended::Result {
+            AttemptResult::Result {
                 value, replayed, ..
             } => return (value, replayed),
-            Ended::Problem(problem) => assert!(problem.retryable, "{problem}"),
-            Ended::None(_) => {}
+            AttemptResult::Problem(problem) => assert!(problem.retryable, "{problem}"),
+            AttemptResult::None(_) => {}
         }
         tokio::time::sleep(AGAIN).await;
     }
@@ -149,7 +157,7 @@ pub async fn read_at(
     args: &Value,
 ) -> (Value, u64) {
     for host in hosts.iter().cycle() {
-        if let Ended::Result {
+        if let AttemptResult::Result {
             value, revision, ..
         } = target.query(host, name, class, args).await
         {

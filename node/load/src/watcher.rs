@@ -20,7 +20,7 @@ use serde_json::value::RawValue;
 
 use crate::{
     history::{Call, Class, List, Lists, Outcome},
-    target::{Ended, Target},
+    target::{AttemptResult, Target},
     workload::Clients,
 };
 
@@ -150,7 +150,7 @@ impl<T: Target> Watcher<T> {
                 frame::STEP => {
                     let step: Step = read(&event)?;
                     self.follows("an update begins", at, step.from)?;
-                    at = self.told(at, step.to, step.changes)?;
+                    at = self.record_update(at, step.to, step.changes)?;
                     self.steps += 1;
                     if self.steps.is_multiple_of(CHANGE_EVERY) && !self.again(&id).await {
                         break;
@@ -158,7 +158,7 @@ impl<T: Target> Watcher<T> {
                 }
                 frame::SAME => {
                     let same: Same = read(&event)?;
-                    at = self.told(at, same.to, Vec::new())?;
+                    at = self.record_update(at, same.to, Vec::new())?;
                 }
                 frame::ERROR => {
                     let failed: Failed = read(&event)?;
@@ -195,7 +195,7 @@ impl<T: Target> Watcher<T> {
         let changed = self.target.other(host, Method::PATCH, &path, body).await;
         match changed {
             None => true,
-            Some(Ended::Result { .. }) => {
+            Some(AttemptResult::Result { .. }) => {
                 self.watched.inner().changed += 1;
                 self.etags.remove("r");
                 self.change(|current| current.register = None);
@@ -250,7 +250,7 @@ impl<T: Target> Watcher<T> {
     }
 
     /// Handles an update that brings all watched queries to revision `to`.
-    fn told(
+    fn record_update(
         &mut self,
         at: Revision,
         to: Revision,
@@ -303,13 +303,13 @@ impl<T: Target> Watcher<T> {
             end(Call::Get { key, class }, Outcome::Read { found, revision });
         }
         if let Some(lists) = lists {
-            let told = Lists { revision, lists };
-            end(Call::Lists { class }, Outcome::Lists(Box::new(told)));
+            let reported = Lists { revision, lists };
+            end(Call::Lists { class }, Outcome::Lists(Box::new(reported)));
         }
     }
 }
 
 fn read<T: DeserializeOwned>(event: &Event) -> Result<T, String> {
-    let told = serde_json::from_str(&event.data);
-    told.map_err(|error| format!("invalid frame {}: {error}", event.name))
+    let reported = serde_json::from_str(&event.data);
+    reported.map_err(|error| format!("invalid frame {}: {error}", event.name))
 }

@@ -15,9 +15,9 @@ use rand::{Rng, rngs::StdRng};
 use serde_json::{Value, json};
 
 use crate::{
-    answers,
     history::{Call, Class, History, Outcome},
-    target::{self, Ended, NoAnswer, Target},
+    responses,
+    target::{self, AttemptResult, NoAnswer, Target},
 };
 
 /// Initial balance of each account.
@@ -208,7 +208,10 @@ impl<T: Target> Client<T> {
             self.all.history.update(number, |op| {
                 op.tries += 1;
                 op.at.clone_from(&host);
-                op.replays += u32::from(matches!(ended, Ended::Result { replayed: true, .. }));
+                op.replays += u32::from(matches!(
+                    ended,
+                    AttemptResult::Result { replayed: true, .. }
+                ));
             });
             if let Some(outcome) = self.classify(&mut known, ended) {
                 return outcome;
@@ -224,7 +227,7 @@ impl<T: Target> Client<T> {
             Known {
                 value: Some((value, revision)),
                 ..
-            } => answers::written(name, &value, revision),
+            } => responses::written(name, &value, revision),
             Known { maybe: true, .. } => Outcome::Unknown,
             _ => Outcome::NotApplied,
         }
@@ -237,16 +240,16 @@ impl<T: Target> Client<T> {
         let path = format!("receipts/{}", key(of));
         let request = self.target.other(host, Method::GET, &path, Vec::new());
         if let Some(ended) = request.await {
-            let outcome = answers::receipt(&ended);
+            let outcome = responses::receipt(&ended);
             let call = Call::Receipt { of };
             self.all.history.note(self.number, host, call, outcome);
         }
     }
 
     /// Processes one attempt's result, and returns the outcome once it is final.
-    fn classify(&mut self, known: &mut Known, ended: Ended) -> Option<Outcome> {
+    fn classify(&mut self, known: &mut Known, ended: AttemptResult) -> Option<Outcome> {
         match ended {
-            Ended::Result {
+            AttemptResult::Result {
                 value, revision, ..
             } => {
                 self.seen = self.seen.max(revision);
@@ -259,19 +262,19 @@ impl<T: Target> Client<T> {
                 }
                 None
             }
-            Ended::Problem(problem) if problem.code.starts_with("fault:") => {
+            AttemptResult::Problem(problem) if problem.code.starts_with("fault:") => {
                 if let Some(first) = &known.value {
                     let mismatch = format!("{first:?}, then {}", problem.code);
                     return Some(Outcome::Forked(mismatch));
                 }
                 Some(Outcome::Fault)
             }
-            Ended::Problem(problem) => {
+            AttemptResult::Problem(problem) => {
                 known.maybe |= problem.outcome == Effects::Unknown;
-                answers::refused(&problem)
+                responses::refused(&problem)
             }
-            Ended::None(NoAnswer::NotSent) => None,
-            Ended::None(NoAnswer::Lost) => {
+            AttemptResult::None(NoAnswer::NotSent) => None,
+            AttemptResult::None(NoAnswer::Lost) => {
                 known.maybe = true;
                 None
             }
@@ -300,21 +303,21 @@ impl<T: Target> Client<T> {
         let (key, class) = (self.register(), self.class());
         let args = json!({ "key": key });
         let call = Call::Get { key, class };
-        self.read(call, "get", class, &args, answers::register)
+        self.read(call, "get", class, &args, responses::register)
             .await;
     }
 
     async fn snapshot(&mut self) {
         let class = self.class();
         let call = Call::Snapshot { class };
-        self.read(call, "snapshot", class, &json!({}), answers::snapshot)
+        self.read(call, "snapshot", class, &json!({}), responses::snapshot)
             .await;
     }
 
     async fn catalogue(&mut self) {
         let class = self.class();
         let call = Call::Lists { class };
-        self.read(call, "catalogue", class, &json!({}), answers::lists)
+        self.read(call, "catalogue", class, &json!({}), responses::lists)
             .await;
     }
 
@@ -331,14 +334,16 @@ impl<T: Target> Client<T> {
         let number = history.begin(self.number, call);
         history.update(number, |op| op.at.clone_from(&host));
         let outcome = match self.target.query(&host, name, &text(class), args).await {
-            Ended::Result {
+            AttemptResult::Result {
                 value, revision, ..
             } => {
                 self.seen = self.seen.max(revision);
                 read(&value, revision)
             }
-            Ended::Problem(problem) => answers::refused(&problem).unwrap_or(Outcome::None),
-            Ended::None(_) => Outcome::None,
+            AttemptResult::Problem(problem) => {
+                responses::refused(&problem).unwrap_or(Outcome::None)
+            }
+            AttemptResult::None(_) => Outcome::None,
         };
         history.end(number, outcome);
     }

@@ -14,8 +14,8 @@ use std::{
 
 use flower_load::{
     APP,
-    check::{Ending, judge},
-    history::{History, Kept, Op, Outcome},
+    check::{FinishedHistory, find_violation},
+    history::{History, Op, Outcome, StoredReceipt},
     last,
     real::Real,
     target,
@@ -57,7 +57,7 @@ fn clients(urls: &[String]) -> Clients {
 
 fn verdict(ops: &[Op], traces: &[u64]) -> Option<String> {
     let each = MONEY;
-    judge(&Ending { ops, traces, each })
+    find_violation(&FinishedHistory { ops, traces, each })
 }
 
 fn lies_are_noticed(ops: &[Op], traces: &[u64]) {
@@ -137,7 +137,7 @@ async fn the_history_of_sixteen_clients_passes_and_a_tampered_one_fails() {
             .any(|took| took.kind == kind && took.answered > 0);
         assert!(answered, "{kind}: {took:?}");
     }
-    let kept = |op: &Op| matches!(op.outcome, Outcome::Receipt(Kept::Written { .. }));
+    let kept = |op: &Op| matches!(op.outcome, Outcome::Receipt(StoredReceipt::Written { .. }));
     assert!(ops.iter().any(kept), "a receipt was there");
     lies_are_noticed(&ops, &traces);
     for node in nodes {

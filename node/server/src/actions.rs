@@ -45,7 +45,7 @@ use crate::{
     metrics::Metrics,
     partition::write::prepare::no_application,
     service::Components,
-    workers::{Ended, Report},
+    workers::{FinishedCall, Report},
 };
 use budget::Budget;
 use driver::Driver;
@@ -235,7 +235,7 @@ impl Actions {
         }
         let meters = group.workers.meters();
         meters.action_ended(call.partition.name(), call.job.is_some(), problem.as_ref());
-        let ended = Ended {
+        let ended = FinishedCall {
             kind: if call.endpoint {
                 Kind::Endpoint
             } else {

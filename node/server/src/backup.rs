@@ -56,7 +56,7 @@ use rand::rngs::StdRng;
 use crate::{
     config::{ArchiveOptions, BackupSettings},
     consensus::{Consensus, Rejoined},
-    env::{Env, LaneId},
+    env::{Env, ThreadId},
     partition::write::route::Router,
 };
 use catalog::Document;
@@ -231,7 +231,7 @@ impl Archive {
         let (store, cluster) = (self.settings.store.clone(), self.cluster()?);
         let root = self
             .env
-            .run_on(LaneId::Archive, move || Folder::create(&store, &cluster))
+            .run_on(ThreadId::Archive, move || Folder::create(&store, &cluster))
             .await??;
         Ok(self.root.lock().insert(root).clone())
     }

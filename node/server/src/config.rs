@@ -31,12 +31,15 @@ use budgets::{call_limits, watch_limits};
 pub use cors::CorsOrigins;
 pub use environment::{CLI_VARIABLES, unknown_variables};
 pub(crate) use files::FileSettings;
-pub use given::Given;
+pub use given::RawSettings;
 use given::Source;
 pub use options::{AppOptions, Options, WriteOptions, storage_checksums, storage_format};
 pub use serve::ServeSettings;
 pub use table::{SETTINGS, Setting};
 pub use users::{JwtSettings, KeySource, ProviderOptions, UserSettings};
+
+#[doc(hidden)]
+pub use RawSettings as Given;
 
 /// Validation errors, one human-readable line each.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -143,7 +146,7 @@ impl Config {
     ///
     /// # Errors
     /// All invalid settings, each with its name, its value and the allowed values.
-    pub fn from_given(given: &Given, host: &str) -> Result<Self, BadSettings> {
+    pub fn from_given(given: &RawSettings, host: &str) -> Result<Self, BadSettings> {
         let profile = Profile::named(given.0.get("profile").map(|(name, _)| name.as_str()));
         let defaults = profile.defaults().iter();
         let given = given

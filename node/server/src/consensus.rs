@@ -6,11 +6,11 @@ mod clock;
 mod contact;
 mod damage;
 mod failover;
-mod fence;
 mod leadership;
 mod members;
 pub mod node;
 mod propose;
+mod read_index;
 mod recovery;
 mod report;
 mod settings;
@@ -35,11 +35,11 @@ use tokio::sync::watch;
 
 pub(crate) use clock::MAX_SKEW_MS;
 pub use contact::Contact;
-pub use fence::FenceError;
 pub use leadership::Leadership;
 pub(crate) use members::copy::Copied;
-pub use members::identity::{Me, Note, Persist};
+pub use members::identity::{LocalMember, Note, Persist};
 pub use propose::{AppliedSignal, FlushedSignal, Proposal, ProposeError};
+pub use read_index::ReadIndexError;
 pub use report::ConsensusReport;
 pub use settings::{ConsensusSettings, Timing};
 pub(crate) use snapshot::restore::Rejoined;
@@ -51,7 +51,7 @@ pub use transport::handshake::{FixedSecrets, PeerSecrets};
 pub(crate) use transport::relay::{Relay, RelayHandler, Relayed};
 
 use crate::env::{Env, Fatal, Listener, Mono};
-use fence::Fences;
+use read_index::ReadIndexBatcher;
 use snapshot::transfer::Outgoing;
 use storage::log::{FlushedLog, LogStore};
 use storage::space::Space;
@@ -59,6 +59,9 @@ use storage::state::StateStore;
 use transport::links::Links;
 use transport::server::Server;
 use types::Types;
+
+#[doc(hidden)]
+pub use self::{LocalMember as Me, ReadIndexError as FenceError};
 
 pub(crate) type Raft = openraft::Raft<Types, StateStore>;
 
@@ -68,7 +71,7 @@ pub struct Consensus(Arc<Inner>);
 
 struct Inner {
     env: Env,
-    me: Arc<Me>,
+    me: Arc<LocalMember>,
     settings: ConsensusSettings,
     raft: Raft,
     links: Arc<Links>,
@@ -79,7 +82,7 @@ struct Inner {
     unarchived: storage::unarchived::Unarchived,
     /// Held while writing `state.redb.incoming`.
     incoming: Arc<tokio::sync::Mutex<()>>,
-    fences: Fences,
+    read_indexes: ReadIndexBatcher,
     clock: Arc<clock::AgreedClock>,
     leadership: watch::Receiver<Option<Leadership>>,
     recovered: watch::Receiver<bool>,
@@ -117,7 +120,7 @@ impl Consensus {
     pub async fn open(
         env: &Env,
         settings: ConsensusSettings,
-        me: Arc<Me>,
+        me: Arc<LocalMember>,
         log: flower_store::Log,
         state: flower_store::State,
         full_repairs: u64,
@@ -134,7 +137,7 @@ impl Consensus {
     async fn start(
         env: &Env,
         settings: ConsensusSettings,
-        me: Arc<Me>,
+        me: Arc<LocalMember>,
         log: flower_store::Log,
         state: flower_store::State,
         full_repairs: u64,
@@ -182,7 +185,7 @@ impl Consensus {
             storage::upkeep::start(env, &raft, &state, &log, &outgoing, &space, &settings);
         let opened = Self(Arc::new(Inner {
             env: env.clone(),
-            fences: Fences::new(env, &raft, &links),
+            read_indexes: ReadIndexBatcher::new(env, &raft, &links),
             clock,
             me,
             settings,
@@ -250,16 +253,21 @@ impl Consensus {
     ///
     /// # Errors
     /// A human-readable reason if none was obtained before `deadline`.
-    pub async fn fence(&self, deadline: Mono) -> Result<u64, FenceError> {
-        let fence = self.0.fences.fence(deadline).await?;
-        Ok(fence.index)
+    pub async fn read_index(&self, deadline: Mono) -> Result<u64, ReadIndexError> {
+        let read_index = self.0.read_indexes.read_index(deadline).await?;
+        Ok(read_index.index)
+    }
+
+    #[doc(hidden)]
+    pub async fn fence(&self, deadline: Mono) -> Result<u64, ReadIndexError> {
+        self.read_index(deadline).await
     }
 
     /// Whether this node has led continuously in `term`, so that no other leader can have changed
     /// the state that it validated against. False if no quorum confirms this before `deadline`.
     pub async fn still_leads(&self, term: u64, deadline: Mono) -> bool {
-        let fence = self.0.fences.fence(deadline).await;
-        fence.is_ok_and(|fence| fence.led == Some(term))
+        let read_index = self.0.read_indexes.read_index(deadline).await;
+        read_index.is_ok_and(|read_index| read_index.led == Some(term))
     }
 
     /// Waits until the entry at `index` is applied here; false when `deadline` comes first.
@@ -429,8 +437,8 @@ impl Consensus {
         }
         // The handshake carries the address, so the response does not matter.
         let (purpose, question) = (
-            transport::wire::Purpose::Fence,
-            transport::wire::Request::Fence,
+            transport::wire::Purpose::ReadIndex,
+            transport::wire::PeerRequest::ReadIndex,
         );
         let response = self
             .0
@@ -462,7 +470,7 @@ impl Consensus {
     }
 
     /// This node's identity.
-    pub fn me(&self) -> &Arc<Me> {
+    pub fn me(&self) -> &Arc<LocalMember> {
         &self.0.me
     }
 

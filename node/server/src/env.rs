@@ -30,10 +30,16 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use external::{External, RequestBody, ResponseBody, VariableValues};
 pub use probe::{NoProbe, Probe};
-pub use real::{RealClock, RealLanes, RealNet};
+pub use real::{RealClock, RealNet, RealThreads};
 pub use seeds::SeedTree;
 pub use tasks::{Fatal, Tasks};
-pub use threads::{Job, LaneGone, LaneId, LaneLocal, Lanes};
+pub use threads::{Job, ThreadGone, ThreadId, ThreadLocal, Threads};
+
+#[doc(hidden)]
+pub use self::{
+    RealThreads as RealLanes, ThreadGone as LaneGone, ThreadId as LaneId, ThreadLocal as LaneLocal,
+    Threads as Lanes,
+};
 
 /// A boxed future that can cross threads.
 pub type Fut<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -50,7 +56,7 @@ pub struct Env {
     /// The data directory.
     pub disk: Arc<dyn Disk>,
     /// Dedicated threads for blocking work.
-    pub lanes: Arc<dyn Lanes>,
+    pub lanes: Arc<dyn Threads>,
     /// Task spawning and shutdown.
     pub tasks: Tasks,
     /// Receives events for metrics.
@@ -74,7 +80,7 @@ impl Env {
             seeds: SeedTree::from_os()?,
             net: Arc::new(resolver::ResolvingNet::system()),
             disk,
-            lanes: Arc::new(RealLanes::new()),
+            lanes: Arc::new(RealThreads::new()),
             tasks: Tasks::new(),
             probe: Arc::new(NoProbe),
         })
@@ -114,20 +120,20 @@ impl Env {
     /// Runs `work` on a dedicated thread and waits for its result.
     ///
     /// # Errors
-    /// `LaneGone` if the thread has been shut down or the job panicked.
+    /// `ThreadGone` if the thread has been shut down or the job panicked.
     pub async fn run_on<T: Send + 'static>(
         &self,
-        lane: LaneId,
+        thread: ThreadId,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, LaneGone> {
+    ) -> Result<T, ThreadGone> {
         let (done, result) = tokio::sync::oneshot::channel();
         self.lanes.submit(
-            lane,
-            Box::new(move |_: &mut LaneLocal| {
+            thread,
+            Box::new(move |_: &mut ThreadLocal| {
                 let _ = done.send(work());
             }),
         )?;
-        result.await.map_err(|_| LaneGone(lane))
+        result.await.map_err(|_| ThreadGone(thread))
     }
 }
 

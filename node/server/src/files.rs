@@ -31,7 +31,7 @@ use rand::{Rng, rngs::StdRng};
 use crate::{backup::Backups, cluster::Coordinator, config::FileSettings, group::Group};
 use budget::Budget;
 pub(crate) use download::File;
-pub(crate) use rows::{Gateway, Rows, Who};
+pub(crate) use rows::{FileCaller, Gateway, Rows};
 use store::{Store, StoreError};
 pub(crate) use upload::Upload;
 

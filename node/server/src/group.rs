@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use flower_api::{
     GroupId,
-    admin::{self, Bootstrap, Done, Fence},
+    admin::{self, Bootstrap, Done, Preconditions},
     report::{Identity, Lifecycle},
     wire::{Problem, ReadClass, code},
 };
@@ -46,6 +46,9 @@ use crate::{
 pub(crate) use export::Contents;
 pub use export::Pages;
 pub(crate) use tenant::{Tenant, builds};
+
+#[doc(hidden)]
+pub use KeyLookup as Found;
 
 /// This node's part of its group.
 pub(crate) struct Group {
@@ -82,7 +85,7 @@ impl Group {
         metrics: &Arc<Metrics>,
     ) -> Self {
         let workers = Workers::new(env, settings.limits, settings.workers, settings.queue);
-        workers.tell_errors(settings.error_details);
+        workers.set_error_details(settings.error_details);
         let tracer = Tracer::start(env, &options.app, name);
         workers.observer().start(name, metrics, tracer);
         let agreed_time = Env {
@@ -226,7 +229,7 @@ impl Group {
     }
 
     /// If the call comes from a FlowerCluster, checks and stores its uid and generation.
-    pub async fn act_for(&self, fence: &Fence, deadline: Mono) -> Result<(), Box<Problem>> {
+    pub async fn act_for(&self, fence: &Preconditions, deadline: Mono) -> Result<(), Box<Problem>> {
         if fence.uid.is_empty() {
             return Ok(());
         }
@@ -277,12 +280,12 @@ impl Group {
         scope: &Scope,
         key: &IdempotencyKey,
         deadline: Mono,
-    ) -> Result<Found, Box<Problem>> {
+    ) -> Result<KeyLookup, Box<Problem>> {
         // Check the sequencer first: a call that finishes in between is in the view taken
         // afterwards.
         let writer = self.router.writer();
         if writer.in_flight(scope.record_key(key)).await {
-            return Ok(Found::InFlight);
+            return Ok(KeyLookup::InFlight);
         }
         let partition = crate::partition::parse(&scope.partition)?;
         let view = self
@@ -293,9 +296,9 @@ impl Group {
             Ok(Some(mut receipt)) => {
                 let rollbacks = self.stored(Rollbacks::of(&partition.within(&*view)))?;
                 rollbacks.revise_table_import(key.as_str(), &mut receipt);
-                Ok(Found::Stored(Box::new(receipt)))
+                Ok(KeyLookup::Stored(Box::new(receipt)))
             }
-            Ok(None) => Ok(Found::Nothing),
+            Ok(None) => Ok(KeyLookup::Nothing),
             Err(error) => {
                 unreadable(&self.env.tasks, &error);
                 Err(Box::new(unknown()))
@@ -322,7 +325,7 @@ impl Group {
 
 /// The status of an idempotency key.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Found {
+pub enum KeyLookup {
     /// The call's stored outcome.
     Stored(Box<Receipt>),
     /// The call is in progress.

@@ -69,8 +69,11 @@ use crate::{
     users::tokens::{Api, Subject, Tokens},
 };
 
-pub use health::{Lag, Verdict};
+pub use health::{Lag, Readiness};
 use server::Connections;
+
+#[doc(hidden)]
+pub use Readiness as Verdict;
 
 /// The node's startup stage, which determines the requests that it can serve.
 pub enum Stage {
@@ -97,7 +100,7 @@ struct Inner {
     /// Weak, because the actions call back into this front end. A task owns them.
     actions: OnceLock<Weak<Actions>>,
     tracer: OnceLock<Arc<Tracer>>,
-    verdict: ArcSwap<Verdict>,
+    verdict: ArcSwap<Readiness>,
     lag_seconds: parking_lot::Mutex<Option<f64>>,
     leaving: AtomicBool,
     /// The end of the stop grace period, once that has begun.
@@ -127,7 +130,7 @@ impl Front {
             copied: OnceLock::new(),
             actions: OnceLock::new(),
             tracer: OnceLock::new(),
-            verdict: ArcSwap::from_pointee(Verdict::NotReady("opening its data".into())),
+            verdict: ArcSwap::from_pointee(Readiness::NotReady("opening its data".into())),
             lag_seconds: parking_lot::Mutex::new(None),
             leaving: AtomicBool::new(false),
             stops_at: tokio::sync::Mutex::new(None),
@@ -223,10 +226,15 @@ impl Front {
     }
 
     /// Reports from now on that the data is unreadable.
-    pub fn break_down(&self, identity: Identity) {
+    pub fn set_broken(&self, identity: Identity) {
         self.0
             .stage
             .store(Arc::new(Stage::Broken(Box::new(identity))));
+    }
+
+    #[doc(hidden)]
+    pub fn break_down(&self, identity: Identity) {
+        self.set_broken(identity);
     }
 
     /// Prepares for shutdown: transfers leadership, reports not ready, and waits for readiness

@@ -150,8 +150,8 @@ pub struct Metrics {
     mutation_written_bytes: IntCounter,
     images_sent: IntCounter,
     images_received: IntCounter,
-    image_seconds: Histogram,
-    image_bytes: IntGaugeVec,
+    snapshot_seconds: Histogram,
+    snapshot_bytes: IntGaugeVec,
 }
 
 impl Default for Metrics {
@@ -196,8 +196,8 @@ impl Metrics {
             mutation_written_bytes: counter(&registry, "flower_mutation_written_bytes_total"),
             images_sent: counter(&registry, "flower_images_sent_total"),
             images_received: counter(&registry, "flower_images_received_total"),
-            image_seconds: histogram(&registry, "flower_image_seconds", &doubling(0.1, 14)),
-            image_bytes: registered(
+            snapshot_seconds: histogram(&registry, "flower_image_seconds", &doubling(0.1, 14)),
+            snapshot_bytes: registered(
                 &registry,
                 IntGaugeVec::new(
                     opts("flower_image_bytes"),
@@ -255,9 +255,9 @@ impl Metrics {
             Direction::Received => (&self.images_received, "received"),
         };
         total.inc();
-        self.image_seconds.observe(seconds);
+        self.snapshot_seconds.observe(seconds);
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        self.image_bytes.with_label_values(&[label]).set(bytes);
+        self.snapshot_bytes.with_label_values(&[label]).set(bytes);
     }
 
     /// The exposition in Prometheus' text format.

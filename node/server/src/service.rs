@@ -8,7 +8,7 @@ mod variables;
 use std::sync::Arc;
 
 use flower_api::{
-    admin::{ActiveDeployment, Bootstrap, Deploy, Deployed, Done, Fence},
+    admin::{ActiveDeployment, Bootstrap, Deploy, Deployed, Done, Preconditions},
     explain::{AskCell, AskQuery, CellExplained, QueryExplained},
     export::{Import, Imported},
     report::{Identity, Report},
@@ -22,11 +22,11 @@ use flower_engine::{
 };
 
 use crate::{
-    cluster::Reach,
+    cluster::DeployScope,
     config::{Options, ServeSettings},
     consensus::Consensus,
     env::{Env, Fatal, Mono},
-    group::{Found, Group, Pages, Tenant},
+    group::{Group, KeyLookup, Pages, Tenant},
     host::footprint::Meter,
     metrics::{Metrics, Observed},
     partition::{
@@ -117,7 +117,7 @@ impl Service {
     ///
     /// # Errors
     /// `stale-spec`, `not-leader`.
-    pub async fn act_for(&self, fence: &Fence, deadline: Mono) -> Result<(), Box<Problem>> {
+    pub async fn act_for(&self, fence: &Preconditions, deadline: Mono) -> Result<(), Box<Problem>> {
         self.components.group.act_for(fence, deadline).await
     }
 
@@ -152,7 +152,7 @@ impl Service {
         scope: &Scope,
         key: &IdempotencyKey,
         deadline: Mono,
-    ) -> Result<Found, Box<Problem>> {
+    ) -> Result<KeyLookup, Box<Problem>> {
         self.components.group.receipt(scope, key, deadline).await
     }
 
@@ -180,7 +180,7 @@ impl Service {
     pub async fn deploy(&self, call: Deploy, deadline: Mono) -> Result<Deployed, Box<Problem>> {
         self.components
             .deployer
-            .deploy(Reach::All, call, deadline)
+            .deploy(DeployScope::All, call, deadline)
             .await
     }
 

@@ -22,13 +22,13 @@ use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
 use tokio::sync::{Notify, oneshot};
 
-use crate::env::{Env, LaneId, LaneLocal, Mono};
+use crate::env::{Env, Mono, ThreadId, ThreadLocal};
 pub(crate) use actions::{ActionWorkers, Assignment, Placement, StepRequest, Ticket};
 use isolates::WorkerState;
 pub use isolates::{Call, Isolates};
 pub(crate) use meters::{Meters, Outcomes, WatchSlot};
-pub(crate) use observer::{Ended, Observer, Report};
-use pool::{Done, Evaluation, Job, Pool};
+pub(crate) use observer::{FinishedCall, Observer, Report};
+use pool::{Callback, Evaluation, Job, Pool};
 pub(crate) use problems::no_worker;
 use problems::{
     load_too_slow, over_budget, overloaded, page_too_slow, panicked, share_used, stopping,
@@ -93,7 +93,7 @@ struct Inner {
 }
 
 /// Scheduling parameters of a job.
-pub(crate) struct Request<'a> {
+pub(crate) struct JobOptions<'a> {
     pub wall: Wall,
     pub class: Class,
     /// The account that is charged for the worker's time.
@@ -137,10 +137,15 @@ impl Workers {
     }
 
     /// Sets whether error responses include the exception. It is always logged.
-    pub fn tell_errors(&self, enabled: bool) {
+    pub fn set_error_details(&self, enabled: bool) {
         for state in &self.0.states {
             state.error_details.store(enabled, Ordering::Relaxed);
         }
+    }
+
+    #[doc(hidden)]
+    pub fn tell_errors(&self, enabled: bool) {
+        self.set_error_details(enabled);
     }
 
     pub(crate) fn meters(&self) -> &Meters {
@@ -189,10 +194,10 @@ impl Workers {
         for worker in (0..).take(self.0.states.len()).filter(|w| *w != 1) {
             let state = self.0.states[worker as usize].clone();
             state.reset.store(true, Ordering::Relaxed);
-            let clear = move |local: &mut LaneLocal| state.apply_reset(local);
-            let lane = LaneId::Worker(worker);
+            let clear = move |local: &mut ThreadLocal| state.apply_reset(local);
+            let thread = ThreadId::Worker(worker);
             // A thread that has exited has no isolates.
-            let _ = self.0.env.lanes.submit(lane, Box::new(clear));
+            let _ = self.0.env.lanes.submit(thread, Box::new(clear));
         }
     }
 
@@ -267,7 +272,7 @@ impl Workers {
         deadline: Mono,
         work: impl FnOnce(&mut Isolates, &Deadline) -> T + Send + 'static,
     ) -> Result<T, Box<Problem>> {
-        let request = Request {
+        let request = JobOptions {
             wall,
             class: purpose.into(),
             account: Account::default(),
@@ -281,7 +286,7 @@ impl Workers {
     /// Queues `work` if there is room, and waits for its result.
     pub(crate) async fn run_request<T: Send + 'static>(
         &self,
-        request: Request<'_>,
+        request: JobOptions<'_>,
         work: impl FnOnce(&mut Isolates, &Deadline) -> T + Send + 'static,
     ) -> Result<T, Box<Problem>> {
         self.admit(&request)?;
@@ -324,8 +329,8 @@ impl Workers {
     }
 
     /// Fails with `overloaded` if the queue, or the account's share of it, is full.
-    pub(crate) fn admit(&self, request: &Request<'_>) -> Result<(), Box<Problem>> {
-        let Request { class, account, .. } = *request;
+    pub(crate) fn admit(&self, request: &JobOptions<'_>) -> Result<(), Box<Problem>> {
+        let JobOptions { class, account, .. } = *request;
         let (pool, limit) = (self.0.pool.lock(), self.0.queue);
         if pool.waiting(class, 1) > limit {
             return Err(Box::new(overloaded(limit)));
@@ -340,7 +345,7 @@ impl Workers {
     /// then takes any job that `done` submits without a handoff. Fails only during shutdown.
     pub(crate) fn submit<T: Send + 'static>(
         &self,
-        request: Request<'_>,
+        request: JobOptions<'_>,
         work: impl FnOnce(&mut Isolates, &Deadline) -> T + Send + 'static,
         done: impl FnOnce(Result<T, Box<Problem>>) + Send + 'static,
     ) -> Result<u64, Box<Problem>> {
@@ -349,7 +354,7 @@ impl Workers {
         let mut scope = request.scope;
         let work: Evaluation =
             Box::new(move |isolates, deadline| Box::new(scope.run(|| work(isolates, deadline))));
-        let done: Done = Box::new(move |result| {
+        let done: Callback = Box::new(move |result| {
             let typed = result.and_then(|output| output.downcast().map_err(|_| panicked().into()));
             done(typed.map(|output| *output));
         });

@@ -31,13 +31,13 @@ impl AdminTransport for SimAdmin {
         let sent = self
             .0
             .send(authority, method, request.path, &[], body, limit);
-        let answer = sent.await.map_err(|why| AdminError::Unreachable {
+        let response = sent.await.map_err(|why| AdminError::Unreachable {
             endpoint: at.0.clone(),
             why: format!("{why:?}"),
         })?;
         Ok(AdminResponse {
-            status: answer.status.as_u16(),
-            body: answer.body.into(),
+            status: response.status.as_u16(),
+            body: response.body.into(),
         })
     }
 }

@@ -71,7 +71,7 @@ impl Audit {
     }
 
     /// Logs a message and adds it to the hash.
-    pub fn say(&self, line: impl Into<String>) {
+    pub fn log(&self, line: impl Into<String>) {
         let line = line.into();
         self.record("event", "", line.as_bytes());
         self.note(line);

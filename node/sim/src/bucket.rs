@@ -75,7 +75,7 @@ struct Replication {
 }
 
 /// The random outcome of one request.
-struct Fate {
+struct RequestOutcome {
     there: Duration,
     back: Duration,
     fails: bool,
@@ -186,9 +186,9 @@ impl Bucket {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn fate(&self) -> Fate {
+    fn fate(&self) -> RequestOutcome {
         let State { rng, service, .. } = &mut *self.state();
-        Fate {
+        RequestOutcome {
             there: Duration::from_millis(rng.random_range(1..=service.delay_ms)),
             back: Duration::from_millis(rng.random_range(1..=service.delay_ms)),
             fails: rng.random_ratio(service.failures, 100),
@@ -197,7 +197,7 @@ impl Bucket {
 
     /// Runs a request other than a write. One that fails may have taken effect.
     async fn request<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
-        let Fate { there, back, fails } = self.fate();
+        let RequestOutcome { there, back, fails } = self.fate();
         sleep(there).await;
         if fails && self.state().rng.random() {
             return Err(failure());
@@ -231,7 +231,7 @@ impl fmt::Display for Bucket {
 #[async_trait]
 impl ObjectStore for Bucket {
     async fn put_opts(&self, path: &Path, payload: PutPayload, _: PutOptions) -> Result<PutResult> {
-        let Fate { there, back, fails } = self.fate();
+        let RequestOutcome { there, back, fails } = self.fate();
         {
             let state = &mut *self.state();
             let mut arrival = now() + there;
@@ -315,19 +315,19 @@ pub(crate) mod tests {
         cluster::Cluster,
         entropy,
         node::NodeLimits,
-        world::{Shape, World},
+        simulation::{Shape, Simulation},
     };
 
     /// A group of one node, on the host `a`, that backs up to a healthy store.
-    pub(crate) fn node_with_backups(seed: u64) -> (World, Bucket) {
-        let mut world = World::new(&Shape {
+    pub(crate) fn node_with_backups(seed: u64) -> (Simulation, Bucket) {
+        let mut sim = Simulation::new(&Shape {
             seed,
             hosts: vec!["a".into()],
             limits: NodeLimits::default(),
             latency_ms: 1,
             disk_bytes: 1 << 30,
         });
-        world.configure(Some(BackupSettings {
+        sim.configure(Some(BackupSettings {
             store: Bucket::location(),
             schedule: "0 2 * * *".parse().unwrap(),
             drill_schedule: None,
@@ -340,30 +340,30 @@ pub(crate) mod tests {
             Service::HEALTHY,
         );
         bucket.install();
-        world.script(
+        sim.script(
             |name, audit| async move { Cluster::new(&name, &audit).form(&["a".into()]).await },
         );
-        (world, bucket)
+        (sim, bucket)
     }
 
     #[test]
     fn the_leader_rewrites_a_clock_record_that_a_delayed_upload_replaced() {
         entropy::with_seed(1, || {
-            let (mut world, bucket) = node_with_backups(1);
+            let (mut sim, bucket) = node_with_backups(1);
             let path = Path::from("simulated/simulated/g0/r0/clock.json");
             let record = || {
                 let read = async { bucket.objects.get(&path).await?.bytes().await };
                 read.now_or_never()?.ok()
             };
-            world.places["a"].controls.set_wall(-600_000);
-            let first = world.until("the jump is recorded", |_| record());
-            world.places["a"].controls.set_wall(-1_200_000);
-            let second = world.until("the next jump is recorded", |_| {
+            sim.places["a"].controls.set_wall(-600_000);
+            let first = sim.until("the jump is recorded", |_| record());
+            sim.places["a"].controls.set_wall(-1_200_000);
+            let second = sim.until("the next jump is recorded", |_| {
                 record().filter(|r| *r != first)
             });
             let late = bucket.objects.put(&path, first.into()).now_or_never();
             late.unwrap().unwrap();
-            world.until("the record is rewritten", |_| {
+            sim.until("the record is rewritten", |_| {
                 record().filter(|r| *r == second)
             });
         });

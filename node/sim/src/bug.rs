@@ -1,6 +1,6 @@
 //! All injected bugs, with their names and descriptions.
 
-use flower_store::sabotage::{self, Break, FeatureBug};
+use flower_store::sabotage::{self, CoreBug, FeatureBug};
 
 use crate::{
     features::{Event, Features},
@@ -11,7 +11,7 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bug {
     /// In replication, storage, transactions or watches.
-    Core(Break),
+    Core(CoreBug),
     /// In indexes, end users, timestamps or backups.
     Feature(FeatureBug),
 }
@@ -68,7 +68,7 @@ impl Bug {
     /// All of them.
     pub fn all() -> impl Iterator<Item = Self> {
         let features = FEATURE_BUGS.map(|(bug, ..)| Self::Feature(bug));
-        Break::ALL.map(Self::Core).into_iter().chain(features)
+        CoreBug::ALL.map(Self::Core).into_iter().chain(features)
     }
 
     /// The bug with this name.
@@ -123,21 +123,21 @@ impl Bug {
     }
 }
 
-fn description(bug: Break) -> &'static str {
+fn description(bug: CoreBug) -> &'static str {
     match bug {
-        Break::LeaderRestore => "A restarted leader resumes its old term",
-        Break::NoFlush => "Log flushes are not durable",
-        Break::VoteAfterLog => "A vote is sent before it is durable",
-        Break::FenceBeforeCommit => "A fresh read skips the quorum check",
-        Break::PurgePastCheckpoint => "The log is purged beyond the checkpoint",
-        Break::CheckpointAheadOfLog => "A checkpoint does not wait for the log flush",
-        Break::ReceiptOutsidePatch => "A receipt is not written atomically with its mutation",
-        Break::MemberIdReused => "An empty volume reuses the previous member id",
-        Break::WrongMemberAccepted => "A peer request addressed to another member is accepted",
-        Break::StaleAdminCall => "An admin request for an old configuration is accepted",
-        Break::CertificateForgetsRange => "Conflict detection ignores range reads",
-        Break::ReaderRecordNotWritten => "A cell's reverse dependencies are not written",
-        Break::WatchSkips => "Watches miss some writes",
-        Break::WipedNodeVotes => "A wiped node votes as the member it replaced",
+        CoreBug::LeaderRestore => "A restarted leader resumes its old term",
+        CoreBug::NoFlush => "Log flushes are not durable",
+        CoreBug::VoteAfterLog => "A vote is sent before it is durable",
+        CoreBug::FenceBeforeCommit => "A fresh read skips the quorum check",
+        CoreBug::PurgePastCheckpoint => "The log is purged beyond the checkpoint",
+        CoreBug::CheckpointAheadOfLog => "A checkpoint does not wait for the log flush",
+        CoreBug::ReceiptOutsidePatch => "A receipt is not written atomically with its mutation",
+        CoreBug::MemberIdReused => "An empty volume reuses the previous member id",
+        CoreBug::WrongMemberAccepted => "A peer request addressed to another member is accepted",
+        CoreBug::StaleAdminCall => "An admin request for an old configuration is accepted",
+        CoreBug::CertificateForgetsRange => "Conflict detection ignores range reads",
+        CoreBug::ReaderRecordNotWritten => "A cell's reverse dependencies are not written",
+        CoreBug::WatchSkips => "Watches miss some writes",
+        CoreBug::WipedNodeVotes => "A wiped node votes as the member it replaced",
     }
 }

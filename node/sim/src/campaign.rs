@@ -24,7 +24,7 @@ use flower_load::{
 };
 use flower_store::{
     Disk,
-    sabotage::{self, Break},
+    sabotage::{self, CoreBug},
 };
 use object_store::memory::InMemory;
 use rand::rngs::StdRng;
@@ -47,11 +47,11 @@ use crate::{
     node::Exit,
     operator::host,
     plan::{NODES_MAX, Plan},
+    simulation::{Shape, Simulation},
     stale::{Current, Stale},
     users::{self, Users},
     watch,
     whole::{is_purged, is_same, is_whole},
-    world::{Shape, World},
 };
 
 /// Deadline for forming a cluster without faults.
@@ -75,7 +75,7 @@ pub struct Settings {
     /// Simulated seconds of load under faults.
     pub seconds: u64,
     /// The injected bug, if any.
-    pub broken: Option<Break>,
+    pub broken: Option<CoreBug>,
     /// Write the nodes' logs to standard error.
     pub log: bool,
     /// Record all inputs of the hash.
@@ -84,7 +84,7 @@ pub struct Settings {
 
 /// The result of one run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Verdict {
+pub struct RunResult {
     /// The seed.
     pub seed: u64,
     /// Hash of every frame, disk operation and job.
@@ -116,12 +116,12 @@ pub struct Verdict {
 
 /// Runs one simulation. A process must run only one, because process-wide state in libraries would
 /// make a second run diverge from its seed.
-pub fn run(settings: Settings) -> Verdict {
+pub fn run(settings: Settings) -> RunResult {
     run_with(settings, settings.broken.map(Bug::Core))
 }
 
 /// Like [`run`], with any injected bug in place of that of the settings.
-pub fn run_with(settings: Settings, bug: Option<Bug>) -> Verdict {
+pub fn run_with(settings: Settings, bug: Option<Bug>) -> RunResult {
     entropy::with_seed(settings.seed, || {
         if let Some(bug) = bug {
             bug.inject();
@@ -130,9 +130,9 @@ pub fn run_with(settings: Settings, bug: Option<Bug>) -> Verdict {
         let plan = Plan::from_seed(settings.seed, settings.seconds);
         let mut driver = Driver::new(plan);
         if settings.trace {
-            driver.world.audit.trace();
+            driver.sim.audit.trace();
         }
-        let _logs = watch::logs(&driver.world.audit, settings.log);
+        let _logs = watch::logs(&driver.sim.audit, settings.log);
         let ended = catch_unwind(AssertUnwindSafe(|| driver.run()));
         let failure = match ended {
             Ok(ended) => ended.err(),
@@ -145,14 +145,14 @@ pub fn run_with(settings: Settings, bug: Option<Bug>) -> Verdict {
     })
 }
 
-enum Step {
+enum TimelineEntry {
     Fault(Fault),
     Event(Event),
 }
 
 struct Driver {
     plan: Plan,
-    world: World,
+    sim: Simulation,
     kube: Kube,
     clients: Clients,
     watched: Watched,
@@ -179,7 +179,7 @@ impl Driver {
         if features.outvoted {
             plan.faults.clear();
         }
-        let mut world = World::new(&Shape {
+        let mut sim = Simulation::new(&Shape {
             seed: plan.seed,
             hosts: (0..NODES_MAX).map(host).collect(),
             limits: plan.limits,
@@ -187,11 +187,11 @@ impl Driver {
             disk_bytes: plan.disk_bytes,
         });
         for ordinal in 0..NODES_MAX {
-            world.crash(&host(ordinal), false);
+            sim.crash(&host(ordinal), false);
         }
-        let keys_file = world.backup_keys_file();
-        world.configure(features.backup.map(|backup| backup.settings(keys_file)));
-        let rng = world.seeds.child("store").rng();
+        let keys_file = sim.backup_keys_file();
+        sim.configure(features.backup.map(|backup| backup.settings(keys_file)));
+        let rng = sim.seeds.child("store").rng();
         let bucket = Bucket::new(InMemory::new(), rng, Service::HEALTHY);
         bucket.install();
         let kube = Kube::default();
@@ -202,7 +202,7 @@ impl Driver {
             objects.bundle = bundle::first();
             objects.set_replicas = Some(plan.replicas);
         }
-        world.spawn_operator(&kube);
+        sim.spawn_operator(&kube);
         let clients = Clients {
             workload: plan.workload.clone(),
             // Includes hosts that do not exist yet, because a client may know them in advance.
@@ -214,13 +214,13 @@ impl Driver {
         let mut others = vec!["op".to_owned(), users::HOST.to_owned()];
         others.extend((0..plan.workload.clients).map(client));
         others.extend((0..plan.workload.watchers).map(watcher));
-        let rng = world.seeds.child("faults").rng();
+        let rng = sim.seeds.child("faults").rng();
         let mut faults = Faults::new(rng, plan.latency_ms, plan.disk_bytes, others);
         faults.clocks.outvoted = features.outvoted;
         Self {
-            rng: world.seeds.child("driver").rng(),
+            rng: sim.seeds.child("driver").rng(),
             plan,
-            world,
+            sim,
             kube,
             clients,
             watched: Watched::default(),
@@ -241,14 +241,14 @@ impl Driver {
     /// Runs all phases.
     fn run(&mut self) -> Result<(), String> {
         self.until("the cluster is formed", FORM_TIMEOUT, |driver| {
-            is_whole(&driver.world, &driver.kube)
+            is_whole(&driver.sim, &driver.kube)
         })?;
         for number in 0..self.plan.workload.clients {
             let name = client(number);
-            let (all, audit) = (self.clients.clone(), self.world.audit.clone());
-            let seeds = self.world.seeds.clone();
+            let (all, audit) = (self.clients.clone(), self.sim.audit.clone());
+            let seeds = self.sim.seeds.clone();
             let at = name.clone();
-            self.world.spawn(&name, async move {
+            self.sim.spawn(&name, async move {
                 if number == 0 {
                     all.clone().open(&Cluster::new(&at, &audit)).await;
                 }
@@ -266,7 +266,7 @@ impl Driver {
             ops.iter().filter(open).count() == accounts
         })?;
         self.inject_faults()?;
-        self.faults.heal(&mut self.world, &self.kube);
+        self.faults.heal(&mut self.sim, &self.kube);
         self.bucket.set_service(Service::HEALTHY);
         self.recover()?;
         self.check()
@@ -274,11 +274,11 @@ impl Driver {
 
     fn spawn_watchers(&mut self) {
         for number in 0..self.plan.workload.watchers {
-            let (name, audit) = (watcher(number), self.world.audit.clone());
-            let rng = self.world.seeds.child(&name).rng();
+            let (name, audit) = (watcher(number), self.sim.audit.clone());
+            let rng = self.sim.seeds.child(&name).rng();
             let (clients, watched) = (self.clients.clone(), self.watched.clone());
             let at = name.clone();
-            self.world.spawn(&name, async move {
+            self.sim.spawn(&name, async move {
                 let target = Cluster::new(&at, &audit);
                 watcher::run(number, target, rng, clients, watched).await;
             });
@@ -287,25 +287,25 @@ impl Driver {
 
     /// Injects each fault at its planned time.
     fn inject_faults(&mut self) -> Result<(), String> {
-        let begin = self.world.elapsed();
+        let begin = self.sim.elapsed();
         self.began_ms = true_ms();
         let faults = self.plan.faults.iter();
         let mut steps: Vec<_> = faults
-            .map(|(at, fault)| (*at, Step::Fault(fault.clone())))
+            .map(|(at, fault)| (*at, TimelineEntry::Fault(fault.clone())))
             .collect();
         steps.extend(
             self.features
                 .events
                 .iter()
-                .map(|(at, event)| (*at, Step::Event(*event))),
+                .map(|(at, event)| (*at, TimelineEntry::Event(*event))),
         );
         steps.sort_by_key(|(at, _)| *at);
         for (at, step) in steps {
             self.advance_to(begin + Duration::from_millis(at))?;
             match step {
-                Step::Fault(Fault::StaleCall) => self.stale_call(),
-                Step::Fault(fault) => self.faults.begin(&mut self.world, &self.kube, &fault),
-                Step::Event(event) => self.begin_event(event),
+                TimelineEntry::Fault(Fault::StaleCall) => self.stale_call(),
+                TimelineEntry::Fault(fault) => self.faults.begin(&mut self.sim, &self.kube, &fault),
+                TimelineEntry::Event(event) => self.begin_event(event),
             }
         }
         self.advance_to(begin + Duration::from_millis(self.plan.ends_ms))
@@ -315,7 +315,7 @@ impl Driver {
     fn recover(&mut self) -> Result<(), String> {
         let before = self.clients.history.ops().len();
         self.until("the cluster matches its spec again", HEALS, |driver| {
-            is_whole(&driver.world, &driver.kube)
+            is_whole(&driver.sim, &driver.kube)
         })?;
         self.until("a write is acknowledged", HEALS, |driver| {
             let ops = driver.clients.history.ops();
@@ -331,9 +331,9 @@ impl Driver {
             ops.iter().all(|op| op.ended.is_some()) && driver.users.is_idle()
         })?;
         self.until("all nodes hold the same state", HEALS, |driver| {
-            is_same(&driver.world) && is_whole(&driver.world, &driver.kube)
+            is_same(&driver.sim) && is_whole(&driver.sim, &driver.kube)
         })?;
-        self.until("logs are purged", HEALS, |driver| is_purged(&driver.world))?;
+        self.until("logs are purged", HEALS, |driver| is_purged(&driver.sim))?;
         self.await_final_updates()
     }
 
@@ -363,7 +363,7 @@ impl Driver {
             cluster.traces(&hosts).await
         })?;
         let mut rows = Rows::default();
-        for (name, live) in self.world.registry.running() {
+        for (name, live) in self.sim.registry.running() {
             let Some(consensus) = live.consensus else {
                 continue;
             };
@@ -373,18 +373,18 @@ impl Driver {
                 return Err(format!("{name}: the checksum does not match the records"));
             }
             let view: Arc<dyn View> = view;
-            if let Some(wrong) = check::derived::judge(&view) {
+            if let Some(wrong) = check::derived::find_violation(&view) {
                 return Err(format!("{name}: {wrong}"));
             }
             rows = Rows::of(&view)?;
         }
         let ops = self.clients.history.ops();
-        let ending = flower_load::check::Ending {
+        let history = flower_load::check::FinishedHistory {
             ops: &ops,
             traces: &traces,
             each: MONEY,
         };
-        flower_load::check::judge(&ending).map_or(Ok(()), Err)?;
+        flower_load::check::find_violation(&history).map_or(Ok(()), Err)?;
         self.check_features(&rows)
     }
 
@@ -396,8 +396,8 @@ impl Driver {
     ) -> Result<T, String> {
         let done = Arc::new(Mutex::new(None));
         let slot = done.clone();
-        let work = work(Cluster::new(name, &self.world.audit));
-        self.world.spawn(name, async move {
+        let work = work(Cluster::new(name, &self.sim.audit));
+        self.sim.spawn(name, async move {
             let value = work.await;
             *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(value);
         });
@@ -411,7 +411,7 @@ impl Driver {
     }
 
     fn advance_to(&mut self, until: Duration) -> Result<(), String> {
-        while self.world.elapsed() < until {
+        while self.sim.elapsed() < until {
             self.step()?;
         }
         Ok(())
@@ -423,13 +423,13 @@ impl Driver {
         limit: Duration,
         met: impl Fn(&Self) -> bool,
     ) -> Result<(), String> {
-        let end = self.world.elapsed() + limit;
+        let end = self.sim.elapsed() + limit;
         loop {
             // The check is expensive, so it does not run every millisecond.
             if self.steps.is_multiple_of(KUBELET_EVERY) && met(self) {
                 return Ok(());
             }
-            if self.world.elapsed() >= end {
+            if self.sim.elapsed() >= end {
                 let seconds = limit.as_secs();
                 return Err(format!("liveness: waited {seconds} s until {what}"));
             }
@@ -439,21 +439,21 @@ impl Driver {
 
     fn step(&mut self) -> Result<(), String> {
         self.steps += 1;
-        self.world.step()?;
+        self.sim.step()?;
         self.bucket.deliver();
-        self.faults.turn(&mut self.world, &self.kube);
+        self.faults.turn(&mut self.sim, &self.kube);
         if self.steps.is_multiple_of(KUBELET_EVERY) {
-            let nodes = self.world.registry.running().into_iter();
+            let nodes = self.sim.registry.running().into_iter();
             let views = nodes.filter_map(|(_, live)| Some(live.consensus?.view()));
             self.revisions.extend(views.map(|view| view.revision()));
-            if let Some(why) = self.observer.look_at_ends(&self.world, &self.kube) {
+            if let Some(why) = self.observer.look_at_ends(&self.sim, &self.kube) {
                 return Err(why);
             }
-            for (name, exit) in kubelet::turn(&mut self.world, &self.kube) {
+            for (name, exit) in kubelet::turn(&mut self.sim, &self.kube) {
                 self.handle_exit(&name, &exit)?;
             }
         }
-        if let Some(why) = self.observer.look(&self.world) {
+        if let Some(why) = self.observer.look(&self.sim) {
             return Err(why);
         }
         if let Some(why) = self.watched.wrong().or_else(sabotage::vote_forgotten) {
@@ -468,7 +468,7 @@ impl Driver {
         let Exit::Fatal(why) = exit else {
             return Ok(());
         };
-        let disk = &self.world.places[name].disk;
+        let disk = &self.sim.places[name].disk;
         let full = disk.space().is_ok_and(|space| space.free < 64 << 20);
         let bad = self.faults.bad_disks.remove(name);
         match DISK_ERRORS.iter().any(|error| why.contains(error)) {
@@ -481,7 +481,7 @@ impl Driver {
 
     /// Replays an old admin call, if there is a leader.
     fn stale_call(&mut self) {
-        let Some(ordinal) = (0..NODES_MAX).find(|o| Some(host(*o)) == self.world.leader()) else {
+        let Some(ordinal) = (0..NODES_MAX).find(|o| Some(host(*o)) == self.sim.leader()) else {
             return;
         };
         let current = Current {
@@ -489,11 +489,11 @@ impl Driver {
             deployed: self.observer.deployed,
             generation: self.observer.generation,
         };
-        let (world, rng) = (&mut self.world, &mut self.rng);
-        self.stale.deliver(world, &self.kube, rng, ordinal, current);
+        let (sim, rng) = (&mut self.sim, &mut self.rng);
+        self.stale.deliver(sim, &self.kube, rng, ordinal, current);
     }
 
-    fn verdict(&mut self, failure: Option<String>) -> Verdict {
+    fn verdict(&mut self, failure: Option<String>) -> RunResult {
         let ops = self.clients.history.ops();
         let count = |fits: &dyn Fn(&Op) -> bool| ops.iter().filter(|op| fits(op)).count();
         let mut states = sabotage::take_reached();
@@ -506,23 +506,23 @@ impl Driver {
         let named = states.into_iter();
         let reached = named.map(|(state, count)| (state.to_owned(), count));
         let mut digests = Vec::new();
-        for place in self.world.places.values() {
+        for place in self.sim.places.values() {
             digests.extend(place.disk.digest().to_le_bytes());
         }
-        self.world.audit.record("disks", "", &digests);
-        let (hash, hashed) = self.world.audit.hash();
+        self.sim.audit.record("disks", "", &digests);
+        let (hash, hashed) = self.sim.audit.hash();
         let writes = |op: &Op| op.call.serial().is_some();
         let (mut plan, mut events) = (Vec::new(), Vec::new());
         if failure.is_some() {
             plan.extend(self.plan.to_string().lines().map(ToOwned::to_owned));
             plan.push(format!("  {:?}", self.features));
-            events = self.world.audit.last(60);
+            events = self.sim.audit.last(60);
         }
-        Verdict {
+        RunResult {
             seed: self.plan.seed,
             hash: format!("{hash:016x}"),
             hashed,
-            world_ms: self.world.elapsed().as_millis() as u64,
+            world_ms: self.sim.elapsed().as_millis() as u64,
             calls: ops.len(),
             written: count(&|op| writes(op) && matches!(op.outcome, Outcome::Written { .. })),
             unknown: count(&|op| writes(op) && op.outcome == Outcome::Unknown),
@@ -534,7 +534,7 @@ impl Driver {
             failure,
             plan,
             events,
-            trace: self.world.audit.take_trace(),
+            trace: self.sim.audit.take_trace(),
         }
     }
 }

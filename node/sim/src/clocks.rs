@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use rand::{Rng, rngs::StdRng};
 
-use crate::{audit::now, entropy::BEGINNING_S, fault::Whom, plan::pick};
+use crate::{audit::now, entropy::BEGINNING_S, fault::FaultTarget, plan::pick};
 
 /// Clocks within this distance agree.
 const SKEW_MS: u64 = 5_000;
@@ -21,7 +21,7 @@ pub(crate) fn true_ms() -> u64 {
 /// Sets the offset of one wall clock, or of all if there is no target.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Jump {
-    pub whom: Option<Whom>,
+    pub target: Option<FaultTarget>,
     pub offset_ms: i64,
 }
 
@@ -30,15 +30,23 @@ pub(crate) struct Jump {
 pub(crate) fn jumps(rng: &mut StdRng, end_ms: u64, minority: bool) -> Vec<(u64, Jump)> {
     let (mut at, mut all) = (rng.random_range(1_000..4_000), Vec::new());
     while at < end_ms {
-        let whom = match minority {
-            true => Some(Whom::Node(0)),
-            false => *pick(rng, &[None, None, Some(Whom::Leader), Some(Whom::Follower)]),
+        let target = match minority {
+            true => Some(FaultTarget::Node(0)),
+            false => *pick(
+                rng,
+                &[
+                    None,
+                    None,
+                    Some(FaultTarget::Leader),
+                    Some(FaultTarget::Follower),
+                ],
+            ),
         };
         let offset_ms = match rng.random_range(0..3) {
             0 if !all.is_empty() => 0,
             _ => rng.random_range(600_000..=4_000_000) * pick(rng, &[1, -1]),
         };
-        all.push((at, Jump { whom, offset_ms }));
+        all.push((at, Jump { target, offset_ms }));
         at += rng.random_range(500..6_000);
     }
     all

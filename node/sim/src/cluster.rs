@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use flower_api::{
     ClusterId, GroupId, MemberId, PartitionId,
-    admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Endpoint, Fence, OfMember},
+    admin::{
+        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Endpoint, OfMember, Preconditions,
+    },
     report::{Report, Role},
     wire::{Problem, header},
 };
 use flower_cli::client::Stream;
-use flower_load::target::{self, Ended, Target};
+use flower_load::target::{self, AttemptResult, Target};
 use http::Method;
 use serde_json::Value;
 
@@ -20,7 +22,7 @@ use crate::{
     audit::Audit,
     http::Http,
     node::{ADMIN, CLIENT, PEER},
-    world::{ADMIN_TOKEN, CLIENT_TOKEN},
+    simulation::{ADMIN_TOKEN, CLIENT_TOKEN},
 };
 
 /// Delay between attempts.
@@ -39,8 +41,8 @@ pub fn peer(host: &str) -> String {
 }
 
 /// The preconditions of a manual admin call.
-pub fn fence(report: &Report) -> Fence {
-    Fence {
+pub fn preconditions(report: &Report) -> Preconditions {
+    Preconditions {
         configuration: report.configuration.as_ref().map(|c| c.version),
         deployment: None,
         uid: String::new(),
@@ -115,7 +117,7 @@ impl Cluster {
             .member
             .expect("a fresh directory has a member");
         let call = Bootstrap {
-            fence: fence(&first),
+            fence: preconditions(&first),
             cluster: ClusterId("simulated".into()),
             group: first.identity.group,
             member,
@@ -131,13 +133,16 @@ impl Cluster {
             self.promote(hosts, member).await;
         }
         let (leader, report) = self.leader(hosts).await;
-        let formed = self.admin.formed(&endpoint(&leader), &fence(&report)).await;
+        let formed = self
+            .admin
+            .formed(&endpoint(&leader), &preconditions(&report))
+            .await;
         formed.expect("the leader marks the group");
         if call.group != GroupId(0) {
             return;
         }
         let deploy = Deploy {
-            fence: fence(&report),
+            fence: preconditions(&report),
             source: APP.into(),
             managed_by: None,
         };
@@ -147,7 +152,7 @@ impl Cluster {
 
     /// Adds a learner.
     pub async fn add(&self, hosts: &[String], host: &str, member: MemberId) {
-        self.retry_on_leader(hosts, async |leader: &str, fence: Fence| {
+        self.retry_on_leader(hosts, async |leader: &str, fence: Preconditions| {
             let address = peer(host);
             let call = AddLearner {
                 fence,
@@ -161,7 +166,7 @@ impl Cluster {
 
     /// Promotes a learner to voter.
     pub async fn promote(&self, hosts: &[String], member: MemberId) {
-        self.retry_on_leader(hosts, async |leader: &str, fence: Fence| {
+        self.retry_on_leader(hosts, async |leader: &str, fence: Preconditions| {
             let call = OfMember { fence, member };
             self.admin.promote(&endpoint(leader), &call).await
         })
@@ -170,7 +175,7 @@ impl Cluster {
 
     /// Removes a member.
     pub async fn remove(&self, hosts: &[String], member: MemberId) {
-        self.retry_on_leader(hosts, async |leader: &str, fence: Fence| {
+        self.retry_on_leader(hosts, async |leader: &str, fence: Preconditions| {
             let call = OfMember { fence, member };
             self.admin.remove(&endpoint(leader), &call).await
         })
@@ -180,11 +185,11 @@ impl Cluster {
     async fn retry_on_leader<T>(
         &self,
         hosts: &[String],
-        call: impl AsyncFn(&str, Fence) -> Result<T, AdminError>,
+        call: impl AsyncFn(&str, Preconditions) -> Result<T, AdminError>,
     ) -> T {
         loop {
             let (leader, report) = self.leader(hosts).await;
-            match call(&leader, fence(&report)).await {
+            match call(&leader, preconditions(&report)).await {
                 Ok(done) => return done,
                 Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             }
@@ -192,13 +197,19 @@ impl Cluster {
     }
 
     /// Calls a mutation once.
-    pub async fn mutate(&self, host: &str, name: &str, key: &str, args: &Value) -> Ended {
+    pub async fn mutate(&self, host: &str, name: &str, key: &str, args: &Value) -> AttemptResult {
         let path = format!("/v1/p/{}/m/{name}", self.partition);
         self.send(host, &path, (header::IDEMPOTENCY_KEY, key), args)
             .await
     }
 
-    async fn send(&self, host: &str, path: &str, header: (&str, &str), args: &Value) -> Ended {
+    async fn send(
+        &self,
+        host: &str,
+        path: &str,
+        header: (&str, &str),
+        args: &Value,
+    ) -> AttemptResult {
         let authority = format!("{host}:{CLIENT}");
         let headers = [header];
         let sent = self.calls.send(
@@ -210,8 +221,8 @@ impl Cluster {
             CALL_TIMEOUT,
         );
         match sent.await {
-            Ok(response) => Ended::of(&response),
-            Err(why) => Ended::None(why),
+            Ok(response) => AttemptResult::of(&response),
+            Err(why) => AttemptResult::None(why),
         }
     }
 
@@ -241,11 +252,11 @@ impl Cluster {
         args: &Value,
     ) -> Result<(Value, u64), Option<Box<Problem>>> {
         match Target::query(self, host, name, class, args).await {
-            Ended::Result {
+            AttemptResult::Result {
                 value, revision, ..
             } => Ok((value, revision)),
-            Ended::Problem(problem) => Err(Some(problem)),
-            Ended::None(_) => Err(None),
+            AttemptResult::Problem(problem) => Err(Some(problem)),
+            AttemptResult::None(_) => Err(None),
         }
     }
 
@@ -279,11 +290,11 @@ impl Target for Cluster {
             .await
     }
 
-    async fn mutate(&self, host: &str, name: &str, key: &str, args: &Value) -> Ended {
+    async fn mutate(&self, host: &str, name: &str, key: &str, args: &Value) -> AttemptResult {
         Self::mutate(self, host, name, key, args).await
     }
 
-    async fn query(&self, host: &str, name: &str, class: &str, args: &Value) -> Ended {
+    async fn query(&self, host: &str, name: &str, class: &str, args: &Value) -> AttemptResult {
         let path = format!("/v1/p/{}/q/{name}", self.partition);
         self.send(host, &path, (header::READ, class), args).await
     }

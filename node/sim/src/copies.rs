@@ -10,7 +10,7 @@ use flower_api::{
     limits::MIB,
     partitions::path,
     report::Report,
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
     wire::Problem,
 };
 use flower_engine::partition::{Partition, catalog::State};
@@ -22,7 +22,7 @@ use crate::{
     bucket::{Bucket, Service},
     cluster::{Cluster, endpoint},
     node::{ADMIN, CLIENT, NodeLimits},
-    world::{Shape, World},
+    simulation::{Shape, Simulation},
 };
 
 /// The reserve of a small volume.
@@ -46,7 +46,7 @@ const ROWS_PER_MIB: u64 = 4 * 170;
 
 /// A cluster of several groups.
 struct Scenario {
-    world: World,
+    sim: Simulation,
     bucket: Bucket,
     calls: u64,
 }
@@ -59,7 +59,7 @@ async fn send(cluster: &Cluster, path: &'static str, body: String) -> Result<Val
     let at = endpoint(FIRST);
     let request = AdminRequest {
         body: Some(body.into_bytes()),
-        ..AdminRequest::post(path, Patience::Long)
+        ..AdminRequest::post(path, TimeoutClass::Long)
     };
     let response = cluster.admin().exchange(&at, request).await;
     match response.and_then(|response| response.decoded(&at)) {
@@ -86,25 +86,25 @@ impl Scenario {
         let groups: Vec<Vec<String>> = groups
             .map(|hosts| hosts.iter().map(ToString::to_string).collect())
             .collect();
-        let world = World::new(&Shape {
+        let sim = Simulation::new(&Shape {
             seed: 1,
             hosts: groups.concat(),
             limits,
             latency_ms: 1,
             disk_bytes: 1 << 30,
         });
-        world.configure(backups.then(|| BackupSettings {
+        sim.configure(backups.then(|| BackupSettings {
             store: Bucket::location(),
             schedule: "0 2 * * *".parse().unwrap(),
             drill_schedule: None,
             retention_ms: 3_600_000,
             interval: Duration::from_secs(2),
         }));
-        let rng = world.seeds.child("bucket").rng();
+        let rng = sim.seeds.child("bucket").rng();
         let bucket = Bucket::new(InMemory::new(), rng, Service::HEALTHY);
         bucket.install();
         let mut scenario = Self {
-            world,
+            sim,
             bucket,
             calls: 0,
         };
@@ -128,7 +128,7 @@ impl Scenario {
     }
 
     fn run<T: 'static>(&mut self, script: impl AsyncFnOnce(Cluster) -> T + 'static) -> T {
-        self.world
+        self.sim
             .script(|name, audit| async move { script(Cluster::new(&name, &audit)).await })
     }
 
@@ -184,14 +184,14 @@ impl Scenario {
 
     /// Sizes a volume so that copies can use this much of it.
     fn leave_for_copies(&self, host: &str, mib: u64) {
-        let disk = &self.world.places[host].disk;
+        let disk = &self.sim.places[host].disk;
         disk.set_capacity(disk.used() + 2 * RESERVE + mib * MIB);
     }
 }
 
 /// A partition's state on a host.
-fn state(world: &World, host: &str, name: &str) -> Option<State> {
-    let view = world.registry.live(host)?.consensus?.view();
+fn state(sim: &Simulation, host: &str, name: &str) -> Option<State> {
+    let view = sim.registry.live(host)?.consensus?.view();
     let tenancy = Partition::new(name).unwrap().tenancy(&*view).unwrap();
     Some(tenancy?.state)
 }

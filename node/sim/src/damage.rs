@@ -22,8 +22,8 @@ use crate::{
     node::{Exit, NodeLimits},
     operator::host,
     plan::NODES_MAX,
+    simulation::{Shape, Simulation},
     whole::is_whole,
-    world::{Shape, World},
 };
 
 const PAGE: usize = 4_096;
@@ -37,7 +37,7 @@ struct History {
 }
 
 struct Run {
-    world: World,
+    sim: Simulation,
     kube: Kube,
     rng: StdRng,
     history: Rc<RefCell<History>>,
@@ -77,7 +77,7 @@ async fn client(cluster: Cluster, history: Rc<RefCell<History>>, serials: std::o
 
 impl Run {
     fn new(seed: u64) -> Self {
-        let mut world = World::new(&Shape {
+        let mut sim = Simulation::new(&Shape {
             seed,
             hosts: (0..NODES_MAX).map(host).collect(),
             limits: NodeLimits {
@@ -88,7 +88,7 @@ impl Run {
             disk_bytes: 1 << 30,
         });
         for ordinal in 0..NODES_MAX {
-            world.crash(&host(ordinal), false);
+            sim.crash(&host(ordinal), false);
         }
         let kube = Kube::default();
         {
@@ -97,10 +97,10 @@ impl Run {
             objects.generation = 1;
             objects.bundle = APP.to_owned();
         }
-        world.spawn_operator(&kube);
+        sim.spawn_operator(&kube);
         Self {
-            rng: world.seeds.child("flips").rng(),
-            world,
+            rng: sim.seeds.child("flips").rng(),
+            sim,
             kube,
             history: Rc::default(),
         }
@@ -108,12 +108,12 @@ impl Run {
 
     /// Advances until `met`, for at most a minute.
     fn until(&mut self, what: &str, met: impl Fn(&Self) -> bool) -> Result<(), String> {
-        let limit = self.world.elapsed() + Duration::from_secs(60);
+        let limit = self.sim.elapsed() + Duration::from_secs(60);
         while !met(self) {
             for _ in 0..20 {
-                self.world.step()?;
+                self.sim.step()?;
             }
-            for (host, exit) in kubelet::turn(&mut self.world, &self.kube) {
+            for (host, exit) in kubelet::turn(&mut self.sim, &self.kube) {
                 if let Exit::Fatal(why) = exit {
                     return Err(format!("{host} exited: {why}"));
                 }
@@ -121,7 +121,7 @@ impl Run {
             if let Some(why) = self.history.borrow_mut().violation.take() {
                 return Err(why);
             }
-            if self.world.elapsed() > limit {
+            if self.sim.elapsed() > limit {
                 return Err(format!("never: {what}"));
             }
         }
@@ -129,14 +129,14 @@ impl Run {
     }
 
     fn pass(&mut self, time: Duration) -> Result<(), String> {
-        let end = self.world.elapsed() + time;
-        self.until("time passes", |run| run.world.elapsed() >= end)
+        let end = self.sim.elapsed() + time;
+        self.until("time passes", |run| run.sim.elapsed() >= end)
     }
 
     fn begin_writing(&mut self, serials: std::ops::Range<u64>) {
         let name = format!("client{}", serials.start);
-        let cluster = Cluster::new(&name, &self.world.audit);
-        (self.world).spawn(&name, client(cluster, self.history.clone(), serials));
+        let cluster = Cluster::new(&name, &self.sim.audit);
+        (self.sim).spawn(&name, client(cluster, self.history.clone(), serials));
     }
 
     fn written(&mut self, count: u64) -> Result<(), String> {
@@ -148,7 +148,7 @@ impl Run {
     /// Flips a bit in every copy of one of the older registers, whose pages no write replaces.
     fn flip(&mut self, host: &str) {
         let name = register(self.rng.random_range(20..WRITES.0 / 2));
-        let disk = &self.world.places[host].disk;
+        let disk = &self.sim.places[host].disk;
         let file = disk.contents(FileName::State).expect("a state file");
         let text = &name.as_bytes()[12..24];
         let places = (PAGE..file.len() - text.len()).filter(|at| file[*at..].starts_with(text));
@@ -158,27 +158,23 @@ impl Run {
     }
 
     fn is_damaged(&self, host: &str) -> bool {
-        let node = self
-            .world
-            .registry
-            .live(host)
-            .and_then(|live| live.consensus);
+        let node = self.sim.registry.live(host).and_then(|live| live.consensus);
         node.is_some_and(|node| node.view().damage().is_some())
     }
 
     fn volumes(&self) -> Vec<u64> {
-        let places = hosts().into_iter().map(|host| &self.world.places[&host]);
+        let places = hosts().into_iter().map(|host| &self.sim.places[&host]);
         places.map(|place| place.volumes).collect()
     }
 }
 
 fn scenario(seed: u64, victims: usize) -> Result<(), String> {
     let mut run = Run::new(seed);
-    run.until("the group forms", |run| is_whole(&run.world, &run.kube))?;
+    run.until("the group forms", |run| is_whole(&run.sim, &run.kube))?;
     run.begin_writing(0..WRITES.0);
     run.written(WRITES.0)?;
     run.pass(Duration::from_secs(2))?;
-    let (before, leader) = (run.volumes(), run.world.leader().ok_or("no leader")?);
+    let (before, leader) = (run.volumes(), run.sim.leader().ok_or("no leader")?);
     let mut order = hosts();
     order.sort_by_key(|host| (*host == leader) == seed.is_multiple_of(2));
     let damaged = &order[..victims];
@@ -190,17 +186,17 @@ fn scenario(seed: u64, victims: usize) -> Result<(), String> {
         let pause = run.rng.random_range(300..2_000);
         run.pass(Duration::from_millis(pause))?;
         let host = order.choose(&mut run.rng).ok_or("no host")?;
-        run.world.crash(host, run.rng.random());
+        run.sim.crash(host, run.rng.random());
     }
     run.written(WRITES.1)?;
     if victims == 1 {
         run.until("the damaged member is replaced", |run| {
-            run.volumes() != before && is_whole(&run.world, &run.kube)
+            run.volumes() != before && is_whole(&run.sim, &run.kube)
         })?;
     } else {
         run.until("the sound member leads", |run| {
             damaged.iter().all(|host| run.is_damaged(host))
-                && run.world.leader().as_ref() == order.last()
+                && run.sim.leader().as_ref() == order.last()
         })?;
         run.pass(Duration::from_secs(10))?;
     }

@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use flower_api::admin::{AdminApi, Deploy};
-use flower_store::sabotage::{self, Break, FeatureBug};
+use flower_store::sabotage::{self, CoreBug, FeatureBug};
 use futures::future::join_all;
 use serde_json::json;
 
 use crate::{
     bug::Bug,
-    cluster::{Cluster, endpoint, fence},
+    cluster::{Cluster, endpoint, preconditions},
     entropy,
     stage::{Stage, hosts},
 };
@@ -28,15 +28,15 @@ export const total = query((db) => db.payments.byPayer.range({ payer: "ann" }).s
 /// The directed scenario for an injected bug, if there is one.
 fn scenario(bug: Bug) -> Option<Scenario> {
     match bug {
-        Bug::Core(Break::WipedNodeVotes) => Some(a_wiped_node_is_asked_for_its_vote),
-        Bug::Core(Break::CheckpointAheadOfLog) => Some(a_leader_loses_power_with_a_slow_log),
+        Bug::Core(CoreBug::WipedNodeVotes) => Some(a_wiped_node_is_asked_for_its_vote),
+        Bug::Core(CoreBug::CheckpointAheadOfLog) => Some(a_leader_loses_power_with_a_slow_log),
         Bug::Feature(FeatureBug::TotalsNotValidated) => Some(concurrent_inserts_share_a_total),
         _ => None,
     }
 }
 
 /// Whether an injected bug has a directed scenario.
-pub fn is_made_for(broken: Break) -> bool {
+pub fn is_made_for(broken: CoreBug) -> bool {
     covers(Bug::Core(broken))
 }
 
@@ -47,7 +47,7 @@ pub fn covers(bug: Bug) -> bool {
 
 /// Runs a bug's directed scenario, with or without the bug; `None` if there is no scenario. The
 /// error describes the violation.
-pub fn play(made_for: Break, seed: u64, broken: bool) -> Option<Result<(), String>> {
+pub fn play(made_for: CoreBug, seed: u64, broken: bool) -> Option<Result<(), String>> {
     play_bug(Bug::Core(made_for), seed, broken)
 }
 
@@ -67,11 +67,11 @@ pub fn play_bug(bug: Bug, seed: u64, injected: bool) -> Option<Result<(), String
 /// Inserts that start at once have nothing in common but the total that each of them updates.
 fn concurrent_inserts_share_a_total(seed: u64) -> Result<(), String> {
     const PAYMENTS: u64 = 24;
-    let total = Stage::new(seed).world.script(|name, audit| async move {
+    let total = Stage::new(seed).sim.script(|name, audit| async move {
         let (cluster, hosts) = (Cluster::new(&name, &audit), hosts());
         let (leader, report) = cluster.leader(&hosts).await;
         let call = Deploy {
-            fence: fence(&report),
+            fence: preconditions(&report),
             source: TOTALS_APP.into(),
             managed_by: None,
         };
@@ -98,19 +98,19 @@ fn concurrent_inserts_share_a_total(seed: u64) -> Result<(), String> {
 fn a_wiped_node_is_asked_for_its_vote(seed: u64) -> Result<(), String> {
     let mut stage = Stage::new(seed);
     stage.write(&hosts(), 1..=10);
-    stage.world.same_state(&hosts());
+    stage.sim.same_state(&hosts());
     let leader = stage.leader();
     let followers: Vec<String> = hosts().into_iter().filter(|h| *h != leader).collect();
     let (lost, behind) = (followers[0].clone(), followers[1].clone());
     stage.cut(&behind, &[&leader, &lost]);
     stage.write(&[leader.clone(), lost.clone()], 11..=20);
-    stage.world.crash(&lost, true);
-    stage.world.wipe(&lost);
-    stage.world.crash(&leader, true);
+    stage.sim.crash(&lost, true);
+    stage.sim.wipe(&lost);
+    stage.sim.crash(&leader, true);
     stage.reach(&behind, &[&leader, &lost]);
-    stage.world.start(&lost);
-    let elected = stage.pass(Duration::from_secs(15), |world| {
-        let live = world.registry.live(&behind);
+    stage.sim.start(&lost);
+    let elected = stage.pass(Duration::from_secs(15), |sim| {
+        let live = sim.registry.live(&behind);
         live.is_some_and(|live| live.consensus.is_some_and(|c| c.elected().is_some()))
     })?;
     if elected {
@@ -118,7 +118,7 @@ fn a_wiped_node_is_asked_for_its_vote(seed: u64) -> Result<(), String> {
             "{behind} leads without ten acknowledged writes, elected by a node that lost its data"
         ));
     }
-    stage.world.start(&leader);
+    stage.sim.start(&leader);
     stage.pass(Duration::from_secs(15), |_| false)?;
     stage.all_there(20)
 }
@@ -129,12 +129,12 @@ fn a_leader_loses_power_with_a_slow_log(seed: u64) -> Result<(), String> {
     let mut stage = Stage::new(seed);
     stage.write(&hosts(), 1..=10);
     let leader = stage.leader();
-    stage.world.places[&leader].controls.set_slow_log(2_000);
+    stage.sim.places[&leader].controls.set_slow_log(2_000);
     stage.begin_writing(11..=60);
     stage.pass(Duration::from_millis(800 + seed * 100), |_| false)?;
-    stage.world.crash(&leader, true);
-    stage.world.places[&leader].controls.set_slow_log(0);
-    stage.world.start(&leader);
+    stage.sim.crash(&leader, true);
+    stage.sim.places[&leader].controls.set_slow_log(0);
+    stage.sim.start(&leader);
     stage.pass(Duration::from_secs(5), |_| false)?;
     stage.written()?;
     stage.all_there(60)

@@ -15,13 +15,13 @@ use std::{
 
 use flower_server::config::{Options, ServeSettings};
 use flower_server::env::{
-    ByteStream, Clock, Env, External, Fut, LaneId, Listener, Mono, Net, NoProbe, SeedTree, Tasks,
+    ByteStream, Clock, Env, External, Fut, Listener, Mono, Net, NoProbe, SeedTree, Tasks, ThreadId,
 };
 use flower_store::SimDisk;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::{TcpListener, TcpStream};
 
-use crate::{audit::Audit, audit::now, entropy::BEGINNING_S, lanes::SimLanes};
+use crate::{audit::Audit, audit::now, entropy::BEGINNING_S, threads::SimThreads};
 
 /// Fault controls for a running host.
 #[derive(Clone, Default)]
@@ -147,9 +147,9 @@ impl Controls {
         let ms = at.as_millis() as u64;
         self.0.stalled_until_ms.store(ms, Ordering::Relaxed);
     }
-    pub(crate) fn slow_ms(&self, lane: LaneId) -> u64 {
-        let log = match lane {
-            LaneId::Log => self.0.slow_log.load(Ordering::Relaxed),
+    pub(crate) fn slow_ms(&self, thread: ThreadId) -> u64 {
+        let log = match thread {
+            ThreadId::Log => self.0.slow_log.load(Ordering::Relaxed),
             _ => 0,
         };
         log.max(self.0.slow.load(Ordering::Relaxed))
@@ -172,7 +172,7 @@ pub fn env(seeds: SeedTree, name: &str, disk: &SimDisk, audit: &Audit, controls:
             audit: audit.clone(),
         }),
         disk: Arc::new(disk.for_program()),
-        lanes: Arc::new(SimLanes::new(&seeds, name, audit, controls)),
+        lanes: Arc::new(SimThreads::new(&seeds, name, audit, controls)),
         tasks: Tasks::new(),
         probe: Arc::new(NoProbe),
         seeds,

@@ -2,7 +2,7 @@
 
 /// The target of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Whom {
+pub enum FaultTarget {
     /// The node with this ordinal.
     Node(u32),
     /// The leader at that time.
@@ -19,7 +19,7 @@ pub enum Fault {
     /// Partition a node from all other nodes.
     Isolate {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
         /// Also from the clients and the operator.
         wholly: bool,
         /// Duration.
@@ -28,7 +28,7 @@ pub enum Fault {
     /// Drop all messages from a node to the others, or in the reverse direction.
     OneWay {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
         /// Drop incoming messages if true, and outgoing ones otherwise.
         deaf: bool,
         /// Duration.
@@ -60,7 +60,7 @@ pub enum Fault {
     /// Kill a process.
     Crash {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
         /// Also cut the host's power.
         power: bool,
         /// Downtime.
@@ -86,19 +86,19 @@ pub enum Fault {
     /// Restart a node with SIGTERM.
     Restart {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
     },
     /// Hold a node's messages and jobs, then release them all at once.
     Pause {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
         /// Duration.
         ms: u64,
     },
     /// Delay each job of a node's dedicated threads.
     SlowDisk {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
         /// Maximum delay.
         by_ms: u64,
         /// Duration.
@@ -107,7 +107,7 @@ pub enum Fault {
     /// Delay each job of the log thread.
     SlowLog {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
         /// Maximum delay.
         by_ms: u64,
         /// Duration.
@@ -116,19 +116,19 @@ pub enum Fault {
     /// The volume has no free space.
     FullDisk {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
         /// Duration.
         ms: u64,
     },
     /// Writes fail.
     BadDisk {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
     },
     /// Crash a node, and restart it under the same name with an empty volume.
     Wipe {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
         /// Downtime.
         ms: u64,
         /// The leader loses power as soon as this node restarts.
@@ -137,19 +137,19 @@ pub enum Fault {
     /// Crash a node and corrupt one of its files.
     Rot {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
     },
     /// The wall clock jumps.
     Clock {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
         /// Size of the jump.
         by_ms: i64,
     },
     /// The monotonic clock changes its rate.
     Drift {
         /// The target.
-        whom: Whom,
+        target: FaultTarget,
         /// The rate, in thousandths of the true rate.
         permille: u64,
     },
@@ -173,21 +173,21 @@ pub enum Fault {
 
 impl Fault {
     /// The fault's target, if it affects a single node.
-    pub fn whom(&self) -> Option<Whom> {
+    pub fn target(&self) -> Option<FaultTarget> {
         match self {
-            Self::Isolate { whom, .. }
-            | Self::OneWay { whom, .. }
-            | Self::Crash { whom, .. }
-            | Self::Restart { whom }
-            | Self::Pause { whom, .. }
-            | Self::SlowDisk { whom, .. }
-            | Self::SlowLog { whom, .. }
-            | Self::Drift { whom, .. }
-            | Self::FullDisk { whom, .. }
-            | Self::BadDisk { whom }
-            | Self::Wipe { whom, .. }
-            | Self::Rot { whom }
-            | Self::Clock { whom, .. } => Some(*whom),
+            Self::Isolate { target, .. }
+            | Self::OneWay { target, .. }
+            | Self::Crash { target, .. }
+            | Self::Restart { target }
+            | Self::Pause { target, .. }
+            | Self::SlowDisk { target, .. }
+            | Self::SlowLog { target, .. }
+            | Self::Drift { target, .. }
+            | Self::FullDisk { target, .. }
+            | Self::BadDisk { target }
+            | Self::Wipe { target, .. }
+            | Self::Rot { target }
+            | Self::Clock { target, .. } => Some(*target),
             _ => None,
         }
     }

@@ -8,7 +8,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::{bug::Bug, campaign::Verdict, seeds::MUST_REACH};
+use crate::{bug::Bug, campaign::RunResult, seeds::MUST_REACH};
 
 /// The totals of a campaign.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ pub struct Total {
 
 impl Total {
     /// Adds a run to the totals.
-    pub fn add(&mut self, verdict: &Verdict) {
+    pub fn add(&mut self, verdict: &RunResult) {
         self.worlds += 1;
         if verdict.failure.is_some() {
             self.failed.push(verdict.seed);
@@ -79,7 +79,7 @@ impl Total {
 
 /// Whether and how an injected bug was detected.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Noticed {
+pub struct BugResult {
     /// The bug's name.
     pub name: String,
     /// It was tested in a directed scenario rather than in random runs.
@@ -94,13 +94,13 @@ pub struct Noticed {
 
 /// The results for all injected bugs.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Breaks {
+pub struct BugResults {
     /// The tested commit.
     pub commit: String,
     /// Maximum number of seeds tried for each bug, starting at 1.
     pub seeds: u64,
     /// The result for each bug.
-    pub breaks: Vec<Noticed>,
+    pub breaks: Vec<BugResult>,
 }
 
 /// The results that the store's power cut test prints.
@@ -154,7 +154,7 @@ pub fn label(state: &str) -> &str {
 }
 
 /// The generated part of the page.
-pub fn section(total: &Total, breaks: &Breaks, cuts: &Cuts) -> String {
+pub fn section(total: &Total, breaks: &BugResults, cuts: &Cuts) -> String {
     let mut out = String::new();
     let count = |number: usize| grouped(number as u64);
     let failed = match total.failed.as_slice() {

@@ -13,7 +13,7 @@ use flower_server::{
         kept,
         store::Folder,
     },
-    config::{BackupSettings, Given, Options},
+    config::{BackupSettings, Options, RawSettings},
 };
 use futures::{FutureExt, TryStreamExt};
 use object_store::{ObjectStore, ObjectStoreExt, memory::InMemory, path::Path};
@@ -28,8 +28,8 @@ use crate::{
     entropy,
     node::NodeLimits,
     restore,
+    simulation::{Shape, Simulation},
     users::DAY_MS,
-    world::{Shape, World},
 };
 
 const HOST: &str = "a";
@@ -44,23 +44,23 @@ fn second_store() -> Store {
 }
 
 /// A node whose clock is some days behind, so that it can be moved past several midnights.
-fn start(seed: u64, days_behind: u64) -> (World, Bucket) {
-    let mut world = World::new(&Shape {
+fn start(seed: u64, days_behind: u64) -> (Simulation, Bucket) {
+    let mut sim = Simulation::new(&Shape {
         seed,
         hosts: vec![HOST.into()],
         limits: NodeLimits::default(),
         latency_ms: 1,
         disk_bytes: 1 << 30,
     });
-    world.configure(Some(BackupSettings {
+    sim.configure(Some(BackupSettings {
         store: Bucket::location(),
         schedule: "0 2 * * *".parse().unwrap(),
         drill_schedule: Some("0 3 * * *".parse().unwrap()),
         retention_ms: RETENTION.as_millis() as u64,
         interval: Duration::from_millis(200),
     }));
-    let controls = world.places[HOST].controls.clone();
-    *controls.options() = Options::of(&Given::of([
+    let controls = sim.places[HOST].controls.clone();
+    *controls.options() = Options::of(&RawSettings::of([
         ("backup-keep-daily", "2".into()),
         ("backup-keep-monthly", "2".into()),
         ("backup-copy-url", second_store().url),
@@ -73,14 +73,12 @@ fn start(seed: u64, days_behind: u64) -> (World, Bucket) {
         Service::HEALTHY,
     );
     bucket.install();
-    world.script(
-        |name, audit| async move { Cluster::new(&name, &audit).form(&[HOST.into()]).await },
-    );
-    (world, bucket)
+    sim.script(|name, audit| async move { Cluster::new(&name, &audit).form(&[HOST.into()]).await });
+    (sim, bucket)
 }
 
-fn until(world: &mut World, fits: impl Fn(&BackupStatus) -> bool + 'static) -> BackupStatus {
-    world.script(|name, audit| async move {
+fn until(sim: &mut Simulation, fits: impl Fn(&BackupStatus) -> bool + 'static) -> BackupStatus {
+    sim.script(|name, audit| async move {
         let cluster = Cluster::new(&name, &audit);
         let report = cluster.report(HOST, |report| report.backup.as_ref().is_some_and(&fits));
         report.await.backup.unwrap()
@@ -93,8 +91,8 @@ fn is_copied(status: &BackupStatus) -> bool {
 }
 
 /// Returns the revision of the write, once both stores have it.
-fn write(world: &mut World, serial: u64) -> Revision {
-    world.script(|name, audit| async move {
+fn write(sim: &mut Simulation, serial: u64) -> Revision {
+    sim.script(|name, audit| async move {
         let (args, key) = (
             json!({ "key": "k", "serial": serial }),
             format!("key-{serial}"),
@@ -103,15 +101,15 @@ fn write(world: &mut World, serial: u64) -> Revision {
             .write(&[HOST.into()], "put", &key, &args)
             .await
     });
-    until(world, is_copied).window.unwrap().latest_revision
+    until(sim, is_copied).window.unwrap().latest_revision
 }
 
-fn pass(world: &mut World, time: Duration) {
-    world.script(|_, _| async move { sleep(time).await });
+fn pass(sim: &mut Simulation, time: Duration) {
+    sim.script(|_, _| async move { sleep(time).await });
 }
 
-fn names(world: &mut World, store: Store) -> String {
-    let kept = world.script(|_, _| async move {
+fn names(sim: &mut Simulation, store: Store) -> String {
+    let kept = sim.script(|_, _| async move {
         kept::list(&Folder::open(&store)?, &ClusterId("simulated".into())).await
     });
     let kept = kept.unwrap();
@@ -136,20 +134,20 @@ fn only_the_copy(all: &InMemory) -> InMemory {
 }
 
 /// Moves the clock on by seven days, with a write on each. Returns the revision at each midnight.
-fn pass_midnights(world: &mut World, rng: &mut StdRng) -> BTreeMap<u64, Revision> {
+fn pass_midnights(sim: &mut Simulation, rng: &mut StdRng) -> BTreeMap<u64, Revision> {
     let mut expected = BTreeMap::new();
     for days_behind in (10..17).rev() {
-        let revision = write(world, 100 - days_behind);
+        let revision = write(sim, 100 - days_behind);
         let behind_ms = days_behind * DAY_MS;
-        world.places[HOST].controls.set_wall(-(behind_ms as i64));
+        sim.places[HOST].controls.set_wall(-(behind_ms as i64));
         let midnight_ms = (true_ms() - behind_ms) / DAY_MS * DAY_MS;
         expected.insert(midnight_ms, revision);
         if rng.random() {
-            pass(world, Duration::from_millis(rng.random_range(0..2_500)));
-            world.crash(HOST, true);
-            world.start(HOST);
+            pass(sim, Duration::from_millis(rng.random_range(0..2_500)));
+            sim.crash(HOST, true);
+            sim.start(HOST);
         }
-        until(world, move |status| {
+        until(sim, move |status| {
             status.kept.as_ref().and_then(|kept| kept.newest_ms) == Some(midnight_ms)
         });
     }
@@ -159,15 +157,15 @@ fn pass_midnights(world: &mut World, rng: &mut StdRng) -> BTreeMap<u64, Revision
 fn week(seed: u64) {
     let rng = &mut StdRng::seed_from_u64(seed);
     // The simulation begins on 2023-11-14, so the node's clock shows October 28.
-    let (mut world, bucket) = start(seed, 17);
+    let (mut sim, bucket) = start(seed, 17);
     bucket.set_service(Service {
         failures: 2,
         ..Service::HEALTHY
     });
-    let expected = pass_midnights(&mut world, rng);
+    let expected = pass_midnights(&mut sim, rng);
     bucket.set_service(Service::HEALTHY);
-    pass(&mut world, RETENTION + Duration::from_secs(10));
-    let status = until(&mut world, is_copied);
+    pass(&mut sim, RETENTION + Duration::from_secs(10));
+    let status = until(&mut sim, is_copied);
     let last_ms = *expected.keys().last().unwrap();
     assert!(
         status.window.unwrap().earliest_ms > last_ms,
@@ -178,11 +176,11 @@ fn week(seed: u64) {
         (Some(0), vec![], None)
     );
     assert_eq!(
-        names(&mut world, Bucket::location()),
+        names(&mut sim, Bucket::location()),
         "10-29 11-01 11-03 11-04"
     );
     assert_eq!(
-        names(&mut world, second_store()),
+        names(&mut sim, second_store()),
         "10-29 10-30 10-31 11-01 11-02 11-03 11-04"
     );
     let unpruned = bucket.copy();
@@ -192,21 +190,21 @@ fn week(seed: u64) {
         counts: [Some(1), None, None],
         dry_run: false,
     };
-    let pruned = world.script(|_, _| async move {
+    let pruned = sim.script(|_, _| async move {
         prune(&Folder::open(&second_store())?, None, rules, true_ms()).await
     });
     assert_eq!(pruned.unwrap()[0].kept_snapshots.len(), 4);
-    world.crash(HOST, false);
-    world.start(HOST);
-    let latest = write(&mut world, 200);
-    assert_eq!(names(&mut world, second_store()), "10-29 11-01 11-04");
-    drop(world);
+    sim.crash(HOST, false);
+    sim.start(HOST);
+    let latest = write(&mut sim, 200);
+    assert_eq!(names(&mut sim, second_store()), "10-29 11-01 11-04");
+    drop(sim);
 
-    let mut world = restore::empty_node(seed);
+    let mut sim = restore::empty_node(seed);
     let first_ms = *expected.keys().next().unwrap();
     let mut reached = |objects: InMemory, target| {
         Bucket::new(objects, StdRng::from_rng(rng), Service::HEALTHY).install();
-        restore::restore(&mut world, target).map(|restored| restored.revision)
+        restore::restore(&mut sim, target).map(|restored| restored.revision)
     };
     for at_ms in [first_ms, last_ms] {
         for objects in [bucket.copy(), only_the_copy(&bucket.copy())] {

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use flower_api::admin::Fence;
+use flower_api::admin::Preconditions;
 use flower_operator::{controller::plan::Step, crd::FlowerClusterStatus, names::Ordinal};
 
 /// The API server's objects. Clones share them.
@@ -46,7 +46,7 @@ pub struct Sent {
     /// The requested step.
     pub step: Step,
     /// Its preconditions.
-    pub fence: Fence,
+    pub fence: Preconditions,
     /// The desired application, for a deployment.
     pub bundle: String,
 }

@@ -10,7 +10,7 @@ use crate::{
     node::Exit,
     operator::host,
     plan::NODES_MAX,
-    world::World,
+    simulation::Simulation,
 };
 
 /// Grace period before a stopping process is killed.
@@ -19,33 +19,33 @@ const GRACE: Duration = Duration::from_secs(30);
 const BACKOFF: Duration = Duration::from_secs(1);
 
 /// Runs one iteration. Returns the processes that exited on their own, with their exits.
-pub fn turn(world: &mut World, kube: &Kube) -> Vec<(String, Exit)> {
+pub fn turn(sim: &mut Simulation, kube: &Kube) -> Vec<(String, Exit)> {
     let mut objects = kube.objects();
     let mut exits = Vec::new();
     for ordinal in 0..NODES_MAX {
         let name = host(ordinal);
-        if let Some(exit) = world.registry.take_exit(&name) {
-            world.crash(&name, false);
+        if let Some(exit) = sim.registry.take_exit(&name) {
+            sim.crash(&name, false);
             if let Some(pod) = objects.pods.get_mut(&ordinal) {
-                pod.due = Some(world.elapsed() + BACKOFF);
+                pod.due = Some(sim.elapsed() + BACKOFF);
             }
             exits.push((name, exit));
         }
         let wanted = objects.set_replicas.unwrap_or(0) > ordinal;
         if objects.pods.contains_key(&ordinal) {
-            reconcile_pod(world, &mut objects, ordinal, wanted);
+            reconcile_pod(sim, &mut objects, ordinal, wanted);
         } else {
-            create_pod(world, &mut objects, ordinal, wanted);
+            create_pod(sim, &mut objects, ordinal, wanted);
         }
     }
     exits
 }
 
 /// Reconciles an existing pod, whose process is running or terminating.
-fn reconcile_pod(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wanted: bool) {
+fn reconcile_pod(sim: &mut Simulation, objects: &mut Objects, ordinal: Ordinal, wanted: bool) {
     let name = host(ordinal);
-    let now = world.elapsed();
-    let up = world.places[&name].up;
+    let now = sim.elapsed();
+    let up = sim.places[&name].up;
     let Some(pod) = objects.pods.get_mut(&ordinal) else {
         return;
     };
@@ -54,7 +54,7 @@ fn reconcile_pod(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wan
     if !pod.terminating {
         if !up && pod.due.is_none_or(|due| due <= now) {
             pod.due = None;
-            world.start(&name);
+            sim.start(&name);
         }
         return;
     }
@@ -62,9 +62,9 @@ fn reconcile_pod(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wan
         objects.pods.remove(&ordinal);
         return;
     }
-    match (pod.due, world.registry.live(&name)) {
+    match (pod.due, sim.registry.live(&name)) {
         (Some(due), _) if due <= now => {
-            world.crash(&name, false);
+            sim.crash(&name, false);
             objects.pods.remove(&ordinal);
         }
         (None, Some(live)) => {
@@ -78,7 +78,7 @@ fn reconcile_pod(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wan
 
 /// Reconciles an ordinal without a pod: removes a deleted claim, and creates the claim and pod if
 /// they are desired.
-fn create_pod(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wanted: bool) {
+fn create_pod(sim: &mut Simulation, objects: &mut Objects, ordinal: Ordinal, wanted: bool) {
     let name = host(ordinal);
     if objects
         .claims
@@ -86,7 +86,7 @@ fn create_pod(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wanted
         .is_some_and(|claim| claim.terminating)
     {
         objects.claims.remove(&ordinal);
-        world.wipe(&name);
+        sim.wipe(&name);
         return;
     }
     if !wanted {
@@ -106,7 +106,7 @@ fn create_pod(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wanted
         ..Pod::default()
     };
     objects.pods.insert(ordinal, pod);
-    world.start(&name);
+    sim.start(&name);
 }
 
 /// Delays the restart of a pod's process until `due`, because its host is down.

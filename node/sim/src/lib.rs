@@ -21,6 +21,7 @@ mod damage;
 pub mod directed;
 pub mod entropy;
 pub mod env;
+pub mod failure_report;
 pub mod fault;
 pub mod faults;
 mod features;
@@ -30,7 +31,6 @@ pub mod http;
 mod kept;
 pub mod kube;
 pub mod kubelet;
-pub mod lanes;
 pub mod network;
 pub mod node;
 pub mod operator;
@@ -41,16 +41,16 @@ mod regressions;
 mod restore;
 pub mod scenes;
 pub mod seeds;
+pub mod simulation;
 pub mod stage;
 pub mod stale;
 #[cfg(test)]
 mod standby;
-pub mod told;
+pub mod threads;
 mod users;
 pub mod watch;
 pub mod whole;
 #[cfg(test)]
 mod workflows;
-pub mod world;
 
 pub use flower_load::APP;

@@ -14,13 +14,13 @@ use std::{
 use clap::{Parser, ValueEnum};
 use flower_sim::{
     bug::Bug,
-    campaign::{self, Settings, Verdict},
+    campaign::{self, RunResult, Settings},
     directed,
-    figures::{Breaks, Noticed, Total, label},
+    failure_report::{self, commit, git},
+    figures::{BugResult, BugResults, Total, label},
     process, seeds,
-    told::{self, commit, git},
 };
-use flower_store::sabotage::Break;
+use flower_store::sabotage::CoreBug;
 use serde::Serialize;
 
 /// Runs Flower's nodes in a deterministic simulation. A seed determines the cluster, the
@@ -149,10 +149,10 @@ fn first_seed(args: &Args) -> u64 {
 /// Injects each bug in turn, and checks that the detecting seed passes without it. A
 /// run without a verdict is an error, and must not count as a detection.
 fn test_all_bugs(args: &Args) -> io::Result<bool> {
-    let mut all = Breaks {
+    let mut all = BugResults {
         commit: commit(),
         seeds: args.seeds.max(1),
-        ..Breaks::default()
+        ..BugResults::default()
     };
     let mut known = BTreeMap::new();
     for broken in Bug::all() {
@@ -182,7 +182,7 @@ fn scenario(bug: Bug) -> Option<Bug> {
     directed::covers(bug).then_some(bug)
 }
 
-fn core(bug: Bug) -> Option<Break> {
+fn core(bug: Bug) -> Option<CoreBug> {
     match bug {
         Bug::Core(bug) => Some(bug),
         Bug::Feature(_) => None,
@@ -190,7 +190,7 @@ fn core(bug: Bug) -> Option<Break> {
 }
 
 /// Runs seeds with one injected bug until one fails.
-fn find_detecting_seed(args: &Args, broken: Bug) -> io::Result<Noticed> {
+fn find_detecting_seed(args: &Args, broken: Bug) -> io::Result<BugResult> {
     let first = if args.breaks {
         1
     } else {
@@ -217,7 +217,7 @@ fn find_detecting_seed(args: &Args, broken: Bug) -> io::Result<Noticed> {
         }
     }
     let (seed, said) = found.unzip();
-    Ok(Noticed {
+    Ok(BugResult {
         name,
         directed: directed.is_some(),
         seed,
@@ -293,7 +293,7 @@ fn campaign(args: &Args) -> bool {
 
 /// Runs consecutive seeds in parallel, and reports each as it ends. Returns the verdicts in the
 /// order of their seeds. A seed that has started always runs to its end.
-fn run_seeds(args: &Args, first: u64) -> Vec<Verdict> {
+fn run_seeds(args: &Args, first: u64) -> Vec<RunResult> {
     let (begun, started) = (Instant::now(), AtomicU64::new(0));
     let next_seed = || {
         let take = || started.fetch_add(1, Ordering::Relaxed);
@@ -304,16 +304,16 @@ fn run_seeds(args: &Args, first: u64) -> Vec<Verdict> {
         number.map(|number| first + number)
     };
     let run = |seed| {
-        let verdict = run_seed(args, seed, None).unwrap_or_else(|error| Verdict {
+        let verdict = run_seed(args, seed, None).unwrap_or_else(|error| RunResult {
             seed,
             failure: Some(error.to_string()),
-            ..Verdict::default()
+            ..RunResult::default()
         });
         report(args, &verdict, begun.elapsed());
         verdict
     };
     let work = || std::iter::from_fn(next_seed).map(run).collect::<Vec<_>>();
-    let mut verdicts: Vec<Verdict> = thread::scope(|scope| {
+    let mut verdicts: Vec<RunResult> = thread::scope(|scope| {
         let workers: Vec<_> = (0..jobs(args)).map(|_| scope.spawn(work)).collect();
         workers
             .into_iter()
@@ -334,7 +334,7 @@ fn jobs(args: &Args) -> usize {
 }
 
 /// Runs one simulation in a child process.
-fn run_seed(args: &Args, seed: u64, broken: Option<Bug>) -> io::Result<Verdict> {
+fn run_seed(args: &Args, seed: u64, broken: Option<Bug>) -> io::Result<RunResult> {
     let settings = settings(args, seed, broken);
     let program = std::env::current_exe()?;
     if args.twice && settings.broken.is_some() == broken.is_some() {
@@ -354,7 +354,7 @@ fn settings(args: &Args, seed: u64, broken: Option<Bug>) -> Settings {
     }
 }
 
-fn report(args: &Args, verdict: &Verdict, elapsed: Duration) {
+fn report(args: &Args, verdict: &RunResult, elapsed: Duration) {
     if args.output == Output::Json {
         println!("{}", serde_json::to_string(verdict).unwrap_or_default());
     } else {
@@ -374,6 +374,6 @@ fn report(args: &Args, verdict: &Verdict, elapsed: Duration) {
     }
     // A child process leaves the failure report to its parent.
     if verdict.failure.is_some() && !(args.alone && args.output == Output::Json) {
-        eprintln!("{}", told::story(verdict, args.seconds));
+        eprintln!("{}", failure_report::describe(verdict, args.seconds));
     }
 }

@@ -3,17 +3,17 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use crate::{operator::host, plan::NODES_MAX, world::World};
+use crate::{operator::host, plan::NODES_MAX, simulation::Simulation};
 
 /// A directed link between two hosts.
-pub type Way = (String, String);
+pub type Link = (String, String);
 
 /// The active network faults.
 pub struct Network {
     latency_ms: u64,
     /// Hosts that are not nodes.
     others: Vec<String>,
-    cuts: Vec<Way>,
+    cuts: Vec<Link>,
     held: BTreeSet<String>,
 }
 
@@ -51,69 +51,69 @@ impl Network {
         self.held.contains(name)
     }
 
-    fn holds(&self, (from, to): &Way) -> bool {
+    fn holds(&self, (from, to): &Link) -> bool {
         self.is_held(from) || self.is_held(to)
     }
 
     /// Cuts links. Cuts are counted, so overlapping ones heal independently.
-    pub fn cut(&mut self, world: &World, ways: &[Way]) {
+    pub fn cut(&mut self, sim: &Simulation, ways: &[Link]) {
         for way in ways {
             if !self.holds(way) {
-                world.net().partition_oneway(&*way.0, &*way.1);
+                sim.net().partition_oneway(&*way.0, &*way.1);
             }
         }
         self.cuts.extend(ways.iter().cloned());
     }
 
     /// Removes one cut from each of these links.
-    pub fn mend(&mut self, world: &World, ways: Vec<Way>) {
+    pub fn heal_links(&mut self, sim: &Simulation, ways: Vec<Link>) {
         for way in ways {
             if let Some(at) = self.cuts.iter().position(|cut| *cut == way) {
                 self.cuts.remove(at);
             }
             if !self.cuts.contains(&way) && !self.holds(&way) {
-                world.net().repair_oneway(&*way.0, &*way.1);
+                sim.net().repair_oneway(&*way.0, &*way.1);
             }
         }
     }
 
     /// Holds all traffic to and from a host.
-    pub fn hold(&mut self, world: &World, name: &str) {
+    pub fn hold(&mut self, sim: &Simulation, name: &str) {
         self.held.insert(name.to_owned());
         for other in self.everyone(name) {
-            world.net().hold(name, &*other);
+            sim.net().hold(name, &*other);
         }
     }
 
     /// Delivers the held traffic.
-    pub fn release(&mut self, world: &World, name: &str) {
+    pub fn release(&mut self, sim: &Simulation, name: &str) {
         self.held.remove(name);
         for other in self.everyone(name) {
             if !self.is_held(&other) {
-                world.net().release(name, &*other);
+                sim.net().release(name, &*other);
             }
         }
         for way in &self.cuts {
             if !self.holds(way) {
-                world.net().partition_oneway(&*way.0, &*way.1);
+                sim.net().partition_oneway(&*way.0, &*way.1);
             }
         }
     }
 
     /// Restores the normal latency.
-    pub fn end_delay(&self, world: &World) {
+    pub fn end_delay(&self, sim: &Simulation) {
         let usual = Duration::from_millis(self.latency_ms);
-        world.net().set_max_message_latency(usual);
+        sim.net().set_max_message_latency(usual);
     }
 
     /// Stops random message loss, and repairs the links that it broke.
-    pub fn end_loss(&self, world: &mut World) {
-        world.set_loss(0);
+    pub fn end_loss(&self, sim: &mut Simulation) {
+        sim.set_loss(0);
         for name in self.everyone("") {
             for other in self.everyone(&name) {
                 let way = (name.clone(), other);
                 if !self.cuts.contains(&way) && !self.holds(&way) {
-                    world.net().repair_oneway(&*way.0, &*way.1);
+                    sim.net().repair_oneway(&*way.0, &*way.1);
                 }
             }
         }

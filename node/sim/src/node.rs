@@ -207,7 +207,7 @@ impl Program {
             Ok(()) => Exit::Stopped,
             Err(fatal) => Exit::Fatal(fatal.to_string()),
         };
-        self.audit.say(format!("{}: exited: {exit:?}", self.name));
+        self.audit.log(format!("{}: exited: {exit:?}", self.name));
         self.registry.set_exit(&self.name, exit);
         std::future::pending().await
     }
@@ -230,7 +230,7 @@ impl Program {
         let member = live.member.map_or_else(|| "none".into(), |m| m.to_string());
         let broken = live.broken.as_deref().unwrap_or("");
         self.audit
-            .say(format!("{}: running, member {member} {broken}", self.name));
+            .log(format!("{}: running, member {member} {broken}", self.name));
         self.registry.set_live(&self.name, live);
         tokio::select! {
             _ = stop_requests.recv() => {}

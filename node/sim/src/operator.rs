@@ -5,7 +5,7 @@ use std::{cmp::Ordering, collections::BTreeMap, time::Duration};
 
 use flower_api::{
     ClusterId, GroupId,
-    admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Fence, OfMember},
+    admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, OfMember, Preconditions},
 };
 use flower_operator::{
     controller::{
@@ -27,7 +27,7 @@ use crate::{
     cluster::{endpoint, peer},
     http::Http,
     kube::{Kube, Sent},
-    world::ADMIN_TOKEN,
+    simulation::ADMIN_TOKEN,
 };
 
 /// Interval between reconciliations.
@@ -75,7 +75,7 @@ async fn reconcile(admin: &SimAdmin, kube: &Kube, audit: &Audit) {
     if planned.step != Step::None {
         let step_name = planned.step.to_string();
         let ended = act(admin, kube, &observed, &planned, view.as_ref()).await;
-        audit.say(format!("operator: {step_name}: {ended}"));
+        audit.log(format!("operator: {step_name}: {ended}"));
     }
 }
 
@@ -233,7 +233,7 @@ async fn act(
         }
         step => {
             let generation = kube.objects().generation;
-            let fence = Fence {
+            let fence = Preconditions {
                 configuration: planned.configuration,
                 deployment: view.and_then(|view| view.deployed),
                 uid: UID.into(),
@@ -279,7 +279,7 @@ pub async fn send(admin: &SimAdmin, to: Ordinal, call: Sent) -> Result<(), Admin
         ..
     } = call;
     let at = endpoint(&host(to));
-    let loose = Fence {
+    let loose = Preconditions {
         configuration: None,
         ..fence.clone()
     };
@@ -328,7 +328,7 @@ pub async fn send(admin: &SimAdmin, to: Ordinal, call: Sent) -> Result<(), Admin
 #[cfg(test)]
 mod tests {
     use flower_operator::controller::build::statefulset::statefulset;
-    use flower_server::config::{Config, Given};
+    use flower_server::config::{Config, RawSettings};
     use serde_json::Value;
 
     use super::*;
@@ -384,7 +384,8 @@ mod tests {
             let Some(given) = variables(&spec) else {
                 continue;
             };
-            let started = Config::from_given(&Given::default().or_environment(&given), "db-g0-0");
+            let started =
+                Config::from_given(&RawSettings::default().or_environment(&given), "db-g0-0");
             assert!(started.is_ok(), "{spec}: {started:?}");
             accepted += 1;
         }

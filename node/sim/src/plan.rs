@@ -9,7 +9,7 @@ use rand::{Rng, rngs::StdRng, seq::SliceRandom};
 use flower_load::workload::Workload;
 
 use crate::{
-    fault::{Fault, Whom},
+    fault::{Fault, FaultTarget},
     node::NodeLimits,
     scenes::{THEMES, themed},
 };
@@ -126,20 +126,20 @@ fn interrupt_snapshot(seed: u64) -> Option<(u64, Fault)> {
 const KINDS: u32 = 22;
 
 fn fault(rng: &mut StdRng, kind: u32, replicas: u32) -> Fault {
-    let whom = match rng.random_range(0..5) {
-        0 | 1 => Whom::Leader,
-        2 => Whom::Follower,
-        _ => Whom::Node(rng.random_range(0..replicas)),
+    let target = match rng.random_range(0..5) {
+        0 | 1 => FaultTarget::Leader,
+        2 => FaultTarget::Follower,
+        _ => FaultTarget::Node(rng.random_range(0..replicas)),
     };
     let ms = *pick(rng, &[50, 300, 1_200, 3_000, 8_000]);
     match kind {
         0 | 1 => Fault::Isolate {
-            whom,
+            target,
             wholly: rng.random_bool(0.5),
             ms,
         },
         2 => Fault::OneWay {
-            whom,
+            target,
             deaf: rng.random_bool(0.5),
             ms,
         },
@@ -153,29 +153,29 @@ fn fault(rng: &mut StdRng, kind: u32, replicas: u32) -> Fault {
             ms,
         },
         5 | 6 => Fault::Crash {
-            whom,
+            target,
             power: rng.random_bool(0.7),
             ms,
         },
         7 => Fault::Blackout { ms },
-        8 => Fault::Restart { whom },
-        9 => Fault::Pause { whom, ms },
+        8 => Fault::Restart { target },
+        9 => Fault::Pause { target, ms },
         10 => Fault::SlowDisk {
-            whom,
+            target,
             by_ms: *pick(rng, &[10, 80, 600]),
             ms,
         },
-        11 => Fault::FullDisk { whom, ms },
-        12 => Fault::BadDisk { whom },
+        11 => Fault::FullDisk { target, ms },
+        12 => Fault::BadDisk { target },
         13 | 14 => Fault::Wipe {
-            whom,
+            target,
             ms,
             then_leader: rng.random_bool(0.5),
         },
         15 => match rng.random_range(0..3) {
-            0 => Fault::Rot { whom },
+            0 => Fault::Rot { target },
             _ => Fault::Clock {
-                whom,
+                target,
                 by_ms: rng.random_range(-4_000_000..=4_000_000),
             },
         },

@@ -9,14 +9,14 @@ use std::{
 
 use crate::{
     bug::Bug,
-    campaign::{Settings, Verdict},
+    campaign::{RunResult, Settings},
 };
 
 /// Runs one simulation in a child process. `program` is flower-sim.
 ///
 /// # Errors
 /// When the process cannot be started or ends without a verdict.
-pub fn run(program: &Path, settings: &Settings) -> io::Result<Verdict> {
+pub fn run(program: &Path, settings: &Settings) -> io::Result<RunResult> {
     run_with(program, settings, settings.broken.map(Bug::Core))
 }
 
@@ -24,7 +24,7 @@ pub fn run(program: &Path, settings: &Settings) -> io::Result<Verdict> {
 ///
 /// # Errors
 /// As [`run`].
-pub fn run_with(program: &Path, settings: &Settings, bug: Option<Bug>) -> io::Result<Verdict> {
+pub fn run_with(program: &Path, settings: &Settings, bug: Option<Bug>) -> io::Result<RunResult> {
     run_child(program, settings, bug, None)
 }
 
@@ -32,7 +32,7 @@ pub fn run_with(program: &Path, settings: &Settings, bug: Option<Bug>) -> io::Re
 ///
 /// # Errors
 /// As [`run`].
-pub fn run_twice(program: &Path, settings: &Settings) -> io::Result<Verdict> {
+pub fn run_twice(program: &Path, settings: &Settings) -> io::Result<RunResult> {
     let dir = tempfile::tempdir()?;
     let (one, two) = (dir.path().join("one"), dir.path().join("two"));
     let bug = settings.broken.map(Bug::Core);
@@ -56,7 +56,7 @@ fn run_child(
     settings: &Settings,
     bug: Option<Bug>,
     trace: Option<&Path>,
-) -> io::Result<Verdict> {
+) -> io::Result<RunResult> {
     let mut command = Command::new(program);
     command
         .args(["--alone", "--output", "json"])

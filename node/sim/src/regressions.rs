@@ -10,7 +10,7 @@ use flower_api::{
     wire::{Outcome, Problem, code},
 };
 use flower_cli::client::Stream;
-use flower_load::target::{Ended, Target as _};
+use flower_load::target::{AttemptResult, Target as _};
 use flower_store::sabotage::{self, Fix};
 use http::Method;
 use rand::{SeedableRng, rngs::StdRng};
@@ -25,8 +25,8 @@ use crate::{
     http::Http,
     node::CLIENT,
     restore,
+    simulation::{CLIENT_TOKEN, Simulation},
     stage::{Stage, hosts},
-    world::{CLIENT_TOKEN, World},
 };
 
 const SEED: u64 = 1;
@@ -49,38 +49,38 @@ fn call_forwarded_twice() -> Box<Problem> {
     let first = stage.leader();
     let [follower, second]: [String; 2] = stage.followers().try_into().unwrap();
     stage.write(std::slice::from_ref(&follower), 1..=5);
-    stage.world.same_state(&hosts());
-    let successor = stage.world.node(&second).consensus.unwrap();
+    stage.sim.same_state(&hosts());
+    let successor = stage.sim.node(&second).consensus.unwrap();
     let before = successor.view().revision();
 
     // The follower misses the entry as well as the response, so it cannot win the election.
-    stage.world.net().partition_oneway(&*first, &*follower);
-    let controls = stage.world.places[&follower].controls.clone();
+    stage.sim.net().partition_oneway(&*first, &*follower);
+    let controls = stage.sim.places[&follower].controls.clone();
     controls.set_refused_by(&second, true);
     let response = Rc::new(Cell::new(None));
-    let (slot, audit) = (response.clone(), stage.world.audit.clone());
+    let (slot, audit) = (response.clone(), stage.sim.audit.clone());
     let authority = format!("{follower}:{CLIENT}");
-    stage.world.spawn("caller", async move {
+    stage.sim.spawn("caller", async move {
         let http = Http::new("caller", &audit, CLIENT_TOKEN, true);
         // With an idempotency key, a full leader would replay the receipt.
         let args = json!({ "key": "k6", "serial": 6 }).to_string();
         let path = "/v1/p/_/m/put";
         let sent = http.send(&authority, Method::POST, path, &[], args, 60 * SECOND);
-        slot.set(Some(Ended::of(&sent.await.unwrap())));
+        slot.set(Some(AttemptResult::of(&sent.await.unwrap())));
     });
-    stage.world.until("the call is committed", |_| {
+    stage.sim.until("the call is committed", |_| {
         (successor.view().revision() > before).then_some(())
     });
-    stage.world.crash(&first, false);
-    let disk = &stage.world.places[&second].disk;
+    stage.sim.crash(&first, false);
+    let disk = &stage.sim.places[&second].disk;
     disk.set_capacity(disk.used() + (20 << 20));
-    stage.world.until("the next leader is full", |world| {
-        (world.leader()? == second && !successor.without_room().is_empty()).then_some(())
+    stage.sim.until("the next leader is full", |sim| {
+        (sim.leader()? == second && !successor.without_room().is_empty()).then_some(())
     });
     controls.set_refused_by(&second, false);
 
-    let ended = stage.world.until("the call ends", |_| response.take());
-    let Ended::Problem(problem) = ended else {
+    let ended = stage.sim.until("the call ends", |_| response.take());
+    let AttemptResult::Problem(problem) = ended else {
         panic!("the next leader did not reject the call: {ended:?}");
     };
     assert_eq!(problem.code, code::STORAGE_FULL, "{problem}");
@@ -96,8 +96,8 @@ fn a_rejection_by_the_next_leader_leaves_the_outcome_unknown() {
 }
 
 /// Writes on the host `a`, and then waits for a second. Returns the write's revision.
-fn write_and_wait(world: &mut World, serial: u64) -> Revision {
-    world.script(|name, audit| async move {
+fn write_and_wait(sim: &mut Simulation, serial: u64) -> Revision {
+    sim.script(|name, audit| async move {
         let cluster = Cluster::new(&name, &audit);
         let args = json!({ "key": "k", "serial": serial });
         let ended = cluster
@@ -105,50 +105,48 @@ fn write_and_wait(world: &mut World, serial: u64) -> Revision {
             .await;
         sleep(SECOND).await;
         match ended {
-            Ended::Result { revision, .. } => Revision(revision),
+            AttemptResult::Result { revision, .. } => Revision(revision),
             other => panic!("write {serial} failed: {other:?}"),
         }
     })
 }
 
 /// The latest revision that the host `a` reports as restorable.
-fn archived(world: &mut World) -> Option<Revision> {
-    let report = world.script(|name, audit| async move {
-        Cluster::new(&name, &audit).report("a", |_| true).await
-    });
+fn archived(sim: &mut Simulation) -> Option<Revision> {
+    let report =
+        sim.script(
+            |name, audit| async move { Cluster::new(&name, &audit).report("a", |_| true).await },
+        );
     Some(report.backup?.window?.latest_revision)
 }
 
 /// The clock is ten minutes slow for two writes, during an outage of the store. Restores to the
 /// true time between them, and returns whether the result includes the later write.
 fn restore_into_an_outage() -> Result<bool, String> {
-    let (mut world, bucket) = node_with_backups(SEED);
-    let clock = world.places["a"].controls.clone();
-    let before = write_and_wait(&mut world, 1);
-    world.script(|_, _| async { sleep(5 * SECOND).await });
-    assert!(archived(&mut world) >= Some(before), "backups have begun");
+    let (mut sim, bucket) = node_with_backups(SEED);
+    let clock = sim.places["a"].controls.clone();
+    let before = write_and_wait(&mut sim, 1);
+    sim.script(|_, _| async { sleep(5 * SECOND).await });
+    assert!(archived(&mut sim) >= Some(before), "backups have begun");
 
     bucket.set_service(Service {
         failures: 100,
         ..Service::HEALTHY
     });
-    let unarchived = write_and_wait(&mut world, 2);
+    let unarchived = write_and_wait(&mut sim, 2);
     clock.set_wall(-600_000);
-    write_and_wait(&mut world, 3);
+    write_and_wait(&mut sim, 3);
     let target = Target::TimeMs(true_ms() - 500);
-    let later = write_and_wait(&mut world, 4);
+    let later = write_and_wait(&mut sim, 4);
     clock.set_wall(0);
-    write_and_wait(&mut world, 5);
-    assert!(
-        archived(&mut world) < Some(unarchived),
-        "no upload succeeded"
-    );
+    write_and_wait(&mut sim, 5);
+    assert!(archived(&mut sim) < Some(unarchived), "no upload succeeded");
 
     bucket.set_service(Service::HEALTHY);
-    let last = write_and_wait(&mut world, 6);
-    world.script(|_, _| async { sleep(5 * SECOND).await });
-    assert!(archived(&mut world) >= Some(last), "backups have resumed");
-    drop(world);
+    let last = write_and_wait(&mut sim, 6);
+    sim.script(|_, _| async { sleep(5 * SECOND).await });
+    assert!(archived(&mut sim) >= Some(last), "backups have resumed");
+    drop(sim);
 
     Bucket::new(bucket.copy(), StdRng::seed_from_u64(SEED), Service::HEALTHY).install();
     let restored = restore::restore(&mut restore::empty_node(SEED), target)?;
@@ -174,8 +172,8 @@ async fn update(stream: &mut Stream) -> Step {
 /// watched query again, with the same result.
 fn updates_around_an_unchanged_result() -> [Step; 2] {
     let mut stage = Stage::new(SEED);
-    let queries = stage.world.node("a").service.unwrap().queries;
-    stage.world.script(|name, audit| async move {
+    let queries = stage.sim.node("a").service.unwrap().queries;
+    stage.sim.script(|name, audit| async move {
         let (cluster, at) = (Cluster::new(&name, &audit), ["a".to_owned()]);
         let write = async |mutation: &str, key: &str, args| {
             cluster.write(&at, mutation, key, &args).await;

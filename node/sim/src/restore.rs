@@ -18,10 +18,10 @@ use crate::{
         restores::{ArchiveCopy, Restored, Source},
         rows::Rows,
     },
-    cluster::{Cluster, endpoint, fence, peer},
+    cluster::{Cluster, endpoint, peer, preconditions},
     node::NodeLimits,
+    simulation::{Shape, Simulation},
     users::DAY_MS,
-    world::{Shape, World},
 };
 
 const HOST: &str = "restored";
@@ -36,22 +36,22 @@ pub(crate) fn check(
     source: &Source,
     mut rng: StdRng,
 ) -> Result<(), String> {
-    let mut world = empty_node(rng.random());
+    let mut sim = empty_node(rng.random());
     for copy in copies {
         let store_rng = StdRng::from_rng(&mut rng);
         let bucket = Bucket::new(copy.objects.fork(), store_rng, Service::HEALTHY);
         bucket.install();
         let context = |why| format!("the archive as of {}: {why}", copy.at_ms);
-        let window = window(&mut world).map_err(context)?;
+        let window = window(&mut sim).map_err(context)?;
         source.check_window(copy, window).map_err(context)?;
         let Some(window) = window else { continue };
         bucket.set_service(FLAKY);
         for target in targets(copy, &window, source, &mut rng) {
-            let result = restore(&mut world, target);
+            let result = restore(&mut sim, target);
             let summary = result.as_ref().map(|restored| restored.revision);
             source
                 .audit
-                .say(format!("restore of {window:?} to {target:?}: {summary:?}"));
+                .log(format!("restore of {window:?} to {target:?}: {summary:?}"));
             let checked = source.check(copy, &window, target, &result);
             checked.map_err(|why| context(format!("a restore to {target:?} {why}")))?;
             reach(match (result, target) {
@@ -69,8 +69,8 @@ pub(crate) fn check(
 }
 
 /// A simulation of the node to restore on.
-pub(crate) fn empty_node(seed: u64) -> World {
-    let world = World::new(&Shape {
+pub(crate) fn empty_node(seed: u64) -> Simulation {
+    let sim = Simulation::new(&Shape {
         seed,
         hosts: vec![HOST.into()],
         limits: NodeLimits::default(),
@@ -78,8 +78,8 @@ pub(crate) fn empty_node(seed: u64) -> World {
         disk_bytes: 1 << 30,
     });
     // A day later, the node does not wait for the source to extend its window.
-    world.places[HOST].controls.set_wall(DAY_MS as i64);
-    world
+    sim.places[HOST].controls.set_wall(DAY_MS as i64);
+    sim
 }
 
 fn targets(copy: &ArchiveCopy, window: &Window, source: &Source, rng: &mut StdRng) -> Vec<Target> {
@@ -112,8 +112,8 @@ fn targets(copy: &ArchiveCopy, window: &Window, source: &Source, rng: &mut StdRn
 }
 
 /// The window that the archive claims.
-fn window(world: &mut World) -> Result<Option<Window>, String> {
-    world.script(|name, audit| async move {
+fn window(sim: &mut Simulation) -> Result<Option<Window>, String> {
+    sim.script(|name, audit| async move {
         let cluster = Cluster::new(&name, &audit);
         cluster
             .report(HOST, |report| report.identity.member.is_some())
@@ -128,10 +128,10 @@ fn window(world: &mut World) -> Result<Option<Window>, String> {
 }
 
 /// Restores on the node, and empties it again.
-pub(crate) fn restore(world: &mut World, target: Target) -> Result<Restored, String> {
+pub(crate) fn restore(sim: &mut Simulation, target: Target) -> Result<Restored, String> {
     let mut store = Bucket::location();
-    store.keys_file = Some(world.backup_keys_file());
-    let restored = world
+    store.keys_file = Some(sim.backup_keys_file());
+    let restored = sim
         .script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             let report = cluster
@@ -139,7 +139,7 @@ pub(crate) fn restore(world: &mut World, target: Target) -> Result<Restored, Str
                 .await;
             let call = Restore {
                 bootstrap: Bootstrap {
-                    fence: fence(&report),
+                    fence: preconditions(&report),
                     cluster: ClusterId("restored".into()),
                     group: GroupId(0),
                     member: report.identity.member.expect("the report has a member"),
@@ -164,19 +164,15 @@ pub(crate) fn restore(world: &mut World, target: Target) -> Result<Restored, Str
         })
         .and_then(|restored| {
             let restored = restored.ok_or("the job has no result")?;
-            let view: Arc<dyn View> = world
-                .node(HOST)
-                .consensus
-                .ok_or("the node is broken")?
-                .view();
+            let view: Arc<dyn View> = sim.node(HOST).consensus.ok_or("the node is broken")?.view();
             Ok(Restored {
                 revision: restored.revision,
                 rows: Rows::of(&view)?,
                 warnings: restored.warnings,
             })
         });
-    world.crash(HOST, false);
-    world.wipe(HOST);
-    world.start(HOST);
+    sim.crash(HOST, false);
+    sim.wipe(HOST);
+    sim.start(HOST);
     restored
 }

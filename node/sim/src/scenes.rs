@@ -4,7 +4,7 @@
 use rand::{Rng, rngs::StdRng};
 
 use crate::{
-    fault::{Fault, Whom},
+    fault::{Fault, FaultTarget},
     plan::pick,
 };
 
@@ -44,16 +44,16 @@ fn now(fault: Fault, pause: u64) -> Scene {
 /// The leader loses power and returns before the others notice.
 fn brief_leader_outage(rng: &mut StdRng, short: u64) -> Scene {
     match rng.random_range(0..4) {
-        0 => now(slow(Whom::Leader, 80, 3_000), 100),
-        _ => now(crash(Whom::Leader, true, short), 1_500),
+        0 => now(slow(FaultTarget::Leader, 80, 3_000), 100),
+        _ => now(crash(FaultTarget::Leader, true, short), 1_500),
     }
 }
 
 /// A volume is lost while another member lags, and the leader then goes down for a while.
 fn volume_loss_with_lag(rng: &mut StdRng, replicas: u32, short: u64) -> Scene {
-    let whom = Whom::Node(rng.random_range(0..replicas));
+    let target = FaultTarget::Node(rng.random_range(0..replicas));
     let behind = Fault::Isolate {
-        whom,
+        target,
         wholly: false,
         ms: 6_000,
     };
@@ -63,12 +63,12 @@ fn volume_loss_with_lag(rng: &mut StdRng, replicas: u32, short: u64) -> Scene {
 
 /// Deposed leaders that have not noticed it yet.
 fn deposed(rng: &mut StdRng, ms: u64) -> Scene {
-    let whom = Whom::Leader;
+    let target = FaultTarget::Leader;
     match rng.random_range(0..3) {
-        0 => now(Fault::Pause { whom, ms }, 4_000),
+        0 => now(Fault::Pause { target, ms }, 4_000),
         _ => {
             let wholly = false;
-            now(Fault::Isolate { whom, wholly, ms }, 3_000)
+            now(Fault::Isolate { target, wholly, ms }, 3_000)
         }
     }
 }
@@ -94,9 +94,9 @@ fn churn(rng: &mut StdRng, replicas: u32, short: u64) -> Scene {
 fn power(rng: &mut StdRng, short: u64) -> Scene {
     match rng.random_range(0..4) {
         0 => now(Fault::Blackout { ms: short }, 2_500),
-        1 => now(slow(Whom::Follower, 80, 2_000), 200),
-        2 => now(crash(Whom::Leader, true, short), 800),
-        _ => now(crash(Whom::Follower, true, short), 800),
+        1 => now(slow(FaultTarget::Follower, 80, 2_000), 200),
+        2 => now(crash(FaultTarget::Leader, true, short), 800),
+        _ => now(crash(FaultTarget::Follower, true, short), 800),
     }
 }
 
@@ -104,60 +104,60 @@ fn power(rng: &mut StdRng, short: u64) -> Scene {
 fn outage_after_election(rng: &mut StdRng, replicas: u32, short: u64) -> Scene {
     let by_ms = *pick(rng, &[80, 600, 2_000]);
     let slow = |ordinal| Fault::SlowLog {
-        whom: Whom::Node(ordinal),
+        target: FaultTarget::Node(ordinal),
         by_ms,
         ms: 5_000,
     };
     let mut scene: Vec<_> = (0..replicas).map(|ordinal| (0, slow(ordinal))).collect();
     scene.push((40, Fault::Usurp { ms: short }));
-    scene.push((50, crash(Whom::Leader, true, 4_000)));
+    scene.push((50, crash(FaultTarget::Leader, true, 4_000)));
     (scene, 5_000)
 }
 
 /// A member whose log is slow loses power while its state runs ahead.
 fn behind(rng: &mut StdRng, replicas: u32, short: u64) -> Scene {
-    let whom = Whom::Node(rng.random_range(0..replicas));
+    let target = FaultTarget::Node(rng.random_range(0..replicas));
     let slow = Fault::SlowLog {
-        whom,
+        target,
         by_ms: *pick(rng, &[80, 600, 2_000]),
         ms: 3_000,
     };
     let cut = rng.random_range(100..=2_500);
-    (vec![(0, slow), (cut, crash(whom, true, short))], 2_500)
+    (vec![(0, slow), (cut, crash(target, true, short))], 2_500)
 }
 
 /// Clocks drift and jump while leaders are partitioned.
 fn clocks(rng: &mut StdRng, replicas: u32) -> Scene {
-    let whom = Whom::Node(rng.random_range(0..replicas));
+    let target = FaultTarget::Node(rng.random_range(0..replicas));
     match rng.random_range(0..3) {
         0 => {
             let (wholly, ms) = (false, 3_000);
-            let whom = Whom::Leader;
-            now(Fault::Isolate { whom, wholly, ms }, 2_500)
+            let target = FaultTarget::Leader;
+            now(Fault::Isolate { target, wholly, ms }, 2_500)
         }
         1 => {
             let by_ms = rng.random_range(-4_000_000..=4_000_000);
-            now(Fault::Clock { whom, by_ms }, 500)
+            now(Fault::Clock { target, by_ms }, 500)
         }
         _ => {
             let permille = *pick(rng, &[500, 900, 990, 1_010, 1_100, 2_000]);
-            now(Fault::Drift { whom, permille }, 500)
+            now(Fault::Drift { target, permille }, 500)
         }
     }
 }
 
 fn wipe(ms: u64, then_leader: bool) -> Fault {
     Fault::Wipe {
-        whom: Whom::Near,
+        target: FaultTarget::Near,
         ms,
         then_leader,
     }
 }
 
-fn crash(whom: Whom, power: bool, ms: u64) -> Fault {
-    Fault::Crash { whom, power, ms }
+fn crash(target: FaultTarget, power: bool, ms: u64) -> Fault {
+    Fault::Crash { target, power, ms }
 }
 
-fn slow(whom: Whom, by_ms: u64, ms: u64) -> Fault {
-    Fault::SlowDisk { whom, by_ms, ms }
+fn slow(target: FaultTarget, by_ms: u64, ms: u64) -> Fault {
+    Fault::SlowDisk { target, by_ms, ms }
 }

@@ -15,7 +15,7 @@ use crate::{
     check::observer::Observer,
     cluster::Cluster,
     node::{Exit, NodeLimits},
-    world::{Shape, World},
+    simulation::{Shape, Simulation},
 };
 
 /// The nodes' hosts.
@@ -29,7 +29,7 @@ pub fn hosts() -> Vec<String> {
 /// A simulation with its observer.
 pub struct Stage {
     /// The simulation.
-    pub world: World,
+    pub sim: Simulation,
     observer: Observer,
     writers: Vec<Arc<AtomicBool>>,
 }
@@ -49,16 +49,16 @@ impl Stage {
 
     /// Three nodes with these settings.
     pub fn with(seed: u64, limits: NodeLimits) -> Self {
-        let mut world = World::new(&Shape {
+        let mut sim = Simulation::new(&Shape {
             seed,
             hosts: hosts(),
             limits,
             latency_ms: 3,
             disk_bytes: 1 << 30,
         });
-        world.script(|name, audit| async move { Cluster::new(&name, &audit).form(&hosts()).await });
+        sim.script(|name, audit| async move { Cluster::new(&name, &audit).form(&hosts()).await });
         Self {
-            world,
+            sim,
             observer: Observer::default(),
             writers: Vec::new(),
         }
@@ -68,18 +68,22 @@ impl Stage {
     ///
     /// # Errors
     /// The observer's violation, or a process's exit.
-    pub fn pass(&mut self, most: Duration, met: impl Fn(&World) -> bool) -> Result<bool, String> {
-        let until = self.world.elapsed() + most;
-        while self.world.elapsed() < until {
-            if met(&self.world) {
+    pub fn pass(
+        &mut self,
+        most: Duration,
+        met: impl Fn(&Simulation) -> bool,
+    ) -> Result<bool, String> {
+        let until = self.sim.elapsed() + most;
+        while self.sim.elapsed() < until {
+            if met(&self.sim) {
                 return Ok(true);
             }
-            self.world.step()?;
-            if let Some(why) = self.observer.look(&self.world) {
+            self.sim.step()?;
+            if let Some(why) = self.observer.look(&self.sim) {
                 return Err(why);
             }
             for host in HOSTS {
-                if let Some(Exit::Fatal(why)) = self.world.registry.take_exit(host) {
+                if let Some(Exit::Fatal(why)) = self.sim.registry.take_exit(host) {
                     return Err(format!("{host} exited unexpectedly: {why}"));
                 }
             }
@@ -90,7 +94,7 @@ impl Stage {
     /// Writes these serials, each until it is acknowledged.
     pub fn write(&mut self, at: &[String], serials: std::ops::RangeInclusive<u64>) {
         let at = at.to_vec();
-        self.world.script(|name, audit| async move {
+        self.sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             for serial in serials {
                 let args = json!({ "key": format!("k{}", serial % 7), "serial": serial });
@@ -102,8 +106,7 @@ impl Stage {
 
     /// The leader's host, once there is exactly one leader.
     pub fn leader(&mut self) -> String {
-        self.world
-            .until("there is one leader", |world| world.leader())
+        self.sim.until("there is one leader", |sim| sim.leader())
     }
 
     /// Checks that every write up to `last` is stored exactly once.
@@ -111,7 +114,7 @@ impl Stage {
     /// # Errors
     /// A description of the stored writes otherwise.
     pub fn all_there(&mut self, last: u64) -> Result<(), String> {
-        let found = self.world.script(|name, audit| async move {
+        let found = self.sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             cluster.traces(&hosts()).await
         });
@@ -127,14 +130,14 @@ impl Stage {
     /// Partitions a host from others.
     pub fn cut(&self, host: &str, others: &[&str]) {
         for other in others {
-            self.world.net().partition(host, *other);
+            self.sim.net().partition(host, *other);
         }
     }
 
     /// Heals the partition between a host and others.
     pub fn reach(&self, host: &str, others: &[&str]) {
         for other in others {
-            self.world.net().repair(host, *other);
+            self.sim.net().repair(host, *other);
         }
     }
 
@@ -157,8 +160,8 @@ impl Stage {
         let done = Arc::new(AtomicBool::new(false));
         self.writers.push(done.clone());
         let name = format!("writer{}", self.writers.len());
-        let audit = self.world.audit.clone();
-        self.world.spawn(&name.clone(), async move {
+        let audit = self.sim.audit.clone();
+        self.sim.spawn(&name.clone(), async move {
             let cluster = Cluster::new(&name, &audit);
             for serial in serials {
                 let key = format!("key-{serial}");
@@ -172,7 +175,7 @@ impl Stage {
     /// Writes large rows, so that a snapshot has many chunks.
     pub fn write_large(&mut self, at: &[String], serials: std::ops::RangeInclusive<u64>) {
         let at = at.to_vec();
-        self.world.script(|name, audit| async move {
+        self.sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             for serial in serials {
                 let name = format!("{}-{serial}", "x".repeat(30));
@@ -189,12 +192,12 @@ impl Stage {
     /// As [`Stage::pass`], or a timeout after two minutes.
     pub fn catches_up(&mut self, host: &str) -> Result<(), String> {
         let host = host.to_owned();
-        let caught = self.pass(Duration::from_secs(120), |world| {
+        let caught = self.pass(Duration::from_secs(120), |sim| {
             let applied = |name: &str| {
-                let live = world.registry.live(name)?;
+                let live = sim.registry.live(name)?;
                 Some(live.consensus?.view().applied()?.index)
             };
-            let leader = world.leader();
+            let leader = sim.leader();
             leader.is_some_and(|leader| {
                 applied(&host).is_some() && applied(&host) == applied(&leader)
             })
@@ -211,7 +214,7 @@ impl Stage {
     /// As [`Stage::pass`], or a timeout after two minutes.
     pub fn written(&mut self) -> Result<(), String> {
         let writers = self.writers.clone();
-        let done = move |_: &World| writers.iter().all(|done| done.load(Ordering::Relaxed));
+        let done = move |_: &Simulation| writers.iter().all(|done| done.load(Ordering::Relaxed));
         match self.pass(Duration::from_secs(120), done)? {
             true => Ok(()),
             false => Err("the writes were not acknowledged within two minutes".into()),
@@ -227,7 +230,7 @@ impl Stage {
     /// A node's report.
     pub fn report(&mut self, host: &str) -> Report {
         let host = host.to_owned();
-        self.world.script(|name, audit| async move {
+        self.sim.script(|name, audit| async move {
             Cluster::new(&name, &audit).report(&host, |_| true).await
         })
     }

@@ -13,7 +13,7 @@ use crate::{
     http::Http,
     kube::{Kube, Sent},
     operator,
-    world::{ADMIN_TOKEN, World},
+    simulation::{ADMIN_TOKEN, Simulation},
 };
 
 /// Replays old calls, and records the first that should have been rejected.
@@ -67,7 +67,7 @@ impl Stale {
     /// longer lead or may have another volume.
     pub fn deliver(
         &mut self,
-        world: &mut World,
+        sim: &mut Simulation,
         kube: &Kube,
         rng: &mut StdRng,
         leader: Ordinal,
@@ -80,16 +80,16 @@ impl Stale {
             false => leader,
         };
         let name = format!("stale{}", self.count);
-        let admin = SimAdmin(Http::new(&name, &world.audit, ADMIN_TOKEN, true));
-        let (accepted, audit) = (self.accepted.clone(), world.audit.clone());
-        world.spawn(&name, async move {
+        let admin = SimAdmin(Http::new(&name, &sim.audit, ADMIN_TOKEN, true));
+        let (accepted, audit) = (self.accepted.clone(), sim.audit.clone());
+        sim.spawn(&name, async move {
             let summary = format!(
                 "stale call to pod {to} at {current:?}: {}, {:?}",
                 call.step, call.fence
             );
             let is_stale = is_stale(&call, current);
             let sent = operator::send(&admin, to, call).await;
-            audit.say(format!("{summary}: {sent:?}"));
+            audit.log(format!("{summary}: {sent:?}"));
             match sent {
                 Ok(()) if is_stale => {
                     let mut cell = accepted.lock().unwrap_or_else(PoisonError::into_inner);
@@ -110,7 +110,7 @@ impl Stale {
 
 #[cfg(test)]
 mod tests {
-    use flower_api::{ClusterId, MemberId, admin::Fence, report::ConfigVersion};
+    use flower_api::{ClusterId, MemberId, admin::Preconditions, report::ConfigVersion};
 
     use super::*;
 
@@ -142,7 +142,7 @@ mod tests {
             let call = Sent {
                 to: 0,
                 step: step.clone(),
-                fence: Fence {
+                fence: Preconditions {
                     configuration: Some(ConfigVersion { term: 2, index }),
                     deployment: None,
                     uid: String::new(),

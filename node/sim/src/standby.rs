@@ -11,10 +11,10 @@ use flower_api::{
         standby::{Cut, Follow, FollowerStatus, PromotionKind},
     },
     partitions::path,
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
     wire::code,
 };
-use flower_load::target::Ended;
+use flower_load::target::AttemptResult;
 use flower_server::config::BackupSettings;
 use flower_store::sabotage::{self, Fix};
 use futures::future::join_all;
@@ -24,10 +24,10 @@ use serde_json::{Value, json};
 
 use crate::{
     bucket::{Bucket, Service},
-    cluster::{Cluster, endpoint, fence, peer},
+    cluster::{Cluster, endpoint, peer, preconditions},
     entropy,
     node::{ADMIN, CLIENT, NodeLimits},
-    world::{Shape, World},
+    simulation::{Shape, Simulation},
 };
 
 type Groups = [&'static [&'static str]; 2];
@@ -54,7 +54,7 @@ enum Scenario {
 }
 
 struct Run {
-    world: World,
+    sim: Simulation,
     bucket: Bucket,
     rng: StdRng,
     /// The last acknowledged serial of each tenant.
@@ -77,7 +77,7 @@ async fn post(
     body: Value,
 ) -> Result<Value, AdminError> {
     let at = endpoint(host);
-    let request = AdminRequest::with(&at, path, Patience::Long, &body)?;
+    let request = AdminRequest::with(&at, path, TimeoutClass::Long, &body)?;
     cluster.admin().exchange(&at, request).await?.decoded(&at)
 }
 
@@ -128,7 +128,7 @@ fn replica() -> Store {
 
 impl Run {
     fn start(seed: u64, scenario: Scenario) -> Self {
-        let mut world = World::new(&Shape {
+        let mut sim = Simulation::new(&Shape {
             seed,
             hosts: [SOURCE, WEST, NORTH].map(hosts).concat(),
             limits: NodeLimits::default(),
@@ -140,7 +140,7 @@ impl Run {
         } else {
             "0 2 * * *"
         };
-        world.configure(Some(BackupSettings {
+        sim.configure(Some(BackupSettings {
             store: Bucket::location(),
             schedule: schedule.parse().unwrap(),
             drill_schedule: None,
@@ -149,12 +149,12 @@ impl Run {
         }));
         let bucket = Bucket::new(
             InMemory::new(),
-            world.seeds.child("bucket").rng(),
+            sim.seeds.child("bucket").rng(),
             Service::HEALTHY,
         );
         bucket.install();
         bucket.set_replication(Some((PREFIXES, 1_500)));
-        world.script(|name, audit| async move {
+        sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             for group in SOURCE {
                 cluster.form(&hosts([group, &[]])).await;
@@ -167,8 +167,8 @@ impl Run {
             }
         });
         let mut run = Self {
-            rng: world.seeds.child("faults").rng(),
-            world,
+            rng: sim.seeds.child("faults").rng(),
+            sim,
             bucket,
             acknowledged: Default::default(),
             is_running: Rc::new(Cell::new(true)),
@@ -181,8 +181,8 @@ impl Run {
     /// One client for each tenant, which writes consecutive serials, and one that moves them.
     fn start_clients(&mut self) {
         for (tenant, acknowledged) in TENANTS.into_iter().zip(self.acknowledged.clone()) {
-            let (audit, is_running) = (self.world.audit.clone(), self.is_running.clone());
-            self.world.spawn(tenant, async move {
+            let (audit, is_running) = (self.sim.audit.clone(), self.is_running.clone());
+            self.sim.spawn(tenant, async move {
                 let cluster = Cluster::new(tenant, &audit).in_partition(tenant);
                 for host in hosts(SOURCE)
                     .iter()
@@ -190,16 +190,18 @@ impl Run {
                     .take_while(|_| is_running.get())
                 {
                     let (key, args) = put(acknowledged.get() + 1);
-                    if let Ended::Result { .. } = cluster.mutate(host, "put", &key, &args).await {
+                    if let AttemptResult::Result { .. } =
+                        cluster.mutate(host, "put", &key, &args).await
+                    {
                         acknowledged.set(acknowledged.get() + 1);
                     }
                     sleep(100).await;
                 }
             });
         }
-        let (audit, is_running) = (self.world.audit.clone(), self.is_running.clone());
-        let mut rng = self.world.seeds.child("moves").rng();
-        self.world.spawn("mover", async move {
+        let (audit, is_running) = (self.sim.audit.clone(), self.is_running.clone());
+        let mut rng = self.sim.seeds.child("moves").rng();
+        self.sim.spawn("mover", async move {
             let cluster = Cluster::new("mover", &audit);
             while is_running.get() {
                 let body = json!({"name": TENANTS[rng.random_range(0..2)], "group": rng.random_range(0..2)});
@@ -212,7 +214,7 @@ impl Run {
 
     fn wait(&mut self, ms: u64) {
         for _ in 0..ms {
-            self.world.step().unwrap();
+            self.sim.step().unwrap();
             self.bucket.deliver();
         }
     }
@@ -223,7 +225,7 @@ impl Run {
         work: impl FnOnce(Cluster) -> F + 'static,
     ) -> T {
         let bucket = self.bucket.clone();
-        self.world.script(|name, audit| async move {
+        self.sim.script(|name, audit| async move {
             let deliver = async {
                 loop {
                     bucket.deliver();
@@ -283,27 +285,27 @@ impl Run {
 
     fn restart_one(&mut self, hosts: &[&str]) {
         let host = hosts[self.rng.random_range(0..hosts.len())];
-        self.world.crash(host, self.rng.random());
+        self.sim.crash(host, self.rng.random());
         self.wait(50);
-        self.world.start(host);
+        self.sim.start(host);
     }
 
     fn lose_source(&mut self) {
         self.is_running.set(false);
         hosts(SOURCE)
             .iter()
-            .for_each(|host| self.world.crash(host, true));
+            .for_each(|host| self.sim.crash(host, true));
         self.bucket.set_replication(None);
     }
 
     /// Waits until the source accepts or refuses mutations in both groups' tenants.
     fn await_source(&mut self, is_superseded: bool) {
-        self.world.until("the source has read the promotion", {
+        self.sim.until("the source has read the promotion", {
             let bucket = self.bucket.clone();
-            move |world| {
+            move |sim| {
                 bucket.deliver();
                 let has_read = |host: &String| {
-                    let view = world.registry.live(host)?.consensus?.view();
+                    let view = sim.registry.live(host)?.consensus?.view();
                     Some(
                         flower_engine::partition::Successor::of(&*view)
                             .unwrap()
@@ -320,8 +322,8 @@ impl Run {
         let ended = self.script(move |cluster| async move {
             loop {
                 match cluster.mutate("g1-a", "put", &key, &args).await {
-                    Ended::Result { .. } => return None,
-                    Ended::Problem(problem) if problem.code == code::SUPERSEDED => {
+                    AttemptResult::Result { .. } => return None,
+                    AttemptResult::Problem(problem) if problem.code == code::SUPERSEDED => {
                         return Some(problem);
                     }
                     _ => sleep(100).await,
@@ -347,7 +349,7 @@ impl Run {
                 let follow = follow(standby, group, &store, None);
                 let call = Restore {
                     bootstrap: Bootstrap {
-                        fence: fence(&report),
+                        fence: preconditions(&report),
                         cluster: follow.cluster,
                         group: follow.group,
                         member: report.identity.member.unwrap(),
@@ -491,7 +493,7 @@ impl Run {
             .map(hosts)
             .concat()
             .iter()
-            .for_each(|host| self.world.crash(host, false));
+            .for_each(|host| self.sim.crash(host, false));
         self.script(|cluster| async move {
             let cancel = post(&cluster, "a", backup::path::CANCEL_PROMOTION, Value::Null);
             cancel.await.unwrap();

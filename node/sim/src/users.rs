@@ -10,7 +10,7 @@ use std::{
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use flower_api::wire::header;
-use flower_load::target::Ended;
+use flower_load::target::AttemptResult;
 use flower_server::config::{JwtSettings, KeySource, UserSettings};
 use http::Method;
 use rand::{Rng, SeedableRng, rngs::StdRng};
@@ -90,7 +90,7 @@ pub(crate) struct Attempt {
     pub expires_ms: Option<u64>,
     pub sent_ms: u64,
     pub ended_ms: u64,
-    pub ended: Ended,
+    pub ended: AttemptResult,
 }
 
 /// The users' shared state.
@@ -203,11 +203,11 @@ async fn send(mut call: Call, http: &Http, hosts: &[String], key: &str, mut rng:
         );
         let ended = sent
             .await
-            .map_or_else(Ended::None, |response| Ended::of(&response));
+            .map_or_else(AttemptResult::None, |response| AttemptResult::of(&response));
         let is_final = match &ended {
-            Ended::Result { .. } => true,
-            Ended::Problem(problem) => problem.status == 409,
-            Ended::None(_) => false,
+            AttemptResult::Result { .. } => true,
+            AttemptResult::Problem(problem) => problem.status == 409,
+            AttemptResult::None(_) => false,
         };
         call.attempts.push(Attempt {
             host: host.clone(),

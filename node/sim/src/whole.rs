@@ -3,11 +3,11 @@
 use flower_engine::deploy;
 use sha2::{Digest, Sha256};
 
-use crate::{check::bounds, kube::Kube, node::Live, operator::hex, world::World};
+use crate::{check::bounds, kube::Kube, node::Live, operator::hex, simulation::Simulation};
 
 /// Whether there is a leader, and the desired nodes are the voters, are recovered, and run the
 /// desired template and application.
-pub fn is_whole(world: &World, kube: &Kube) -> bool {
+pub fn is_whole(sim: &Simulation, kube: &Kube) -> bool {
     let (wanted, app) = {
         let objects = kube.objects();
         let mut pods = objects.pods.values();
@@ -16,8 +16,8 @@ pub fn is_whole(world: &World, kube: &Kube) -> bool {
         }
         (objects.replicas, hex(&Sha256::digest(&objects.bundle)))
     };
-    let running = world.registry.running();
-    let Some(leader) = world.leader() else {
+    let running = sim.registry.running();
+    let Some(leader) = sim.leader() else {
         return false;
     };
     let report = running
@@ -47,8 +47,8 @@ fn serves(live: &Live, app: &str) -> bool {
 }
 
 /// Whether all running nodes have applied the same entries and have the same state.
-pub fn is_same(world: &World) -> bool {
-    let running = world.registry.running();
+pub fn is_same(sim: &Simulation) -> bool {
+    let running = sim.registry.running();
     let states = running.iter().filter_map(|(_, live)| {
         let view = live.consensus.as_ref()?.view();
         Some((view.applied(), view.checksum()))
@@ -58,9 +58,9 @@ pub fn is_same(world: &World) -> bool {
 }
 
 /// Whether all logs have been purged up to their compaction points.
-pub fn is_purged(world: &World) -> bool {
-    let most = bounds::log(&world.limits);
-    let running = world.registry.running();
+pub fn is_purged(sim: &Simulation) -> bool {
+    let most = bounds::log(&sim.limits);
+    let running = sim.registry.running();
     running.iter().all(|(_, live)| {
         let held = live.consensus.as_ref().map(|c| c.log_stats().log_bytes);
         held.is_none_or(|bytes| bytes <= most)
@@ -69,17 +69,14 @@ pub fn is_purged(world: &World) -> bool {
 
 /// Whether a volume may be lost. The durability guarantee covers one of three or more voters,
 /// provided that all the others are running with their data.
-pub fn may_lose(world: &World, name: &str) -> bool {
-    let Some(leader) = world
-        .leader()
-        .and_then(|leader| world.registry.live(&leader))
-    else {
+pub fn may_lose(sim: &Simulation, name: &str) -> bool {
+    let Some(leader) = sim.leader().and_then(|leader| sim.registry.live(&leader)) else {
         return false;
     };
     let Some(configuration) = leader.consensus.and_then(|c| c.report().configuration) else {
         return false;
     };
-    let running = world.registry.running();
+    let running = sim.registry.running();
     let voters = configuration.voters.concat();
     configuration.committed
         && !configuration.is_joint()

@@ -18,7 +18,7 @@ use crate::{
     bucket::{Bucket, Service},
     entropy,
     node::NodeLimits,
-    world::{Shape, World},
+    simulation::{Shape, Simulation},
 };
 use administrator::Administrator;
 use outages::Outages;
@@ -31,58 +31,58 @@ const RUN_LIMIT: Duration = Duration::from_secs(20 * 60);
 const SHOWN_EVENTS: usize = 80;
 
 /// How often a run reached each state.
-type Reached = BTreeMap<&'static str, u64>;
+type Coverage = BTreeMap<&'static str, u64>;
 
 /// Runs a plan, with a fix reverted if one is given. An error starts with the name of its checker.
-fn run(plan: &Plan, reverted: Option<Fix>) -> Result<Reached, String> {
+fn run(plan: &Plan, reverted: Option<Fix>) -> Result<Coverage, String> {
     entropy::with_seed(plan.seed, || {
         sabotage::revert(reverted);
         let groups = [0, 1].map(|group| {
             Vec::from_iter((0..plan.replicas).map(|ordinal| format!("g{group}-{ordinal}")))
         });
-        let mut world = World::new(&Shape {
+        let mut sim = Simulation::new(&Shape {
             seed: plan.seed,
             hosts: groups.concat(),
             limits: NodeLimits::default(),
             latency_ms: 3,
             disk_bytes: 1 << 30,
         });
-        match drive(&mut world, plan, &groups) {
+        match drive(&mut sim, plan, &groups) {
             Ok(()) => Ok(sabotage::take_reached()),
             Err(why) => Err(format!(
                 "{why}\nseed {}, at {:?}, after:\n{}",
                 plan.seed,
-                world.elapsed(),
-                world.audit.last(SHOWN_EVENTS).join("\n")
+                sim.elapsed(),
+                sim.audit.last(SHOWN_EVENTS).join("\n")
             )),
         }
     })
 }
 
 /// Connects the nodes to a backup store and to the outside services.
-fn connect(world: &World) -> Services {
-    world.configure(Some(BackupSettings {
+fn connect(sim: &Simulation) -> Services {
+    sim.configure(Some(BackupSettings {
         store: Bucket::location(),
         schedule: "0 2 * * *".parse().unwrap(),
         drill_schedule: None,
         retention_ms: 3_600_000,
         interval: Duration::from_millis(200),
     }));
-    let rng = world.seeds.child("bucket").rng();
+    let rng = sim.seeds.child("bucket").rng();
     Bucket::new(InMemory::new(), rng, Service::HEALTHY).install();
-    let services = Services::new(world.seeds.child("services").rng());
-    for (host, place) in &world.places {
+    let services = Services::new(sim.seeds.child("services").rng());
+    for (host, place) in &sim.places {
         place.controls.set_external(services.at(host));
     }
     services
 }
 
-fn drive(world: &mut World, plan: &Plan, groups: &[Vec<String>]) -> Result<(), String> {
-    let services = connect(world);
+fn drive(sim: &mut Simulation, plan: &Plan, groups: &[Vec<String>]) -> Result<(), String> {
+    let services = connect(sim);
     let outages = Outages::default();
     let outcome = Rc::new(Cell::new(None));
-    world.spawn(HOST, {
-        let audit = world.audit.clone();
+    sim.spawn(HOST, {
+        let audit = sim.audit.clone();
         let groups = groups.to_vec();
         let operations = plan.operations.clone();
         let outages = outages.clone();
@@ -95,28 +95,28 @@ fn drive(world: &mut World, plan: &Plan, groups: &[Vec<String>]) -> Result<(), S
     });
     let mut is_done = false;
     while !(is_done && outages.are_over()) {
-        world.step()?;
-        outages.apply(world, groups);
+        sim.step()?;
+        outages.apply(sim, groups);
         is_done |= outcome.take().transpose()?.is_some();
         for host in groups.iter().flatten() {
-            if let Some(exit) = world.registry.take_exit(host) {
+            if let Some(exit) = sim.registry.take_exit(host) {
                 return Err(format!("processes: {host} exited: {exit:?}"));
             }
         }
-        if world.elapsed() > RUN_LIMIT {
+        if sim.elapsed() > RUN_LIMIT {
             return Err("liveness: the run does not end".into());
         }
     }
     for mut hosts in groups.iter().cloned() {
         let is_damaged = |host: &String| {
-            let node = world.registry.live(host).and_then(|live| live.consensus);
+            let node = sim.registry.live(host).and_then(|live| live.consensus);
             node.is_some_and(|node| node.view().damage().is_some())
         };
         if hosts.iter().any(is_damaged) {
             sabotage::reach("member damaged");
         }
         hosts.retain(|host| !outages.has_damaged(host));
-        world.same_state(&hosts);
+        sim.same_state(&hosts);
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use flower_api::admin::{AdminApi, Deploy};
 use flower_sim::{
     APP,
     check::bounds,
-    cluster::{Cluster, endpoint, fence},
+    cluster::{Cluster, endpoint, preconditions},
     entropy,
     node::NodeLimits,
     stage::{HOSTS, Stage, hosts},
@@ -34,11 +34,11 @@ fn keeps_within_bounds(seed: u64) -> Result<(), String> {
         ..NodeLimits::small_log()
     };
     let mut stage = Stage::with(seed, limits);
-    stage.world.script(|name, audit| async move {
+    stage.sim.script(|name, audit| async move {
         let cluster = Cluster::new(&name, &audit);
         let (leader, report) = cluster.leader(&hosts()).await;
         let call = Deploy {
-            fence: fence(&report),
+            fence: preconditions(&report),
             source: format!("{APP}{TEXTS}"),
             managed_by: None,
         };
@@ -56,9 +56,9 @@ fn keeps_within_bounds(seed: u64) -> Result<(), String> {
     if !stage.pass(Duration::from_secs(60), is_purged)? {
         return Err("logs are not purged".into());
     }
-    stage.world.same_state(&hosts());
+    stage.sim.same_state(&hosts());
     for host in HOSTS {
-        let consensus = stage.world.node(host).consensus.ok_or("no consensus")?;
+        let consensus = stage.sim.node(host).consensus.ok_or("no consensus")?;
         let (held, log) = (consensus.state_stats(), consensus.log_stats());
         let written = consensus.view().totals().stored_bytes();
         if written < 4 << 20 || held.page_cache.bytes < limits.page_cache_bytes / 2 {
@@ -74,8 +74,8 @@ fn keeps_within_bounds(seed: u64) -> Result<(), String> {
 
 #[test]
 fn memory_and_logs_stay_bounded_under_heavy_writes() {
-    let told = entropy::with_seed(1, || keeps_within_bounds(1));
-    assert_eq!(told, Ok(()));
+    let result = entropy::with_seed(1, || keeps_within_bounds(1));
+    assert_eq!(result, Ok(()));
 }
 
 /// Concurrent calls of each kind.
@@ -91,13 +91,13 @@ fn crowd(seed: u64) -> Result<[usize; 2], String> {
     };
     let mut stage = Stage::with(seed, limits);
     for host in HOSTS {
-        stage.world.places[host].controls.set_slow(20);
+        stage.sim.places[host].controls.set_slow(20);
     }
     for serial in 1..=CROWD {
         stage.begin_writing(serial..=serial);
     }
-    let audit = stage.world.audit.clone();
-    stage.world.spawn("readers", async move {
+    let audit = stage.sim.audit.clone();
+    stage.sim.spawn("readers", async move {
         let cluster = Cluster::new("readers", &audit);
         let reads = (1..=CROWD).map(|number| {
             let cluster = &cluster;
@@ -109,8 +109,8 @@ fn crowd(seed: u64) -> Result<[usize; 2], String> {
         futures::future::join_all(reads).await;
     });
     let most = Cell::new([0, 0]);
-    stage.pass(Duration::from_secs(5), |world| {
-        for (_, live) in world.registry.running() {
+    stage.pass(Duration::from_secs(5), |sim| {
+        for (_, live) in sim.registry.running() {
             let [queued, waiting] = most.get();
             if let Some(service) = live.service {
                 let now = service.router.writer().queued();
@@ -126,9 +126,9 @@ fn crowd(seed: u64) -> Result<[usize; 2], String> {
 
 #[test]
 fn a_burst_of_calls_stays_within_the_queue_limits() {
-    let told = entropy::with_seed(1, || crowd(1));
+    let result = entropy::with_seed(1, || crowd(1));
     assert_eq!(
-        told,
+        result,
         Ok([QUEUE, QUEUE]),
         "the limits are reached but not exceeded"
     );

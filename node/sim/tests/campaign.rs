@@ -3,8 +3,8 @@
 use std::{path::Path, process::Command};
 
 use flower_sim::{
-    campaign::{Settings, Verdict},
-    process, seeds, told,
+    campaign::{RunResult, Settings},
+    failure_report, process, seeds,
 };
 use serde_json::{Value, json};
 
@@ -23,9 +23,13 @@ pub fn program() -> &'static Path {
 }
 
 /// Asserts that a run did some work and violated nothing.
-pub fn assert_passed(verdict: &Verdict) {
+pub fn assert_passed(verdict: &RunResult) {
     let passed = verdict.failure.is_none() && verdict.written > 0 && verdict.read > 0;
-    assert!(passed, "{}", told::story(verdict, seeds::SECONDS));
+    assert!(
+        passed,
+        "{}",
+        failure_report::describe(verdict, seeds::SECONDS)
+    );
 }
 
 #[test]

@@ -28,12 +28,11 @@ fn each_seed(scenario: fn(&mut Stage) -> Result<(), String>) {
 #[test]
 fn a_killed_leader_is_replaced_before_its_lease_expires() {
     each_seed(|stage| {
-        let (leader, followers, term) = (stage.leader(), stage.followers(), stage.world.term());
-        stage.world.crash(&leader, false);
-        assert!(stage.pass(LEASE, |world| world.leader().is_some()
-            && world.term() > term)?);
+        let (leader, followers, term) = (stage.leader(), stage.followers(), stage.sim.term());
+        stage.sim.crash(&leader, false);
+        assert!(stage.pass(LEASE, |sim| sim.leader().is_some() && sim.term() > term)?);
         stage.write(&followers, 11..=20);
-        stage.world.start(&leader);
+        stage.sim.start(&leader);
         stage.all_there(20)
     });
 }
@@ -41,19 +40,19 @@ fn a_killed_leader_is_replaced_before_its_lease_expires() {
 #[test]
 fn resets_and_refusals_of_a_minority_depose_nobody() {
     each_seed(|stage| {
-        let (leader, term) = (stage.leader(), stage.world.term());
+        let (leader, term) = (stage.leader(), stage.sim.term());
         stage.begin_writing(11..=60);
-        stage.world.places[&leader].controls.reset_connections();
+        stage.sim.places[&leader].controls.reset_connections();
         stage.pass(3 * LEASE, |_| false)?;
         // One after the other: an old suspicion must not count toward a majority.
         for follower in stage.followers() {
-            let controls = stage.world.places[&follower].controls.clone();
+            let controls = stage.sim.places[&follower].controls.clone();
             controls.set_refused_by(&leader, true);
             controls.reset_connections();
             stage.pass(3 * LEASE, |_| false)?;
             controls.set_refused_by(&leader, false);
         }
-        assert_eq!((stage.leader(), stage.world.term()), (leader, term));
+        assert_eq!((stage.leader(), stage.sim.term()), (leader, term));
         stage.written()?;
         stage.all_there(60)
     });
@@ -63,7 +62,7 @@ fn resets_and_refusals_of_a_minority_depose_nobody() {
 fn a_live_leader_deposed_within_its_lease_serves_no_stale_read() {
     each_seed(|stage| {
         let (old, followers) = (stage.leader(), stage.followers());
-        let places = &stage.world.places;
+        let places = &stage.sim.places;
         for follower in &followers {
             places[follower].controls.set_refused_by(&old, true);
             places[&old].controls.set_refused_by(follower, true);
@@ -73,10 +72,10 @@ fn a_live_leader_deposed_within_its_lease_serves_no_stale_read() {
         }
         let nodes: Vec<_> = followers
             .iter()
-            .map(|host| stage.world.node(host).consensus.unwrap())
+            .map(|host| stage.sim.node(host).consensus.unwrap())
             .collect();
         assert!(stage.pass(LEASE, |_| nodes.iter().any(|node| node.elected().is_some()))?);
-        stage.world.script(|name, audit| async move {
+        stage.sim.script(|name, audit| async move {
             let (cluster, args) = (Cluster::new(&name, &audit), json!({ "key": "k4" }));
             let put = json!({ "key": "k4", "serial": 11 });
             cluster.write(&followers, "put", "key-11", &put).await;

@@ -7,12 +7,12 @@ use flower_api::{
     limits::{self, MIB},
     wire::code,
 };
-use flower_load::target::Ended;
+use flower_load::target::AttemptResult;
 use flower_sim::{
-    cluster::{Cluster, endpoint, fence},
+    cluster::{Cluster, endpoint, preconditions},
     entropy,
     node::NodeLimits,
-    world::{Shape, World},
+    simulation::{Shape, Simulation},
 };
 use flower_store::{Disk, FileName, SimDisk};
 use serde_json::json;
@@ -48,7 +48,7 @@ async fn fill(cluster: Cluster, disk: SimDisk) -> Vec<Observation> {
     let hosts = [HOST.to_owned()];
     cluster.form(&hosts).await;
     let deploy = Deploy {
-        fence: fence(&cluster.leader(&hosts).await.1),
+        fence: preconditions(&cluster.leader(&hosts).await.1),
         source: APP.into(),
         managed_by: None,
     };
@@ -69,8 +69,10 @@ async fn fill(cluster: Cluster, disk: SimDisk) -> Vec<Observation> {
         });
         let key = format!("batch-{}", observations.len());
         match cluster.mutate(HOST, "fill", &key, &json!({})).await {
-            Ended::Result { .. } => {}
-            Ended::Problem(problem) if problem.code == code::STORAGE_FULL => return observations,
+            AttemptResult::Result { .. } => {}
+            AttemptResult::Problem(problem) if problem.code == code::STORAGE_FULL => {
+                return observations;
+            }
             other => panic!("{key}: {other:?}"),
         }
     }
@@ -81,7 +83,7 @@ async fn fill(cluster: Cluster, disk: SimDisk) -> Vec<Observation> {
 #[test]
 fn every_forecast_matches_the_time_until_writes_are_rejected() {
     let observations = entropy::with_seed(1, || {
-        let mut world = World::new(&Shape {
+        let mut sim = Simulation::new(&Shape {
             seed: 1,
             hosts: vec![HOST.into()],
             limits: NodeLimits {
@@ -92,8 +94,8 @@ fn every_forecast_matches_the_time_until_writes_are_rejected() {
             latency_ms: 1,
             disk_bytes: limits::RESERVE_BYTES.start() + 80 * MIB,
         });
-        let disk = world.places[HOST].disk.clone();
-        world.script(|name, audit| fill(Cluster::new(&name, &audit), disk))
+        let disk = sim.places[HOST].disk.clone();
+        sim.script(|name, audit| fill(Cluster::new(&name, &audit), disk))
     });
     let (end, earlier) = observations.split_last().unwrap();
     let seconds = |batches: usize| batches as f64 * PACE.as_secs_f64();

@@ -2,7 +2,7 @@
 //! with it.
 
 use flower_sim::{bug::Bug, directed};
-use flower_store::sabotage::{Break, FeatureBug};
+use flower_store::sabotage::{CoreBug, FeatureBug};
 
 use crate::searches;
 
@@ -21,12 +21,12 @@ fn assert_detected(broken: Bug) {
 
 #[test]
 fn a_dedicated_scenario_catches_a_wiped_node_that_votes() {
-    assert_detected(Bug::Core(Break::WipedNodeVotes));
+    assert_detected(Bug::Core(CoreBug::WipedNodeVotes));
 }
 
 #[test]
 fn a_dedicated_scenario_catches_a_checkpoint_ahead_of_the_log() {
-    assert_detected(Bug::Core(Break::CheckpointAheadOfLog));
+    assert_detected(Bug::Core(CoreBug::CheckpointAheadOfLog));
 }
 
 #[test]

@@ -7,10 +7,10 @@ mod tenants;
 use std::{cell::Cell, rc::Rc, time::Duration};
 
 use flower_api::admin::{AdminApi, Deploy};
-use flower_load::target::Ended;
+use flower_load::target::AttemptResult;
 use flower_sim::{
     check::jobs::{Event, violation},
-    cluster::{Cluster, endpoint, fence},
+    cluster::{Cluster, endpoint, preconditions},
     entropy,
     node::NodeLimits,
     stage::{HOSTS, Stage, hosts},
@@ -29,7 +29,7 @@ async fn deploy(cluster: &Cluster) {
     loop {
         let (leader, report) = cluster.leader(&hosts()).await;
         let call = Deploy {
-            fence: fence(&report),
+            fence: preconditions(&report),
             source: APP.into(),
             managed_by: None,
         };
@@ -76,7 +76,7 @@ async fn consume(cluster: Cluster, mut rng: StdRng, stale: Rc<Cell<u64>>) {
             .mutate(host, "claim", &key, &json!({"leaseMs": 300}))
             .await;
         let args = match claim {
-            Ended::Result { value, .. } if value[0].is_object() => {
+            AttemptResult::Result { value, .. } if value[0].is_object() => {
                 json!({"lease": value[0]["lease"]})
             }
             _ => continue,
@@ -89,7 +89,8 @@ async fn consume(cluster: Cluster, mut rng: StdRng, stale: Rc<Cell<u64>>) {
             3 | 4 => sleep(rng.random_range(250..600)).await,
             _ => {}
         }
-        if let Ended::Problem(problem) = cluster.mutate(host, "finish", &last, &args).await {
+        if let AttemptResult::Problem(problem) = cluster.mutate(host, "finish", &last, &args).await
+        {
             assert!(
                 problem.retryable || problem.code == "stale-lease",
                 "{problem}"
@@ -108,15 +109,15 @@ fn inject_fault(stage: &mut Stage, rng: &mut StdRng) {
     let others: Vec<&str> = HOSTS.into_iter().filter(|host| *host != leader).collect();
     match rng.random_range(0..5) {
         0 => stage.cut(&leader, &others),
-        1 => stage.world.places[&leader]
+        1 => stage.sim.places[&leader]
             .controls
             .set_wall(rng.random_range(-2_000..2_000)),
-        2 => HOSTS.iter().for_each(|host| stage.world.crash(host, true)),
-        _ => stage.world.crash(&leader, rng.random()),
+        2 => HOSTS.iter().for_each(|host| stage.sim.crash(host, true)),
+        _ => stage.sim.crash(&leader, rng.random()),
     }
     pass(stage, rng.random_range(100..2_000));
     stage.reach(&leader, &others);
-    HOSTS.iter().for_each(|host| stage.world.start(host));
+    HOSTS.iter().for_each(|host| stage.sim.start(host));
     pass(stage, rng.random_range(1_000..3_000));
 }
 
@@ -144,12 +145,9 @@ fn simulate(seed: u64) -> Vec<Event> {
     let mut stage = Stage::with(seed, NodeLimits::small_log());
     let (produced, stale) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(0)));
     for name in ["producer", "worker1", "worker2", "worker3"] {
-        let (audit, rng) = (
-            stage.world.audit.clone(),
-            stage.world.seeds.child(name).rng(),
-        );
+        let (audit, rng) = (stage.sim.audit.clone(), stage.sim.seeds.child(name).rng());
         let (produced, stale) = (produced.clone(), stale.clone());
-        stage.world.spawn(name, async move {
+        stage.sim.spawn(name, async move {
             let cluster = Cluster::new(name, &audit);
             if name != "producer" {
                 return consume(cluster, rng, stale).await;
@@ -159,7 +157,7 @@ fn simulate(seed: u64) -> Vec<Event> {
             produced.set(true);
         });
     }
-    let mut rng = stage.world.seeds.child("faults").rng();
+    let mut rng = stage.sim.seeds.child("faults").rng();
     pass(&mut stage, rng.random_range(10..150));
     for _ in 0..20 {
         if !produced.get() {
@@ -167,9 +165,9 @@ fn simulate(seed: u64) -> Vec<Event> {
         }
     }
     let events = stage
-        .world
+        .sim
         .script(|name, audit| async move { settled_events(&Cluster::new(&name, &audit)).await });
-    stage.world.same_state(&hosts());
+    stage.sim.same_state(&hosts());
     assert!(stale.get() > 0, "seed {seed} never used a stale lease");
     events
 }

@@ -10,7 +10,7 @@ use flower_sim::{
     cluster::Cluster,
     entropy,
     node::{Exit, NodeLimits},
-    world::{Shape, World},
+    simulation::{Shape, Simulation},
 };
 use serde_json::json;
 
@@ -21,8 +21,8 @@ fn hosts() -> Vec<String> {
     HOSTS.map(Into::into).to_vec()
 }
 
-fn write(world: &mut World, serials: std::ops::RangeInclusive<u64>) {
-    world.script(|name, audit| async move {
+fn write(sim: &mut Simulation, serials: std::ops::RangeInclusive<u64>) {
+    sim.script(|name, audit| async move {
         let cluster = Cluster::new(&name, &audit);
         for serial in serials {
             let args = json!({ "key": format!("k{}", serial % 7), "serial": serial });
@@ -32,21 +32,21 @@ fn write(world: &mut World, serials: std::ops::RangeInclusive<u64>) {
     });
 }
 
-fn traces(world: &mut World) -> Vec<u64> {
-    world.script(|name, audit| async move { Cluster::new(&name, &audit).traces(&hosts()).await })
+fn traces(sim: &mut Simulation) -> Vec<u64> {
+    sim.script(|name, audit| async move { Cluster::new(&name, &audit).traces(&hosts()).await })
 }
 
 /// Waits for the member on `host` to report broken data, restarting its process whenever it exits.
 /// Returns `None` if the member serves normally instead.
-fn detected(world: &mut World, host: &str) -> Option<String> {
-    let until = world.elapsed() + Duration::from_secs(30);
-    while world.elapsed() < until {
-        world.step().unwrap();
-        if let Some(Exit::Fatal(_)) = world.registry.take_exit(host) {
-            world.crash(host, false);
-            world.start(host);
+fn detected(sim: &mut Simulation, host: &str) -> Option<String> {
+    let until = sim.elapsed() + Duration::from_secs(30);
+    while sim.elapsed() < until {
+        sim.step().unwrap();
+        if let Some(Exit::Fatal(_)) = sim.registry.take_exit(host) {
+            sim.crash(host, false);
+            sim.start(host);
         }
-        let broken = world.registry.live(host).and_then(|live| live.broken);
+        let broken = sim.registry.live(host).and_then(|live| live.broken);
         if broken.is_some() {
             return broken;
         }
@@ -65,7 +65,7 @@ fn kind(why: Option<&str>) -> &'static str {
 }
 
 fn scenario(seed: u64) -> &'static str {
-    let mut world = World::new(&Shape {
+    let mut sim = Simulation::new(&Shape {
         seed,
         hosts: hosts(),
         limits: NodeLimits {
@@ -75,43 +75,43 @@ fn scenario(seed: u64) -> &'static str {
         latency_ms: 3,
         disk_bytes: 1 << 30,
     });
-    world.script(|name, audit| async move { Cluster::new(&name, &audit).form(&hosts()).await });
-    write(&mut world, 1..=15);
-    world.same_state(&hosts());
-    let leader = world.until("there is one leader", |world| world.leader());
+    sim.script(|name, audit| async move { Cluster::new(&name, &audit).form(&hosts()).await });
+    write(&mut sim, 1..=15);
+    sim.same_state(&hosts());
+    let leader = sim.until("there is one leader", |sim| sim.leader());
     let liar = hosts().into_iter().find(|host| *host != leader).unwrap();
-    world.places[&liar].disk.lie_about_syncs(true);
-    write(&mut world, 16..=40);
-    world.same_state(&hosts());
-    world.crash(&liar, true);
-    world.places[&liar].disk.lie_about_syncs(false);
-    world.start(&liar);
-    let why = detected(&mut world, &liar);
+    sim.places[&liar].disk.lie_about_syncs(true);
+    write(&mut sim, 16..=40);
+    sim.same_state(&hosts());
+    sim.crash(&liar, true);
+    sim.places[&liar].disk.lie_about_syncs(false);
+    sim.start(&liar);
+    let why = detected(&mut sim, &liar);
     if why.is_some() {
         let host = liar.clone();
-        let report = world.script(|name, audit| async move {
+        let report = sim.script(|name, audit| async move {
             Cluster::new(&name, &audit).report(&host, |_| true).await
         });
         assert_eq!(report.identity.lifecycle, Lifecycle::Broken);
         assert_eq!(report.identity.broken, why);
         // The others continue, and a new member replaces it.
-        write(&mut world, 41..=50);
-        world.crash(&liar, true);
-        world.wipe(&liar);
-        world.start(&liar);
-        let member = world.node(&liar).member.unwrap();
+        write(&mut sim, 41..=50);
+        sim.crash(&liar, true);
+        sim.wipe(&liar);
+        sim.start(&liar);
+        let member = sim.node(&liar).member.unwrap();
         let host = liar.clone();
-        world.script(|name, audit| async move {
+        sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             cluster.add(&hosts(), &host, member).await;
             cluster.promote(&hosts(), member).await;
         });
     } else {
-        write(&mut world, 41..=50);
+        write(&mut sim, 41..=50);
     }
-    world.same_state(&hosts());
+    sim.same_state(&hosts());
     let all: Vec<u64> = (1..=50).collect();
-    assert_eq!(traces(&mut world), all, "seed {seed}: each exactly once");
+    assert_eq!(traces(&mut sim), all, "seed {seed}: each exactly once");
     kind(why.as_deref())
 }
 

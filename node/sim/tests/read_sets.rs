@@ -4,9 +4,9 @@ use flower_sim::{
     cluster::Cluster,
     entropy,
     node::NodeLimits,
-    world::{Shape, World},
+    simulation::{Shape, Simulation},
 };
-use flower_store::sabotage::{self, Break};
+use flower_store::sabotage::{self, CoreBug};
 use serde_json::{Value, json};
 
 /// Number of concurrent appends.
@@ -17,18 +17,18 @@ fn hosts() -> Vec<String> {
 }
 
 /// The list positions returned to writers that all started at once.
-fn places(seed: u64, broken: Option<Break>) -> Vec<u64> {
+fn places(seed: u64, broken: Option<CoreBug>) -> Vec<u64> {
     entropy::with_seed(seed, || {
         sabotage::set(broken);
-        let mut world = World::new(&Shape {
+        let mut sim = Simulation::new(&Shape {
             seed,
             hosts: hosts(),
             limits: NodeLimits::default(),
             latency_ms: 5,
             disk_bytes: 1 << 30,
         });
-        world.script(|name, audit| async move { Cluster::new(&name, &audit).form(&hosts()).await });
-        let told = world.script(|name, audit| async move {
+        sim.script(|name, audit| async move { Cluster::new(&name, &audit).form(&hosts()).await });
+        let result = sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             let appends = (1..=APPENDS).map(|serial| {
                 let cluster = &cluster;
@@ -42,7 +42,7 @@ fn places(seed: u64, broken: Option<Break>) -> Vec<u64> {
             futures::future::join_all(appends).await
         });
         sabotage::set(None);
-        let mut places: Vec<u64> = told.iter().filter_map(Value::as_u64).collect();
+        let mut places: Vec<u64> = result.iter().filter_map(Value::as_u64).collect();
         places.sort_unstable();
         places
     })
@@ -59,7 +59,7 @@ fn a_shared_range_read_serializes_mutations() {
         );
     }
     // Without the range in the read set, the check fails.
-    let forgets = Some(Break::CertificateForgetsRange);
+    let forgets = Some(CoreBug::CertificateForgetsRange);
     let caught = (1..=3).any(|seed| places(seed, forgets) != all);
     assert!(caught, "a read set without ranges is not detected");
 }

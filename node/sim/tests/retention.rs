@@ -18,17 +18,17 @@ const RESERVE: u64 = 64 * MIB;
 /// Starts a snapshot transfer to a slow member. Returns the leader and that member.
 fn slow_snapshot(stage: &mut Stage) -> Result<(String, String), String> {
     let away = stage.followers()[0].clone();
-    stage.world.crash(&away, true);
+    stage.sim.crash(&away, true);
     stage.pass(Duration::from_secs(30), |_| false)?;
     let others: Vec<String> = hosts().into_iter().filter(|host| *host != away).collect();
     stage.write_large(&others, 1..=60);
-    stage.world.places[&away].controls.set_slow(100);
-    stage.world.start(&away);
-    let begun = stage.pass(Duration::from_secs(20), |world| {
-        let disk = &world.places[&away].disk;
+    stage.sim.places[&away].controls.set_slow(100);
+    stage.sim.start(&away);
+    let begun = stage.pass(Duration::from_secs(20), |sim| {
+        let disk = &sim.places[&away].disk;
         disk.contents(FileName::Incoming).is_some()
     })?;
-    stage.world.places[&away].controls.set_slow(6_000);
+    stage.sim.places[&away].controls.set_slow(6_000);
     match begun {
         true => Ok((stage.leader(), away)),
         false => Err(format!("{away} is sent no snapshot")),
@@ -62,14 +62,14 @@ fn outgrown(seed: u64) -> Result<(), String> {
         },
     );
     let (leader, away) = slow_snapshot(&mut stage)?;
-    let disk = stage.world.places[&leader].disk.clone();
+    let disk = stage.sim.places[&leader].disk.clone();
     disk.set_capacity(disk.used() + RESERVE + 6 * MIB);
     overwrite(&mut stage);
     stage.written()?;
     disk.set_capacity(1 << 30);
-    stage.world.places[&away].controls.set_slow(0);
+    stage.sim.places[&away].controls.set_slow(0);
     stage.catches_up(&away)?;
-    stage.world.same_state(&hosts());
+    stage.sim.same_state(&hosts());
     match stage.report(&away).images_received {
         0 => Err(format!("{away} came back without a snapshot")),
         _ => Ok(()),
@@ -78,15 +78,15 @@ fn outgrown(seed: u64) -> Result<(), String> {
 
 #[test]
 fn a_view_held_for_a_snapshot_does_not_fill_the_leaders_volume() {
-    let told = entropy::with_seed(1, || outgrown(1));
-    assert_eq!(told, Ok(()));
+    let result = entropy::with_seed(1, || outgrown(1));
+    assert_eq!(result, Ok(()));
 }
 
 /// The log retained during a snapshot transfer is purged incrementally.
 fn parts(seed: u64) -> Result<(), String> {
     let mut stage = Stage::with(seed, NodeLimits::small_log());
     let (leader, _) = slow_snapshot(&mut stage)?;
-    let live = stage.world.node(&leader);
+    let live = stage.sim.node(&leader);
     let first = purged(live.clone()).unwrap_or(0);
     let (last, most) = (Cell::new(first), Cell::new(0));
     overwrite(&mut stage);
@@ -105,6 +105,6 @@ fn parts(seed: u64) -> Result<(), String> {
 
 #[test]
 fn the_log_retained_for_a_snapshot_is_purged_incrementally() {
-    let told = entropy::with_seed(1, || parts(1));
-    assert_eq!(told, Ok(()));
+    let result = entropy::with_seed(1, || parts(1));
+    assert_eq!(result, Ok(()));
 }

@@ -9,7 +9,7 @@ use flower_api::{
 };
 use flower_sim::{
     bundle::bundle,
-    cluster::{Cluster, endpoint, fence},
+    cluster::{Cluster, endpoint, preconditions},
     entropy,
     node::NodeLimits,
     stage::{HOSTS, Stage, hosts},
@@ -33,19 +33,19 @@ fn a_snapshot_transfer_can_outlast_the_election_timeout() {
     each_seed(|seed| {
         let mut stage = Stage::with(seed, NodeLimits::small_log());
         let away = stage.followers()[0].clone();
-        stage.world.crash(&away, true);
+        stage.sim.crash(&away, true);
         let others: Vec<String> = hosts().into_iter().filter(|host| *host != away).collect();
         stage.write_large(&others, 1..=60);
-        let before = stage.world.term();
-        stage.world.places[&away].controls.set_slow(2_500);
-        stage.world.start(&away);
+        let before = stage.sim.term();
+        stage.sim.places[&away].controls.set_slow(2_500);
+        stage.sim.start(&away);
         stage.catches_up(&away)?;
-        stage.world.places[&away].controls.set_slow(0);
-        let images = stage.report(&away).images_received;
-        if (stage.world.term(), images) != (before, 1) {
+        stage.sim.places[&away].controls.set_slow(0);
+        let snapshots = stage.report(&away).images_received;
+        if (stage.sim.term(), snapshots) != (before, 1) {
             return Err(format!(
-                "{images} snapshots, terms {before:?} to {:?}",
-                stage.world.term()
+                "{snapshots} snapshots, terms {before:?} to {:?}",
+                stage.sim.term()
             ));
         }
         Ok(())
@@ -59,16 +59,14 @@ fn a_restarted_leader_must_be_reelected() {
         let mut stage = Stage::new(seed);
         stage.write(&hosts(), 1..=10);
         let leader = stage.leader();
-        let before = stage.world.term();
-        stage.world.places[&leader].controls.set_slow_log(1_500);
+        let before = stage.sim.term();
+        stage.sim.places[&leader].controls.set_slow_log(1_500);
         stage.begin_writing(11..=40);
         stage.pass(Duration::from_millis(600), |_| false)?;
-        stage.world.crash(&leader, true);
-        stage.world.places[&leader].controls.set_slow_log(0);
-        stage.world.start(&leader);
-        if !stage.pass(BOUND, |world| {
-            world.leader().is_some() && world.term() > before
-        })? {
+        stage.sim.crash(&leader, true);
+        stage.sim.places[&leader].controls.set_slow_log(0);
+        stage.sim.start(&leader);
+        if !stage.pass(BOUND, |sim| sim.leader().is_some() && sim.term() > before)? {
             return Err("nobody is elected in a later term".into());
         }
         stage.written()?;
@@ -82,13 +80,13 @@ fn entries_queued_for_apply_are_not_purged() {
     each_seed(|seed| {
         let mut stage = Stage::with(seed, NodeLimits::small_log());
         for host in HOSTS {
-            stage.world.places[host].controls.set_slow(60);
+            stage.sim.places[host].controls.set_slow(60);
         }
         stage.begin_writing(1..=60);
         stage.begin_writing(61..=120);
         stage.written()?;
         for host in HOSTS {
-            stage.world.places[host].controls.set_slow(0);
+            stage.sim.places[host].controls.set_slow(0);
         }
         stage.all_there(120)?;
         let purged = stage.report("a").positions.purged;
@@ -106,18 +104,18 @@ fn entries_after_a_snapshot_are_retained_during_its_transfer() {
     each_seed(|seed| {
         let mut stage = Stage::with(seed, NodeLimits::small_log());
         let away = stage.followers()[0].clone();
-        stage.world.crash(&away, true);
+        stage.sim.crash(&away, true);
         let others: Vec<String> = hosts().into_iter().filter(|host| *host != away).collect();
         stage.write_large(&others, 1..=40);
-        stage.world.places[&away].controls.set_slow(800);
-        stage.world.start(&away);
+        stage.sim.places[&away].controls.set_slow(800);
+        stage.sim.start(&away);
         stage.begin_writing(1..=200);
         stage.catches_up(&away)?;
-        stage.world.places[&away].controls.set_slow(0);
+        stage.sim.places[&away].controls.set_slow(0);
         stage.catches_up(&away)?;
-        let images = stage.report(&away).images_received;
-        if !(1..=2).contains(&images) {
-            return Err(format!("it took {images} snapshots"));
+        let snapshots = stage.report(&away).images_received;
+        if !(1..=2).contains(&snapshots) {
+            return Err(format!("it took {snapshots} snapshots"));
         }
         Ok(())
     });
@@ -131,17 +129,17 @@ fn a_leader_that_cannot_receive_is_replaced() {
         let mut stage = Stage::new(seed);
         stage.write(&hosts(), 1..=5);
         let (leader, followers) = (stage.leader(), stage.followers());
-        let before = stage.world.term();
+        let before = stage.sim.term();
         for follower in &followers {
-            stage.world.net().partition_oneway(&**follower, &*leader);
+            stage.sim.net().partition_oneway(&**follower, &*leader);
         }
         stage.begin_writing(6..=10);
-        if !stage.pass(BOUND, |world| world.term() > before)? {
+        if !stage.pass(BOUND, |sim| sim.term() > before)? {
             return Err(format!("nobody is elected in the place of {leader}"));
         }
         stage.written()?;
         for follower in &followers {
-            stage.world.net().repair_oneway(&**follower, &*leader);
+            stage.sim.net().repair_oneway(&**follower, &*leader);
         }
         stage.pass(Duration::from_secs(5), |_| false)?;
         stage.all_there(10)
@@ -155,14 +153,14 @@ fn a_transfer_to_an_unreachable_member_leaves_a_leader() {
         let mut stage = Stage::new(seed);
         stage.write(&hosts(), 1..=5);
         let (leader, followers) = (stage.leader(), stage.followers());
-        let member = stage.world.node(&followers[0]).member.unwrap();
+        let member = stage.sim.node(&followers[0]).member.unwrap();
         stage.cut(&followers[0], &[&leader, &followers[1]]);
         let at = leader.clone();
-        let refused = stage.world.script(|name, audit| async move {
+        let refused = stage.sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             let report = cluster.report(&at, |_| true).await;
             let call = OfMember {
-                fence: fence(&report),
+                fence: preconditions(&report),
                 member,
             };
             cluster
@@ -172,7 +170,7 @@ fn a_transfer_to_an_unreachable_member_leaves_a_leader() {
                 .is_err()
         });
         stage.write(&[leader, followers[1].clone()], 6..=10);
-        if !stage.pass(BOUND, |world| world.leader().is_some())? {
+        if !stage.pass(BOUND, |sim| sim.leader().is_some())? {
             return Err(format!("nobody leads; the transfer was refused: {refused}"));
         }
         for other in hosts() {
@@ -189,15 +187,15 @@ fn a_hung_follower_does_not_block_the_group() {
         let mut stage = Stage::new(seed);
         let (leader, followers) = (stage.leader(), stage.followers());
         for other in [&leader, &followers[1]] {
-            stage.world.net().hold(&*followers[0], &**other);
+            stage.sim.net().hold(&*followers[0], &**other);
         }
-        let before = stage.world.term();
+        let before = stage.sim.term();
         stage.write(&[leader.clone(), followers[1].clone()], 1..=40);
-        if stage.world.term() != before {
+        if stage.sim.term() != before {
             return Err("another leader was needed".into());
         }
         for other in [&leader, &followers[1]] {
-            stage.world.net().release(&*followers[0], &**other);
+            stage.sim.net().release(&*followers[0], &**other);
         }
         stage.catches_up(&followers[0])?;
         stage.all_there(40)
@@ -211,29 +209,29 @@ fn a_snapshot_installs_its_own_configuration() {
         let mut stage = Stage::with(seed, NodeLimits::small_log());
         let followers = stage.followers();
         let (away, changed) = (followers[0].clone(), followers[1].clone());
-        stage.world.crash(&away, true);
+        stage.sim.crash(&away, true);
         // While it is down, another member's volume is replaced, which takes two configuration
         // changes.
-        let old = stage.world.node(&changed).member.unwrap();
-        stage.world.crash(&changed, true);
-        stage.world.wipe(&changed);
-        stage.world.start(&changed);
-        let new = stage.world.node(&changed).member.unwrap();
-        stage.world.start(&away);
+        let old = stage.sim.node(&changed).member.unwrap();
+        stage.sim.crash(&changed, true);
+        stage.sim.wipe(&changed);
+        stage.sim.start(&changed);
+        let new = stage.sim.node(&changed).member.unwrap();
+        stage.sim.start(&away);
         stage.pass(Duration::from_secs(3), |_| false)?;
         let at = changed.clone();
-        stage.world.script(|name, audit| async move {
+        stage.sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             cluster.remove(&hosts(), old).await;
             cluster.add(&hosts(), &at, new).await;
             cluster.promote(&hosts(), new).await;
         });
-        stage.world.crash(&away, true);
+        stage.sim.crash(&away, true);
         let others: Vec<String> = hosts().into_iter().filter(|host| *host != away).collect();
         stage.write_large(&others, 1..=40);
         // Long enough for its log retention to expire and for the incremental purge to finish.
         stage.pass(Duration::from_secs(30), |_| false)?;
-        stage.world.start(&away);
+        stage.sim.start(&away);
         stage.catches_up(&away)?;
         if stage.report(&away).images_received == 0 {
             return Err("it came back without a snapshot".into());
@@ -259,7 +257,7 @@ fn an_isolated_leader_commits_nothing() {
         stage.cut(&leader, &[&followers[0], &followers[1]]);
         let committed = stage.report(&leader).positions.committed;
         let at = leader.clone();
-        let response = stage.world.script(|name, audit| async move {
+        let response = stage.sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             let args = json!({ "key": "k1", "serial": 99 });
             // The others may have deployed an application that has this function.
@@ -294,11 +292,11 @@ fn a_brief_forward_clock_jump_expires_no_keys() {
     each_seed(|seed| {
         let mut stage = Stage::new(seed);
         let leader = stage.leader();
-        let controls = stage.world.places[&leader].controls.clone();
+        let controls = stage.sim.places[&leader].controls.clone();
         controls.set_wall(48 * 3_600_000);
         stage.write(&hosts(), 1..=5);
         controls.set_wall(0);
-        let response = stage.world.script(|name, audit| async move {
+        let response = stage.sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             let args = json!({ "key": "k1", "serial": 6 });
             // A UUIDv7 from one minute after the start of the simulation.
@@ -331,15 +329,15 @@ fn a_backfill_stops_while_there_is_still_space_for_mutations() {
             (40, "storage-full"),
         ] {
             for host in HOSTS {
-                let disk = &stage.world.places[host].disk;
+                let disk = &stage.sim.places[host].disk;
                 disk.set_capacity(disk.used() + (free_mib << 20));
             }
             stage.pass(Duration::from_secs(3), |_| false)?;
             let at = leader.clone();
-            let response = stage.world.script(|name, audit| async move {
+            let response = stage.sim.script(|name, audit| async move {
                 let cluster = Cluster::new(&name, &audit);
                 let call = Deploy {
-                    fence: fence(&cluster.report(&at, |_| true).await),
+                    fence: preconditions(&cluster.report(&at, |_| true).await),
                     source: bundle(3),
                     managed_by: None,
                 };
@@ -364,22 +362,22 @@ fn followers_without_space_for_mutations_accept_a_new_leader() {
         let mut stage = Stage::new(seed);
         stage.write(&hosts(), 1..=20);
         for host in HOSTS {
-            let disk = &stage.world.places[host].disk;
+            let disk = &stage.sim.places[host].disk;
             disk.set_capacity(disk.used() + (20 << 20));
         }
         stage.pass(Duration::from_secs(3), |_| false)?;
         let before = stage.leader();
-        stage.world.crash(&before, true);
+        stage.sim.crash(&before, true);
         stage.all_there(20)?;
         for host in HOSTS {
             if host != before {
-                stage.world.crash(host, true);
+                stage.sim.crash(host, true);
             }
-            stage.world.start(host);
+            stage.sim.start(host);
         }
         stage.all_there(20)?;
         let leader = stage.leader();
-        let response = stage.world.script(|name, audit| async move {
+        let response = stage.sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             let args = json!({ "key": "k1", "serial": 21 });
             let ended = cluster.mutate(&leader, "put", "key-21", &args).await;
@@ -400,12 +398,12 @@ fn rapid_configuration_changes_succeed() {
         stage.begin_writing(1..=60);
         for _ in 0..6 {
             let follower = stage.followers()[0].clone();
-            let old = stage.world.node(&follower).member.unwrap();
-            stage.world.crash(&follower, true);
-            stage.world.wipe(&follower);
-            stage.world.start(&follower);
-            let new = stage.world.node(&follower).member.unwrap();
-            stage.world.script(|name, audit| async move {
+            let old = stage.sim.node(&follower).member.unwrap();
+            stage.sim.crash(&follower, true);
+            stage.sim.wipe(&follower);
+            stage.sim.start(&follower);
+            let new = stage.sim.node(&follower).member.unwrap();
+            stage.sim.script(|name, audit| async move {
                 let cluster = Cluster::new(&name, &audit);
                 let rest: Vec<String> = hosts().into_iter().filter(|h| *h != follower).collect();
                 cluster.remove(&rest, old).await;
@@ -415,7 +413,7 @@ fn rapid_configuration_changes_succeed() {
         }
         stage.pass(Duration::from_secs(10), |_| false)?;
         stage.written()?;
-        stage.world.same_state(&hosts());
+        stage.sim.same_state(&hosts());
         stage.all_there(60)
     });
 }
@@ -428,15 +426,15 @@ fn a_returning_member_does_not_depose_the_leader() {
         let mut stage = Stage::new(seed);
         let (leader, followers) = (stage.leader(), stage.followers());
         stage.cut(&followers[0], &[&leader, &followers[1]]);
-        let before = stage.world.term();
+        let before = stage.sim.term();
         stage.pass(Duration::from_secs(20), |_| false)?;
         stage.reach(&followers[0], &[&leader, &followers[1]]);
         stage.pass(Duration::from_secs(10), |_| false)?;
         let role = stage.report(&leader).role;
-        if stage.world.term() != before || role != Role::Leader {
+        if stage.sim.term() != before || role != Role::Leader {
             return Err(format!(
                 "terms {before:?} to {:?}, {role:?}",
-                stage.world.term()
+                stage.sim.term()
             ));
         }
         Ok(())

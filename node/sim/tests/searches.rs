@@ -9,7 +9,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use flower_sim::{bug::Bug, campaign::Verdict, process, seeds};
+use flower_sim::{bug::Bug, campaign::RunResult, process, seeds};
 
 use crate::{
     campaign::{assert_passed, program, settings},
@@ -53,7 +53,7 @@ fn search(
     Err(format!("{MAX_SEEDS} seeds"))
 }
 
-fn run(seed: u64, bug: Option<Bug>) -> Verdict {
+fn run(seed: u64, bug: Option<Bug>) -> RunResult {
     process::run_with(program(), &settings(seed), bug).unwrap()
 }
 

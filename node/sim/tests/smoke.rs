@@ -6,7 +6,7 @@ use flower_sim::{
     cluster::Cluster,
     entropy,
     node::NodeLimits,
-    world::{Shape, World},
+    simulation::{Shape, Simulation},
 };
 use serde_json::json;
 
@@ -29,8 +29,8 @@ fn shape(seed: u64) -> Shape {
 }
 
 /// Writes with serial numbers as idempotency keys. Every write must be acknowledged.
-fn write(world: &mut World, serials: std::ops::RangeInclusive<u64>) {
-    world.script(|name, audit| async move {
+fn write(sim: &mut Simulation, serials: std::ops::RangeInclusive<u64>) {
+    sim.script(|name, audit| async move {
         let cluster = Cluster::new(&name, &audit);
         for serial in serials {
             let mut hosts = hosts();
@@ -44,8 +44,8 @@ fn write(world: &mut World, serials: std::ops::RangeInclusive<u64>) {
 }
 
 /// Reads with every read class at every node, and retries every key.
-fn audit(world: &mut World, last: u64) {
-    world.script(|name, audit| async move {
+fn audit(sim: &mut Simulation, last: u64) {
+    sim.script(|name, audit| async move {
         let cluster = Cluster::new(&name, &audit);
         let all: Vec<u64> = (1..=last).collect();
         assert_eq!(cluster.traces(&hosts()).await, all, "each exactly once");
@@ -72,25 +72,25 @@ fn audit(world: &mut World, last: u64) {
 }
 
 fn smoke(seed: u64) {
-    let mut world = World::new(&shape(seed));
-    world.script(|name, audit| async move { Cluster::new(&name, &audit).form(&hosts()).await });
-    write(&mut world, 1..=40);
+    let mut sim = Simulation::new(&shape(seed));
+    sim.script(|name, audit| async move { Cluster::new(&name, &audit).form(&hosts()).await });
+    write(&mut sim, 1..=40);
     // First a follower, then the current leader.
-    let leader = world.until("there is one leader", |world| world.leader());
+    let leader = sim.until("there is one leader", |sim| sim.leader());
     let follower = hosts().into_iter().find(|name| *name != leader).unwrap();
-    world.crash(&follower, true);
-    write(&mut world, 41..=80);
-    world.start(&follower);
-    world.same_state(&hosts());
-    let leader = world.until("there is one leader", |world| world.leader());
-    world.crash(&leader, true);
-    write(&mut world, 81..=120);
-    world.start(&leader);
-    world.same_state(&hosts());
-    audit(&mut world, 120);
-    world.same_state(&hosts());
+    sim.crash(&follower, true);
+    write(&mut sim, 41..=80);
+    sim.start(&follower);
+    sim.same_state(&hosts());
+    let leader = sim.until("there is one leader", |sim| sim.leader());
+    sim.crash(&leader, true);
+    write(&mut sim, 81..=120);
+    sim.start(&leader);
+    sim.same_state(&hosts());
+    audit(&mut sim, 120);
+    sim.same_state(&hosts());
     for name in hosts() {
-        let consensus = world.node(&name).consensus.unwrap();
+        let consensus = sim.node(&name).consensus.unwrap();
         let view = consensus.view();
         assert_eq!(view.recount().unwrap().checksum, view.checksum(), "{name}");
         assert_eq!(consensus.report().full_repairs, 0, "{name}");

@@ -114,7 +114,7 @@ impl Drop for Uncached {
 }
 
 /// The result of opening a file.
-pub(crate) struct Found {
+pub(crate) struct OpenedFile {
     pub(crate) open: OpenFile,
     /// Whether redb scanned the whole file to repair it.
     pub(crate) walked: bool,
@@ -126,7 +126,7 @@ pub(crate) fn open(
     file: FileName,
     cache_bytes: u64,
     init: &dyn Fn(&WriteTransaction) -> Result<(), redb::Error>,
-) -> Result<Found, OpenError> {
+) -> Result<OpenedFile, OpenError> {
     let length = disk.len(file).map_err(|e| OpenError::io(file, &e))?;
     let stored = match length {
         None | Some(0) => None,
@@ -162,7 +162,7 @@ pub(crate) fn open(
     if let Some(old) = stored.filter(|format| *format < FORMAT) {
         upgrade::from_old(&db, file, old).map_err(|e| OpenError::from_redb(file, e))?;
     }
-    Ok(Found {
+    Ok(OpenedFile {
         open: OpenFile {
             db,
             wanted: disk.storage_format(),

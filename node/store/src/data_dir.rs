@@ -20,9 +20,9 @@ use crate::{
     damage::{self, panic_text},
     disk::{Disk, FileName},
     error::{Fatal, OpenError},
-    image::Receiving,
     log::Log,
     record::LogPosition,
+    snapshot::Receiving,
     state::State,
 };
 
@@ -316,13 +316,13 @@ impl DataDir {
             }
         }
         let mut files = open_files(disk, settings)?;
-        if let Some(why) = misfit(&files) {
+        if let Some(why) = inconsistency(&files) {
             return Ok(Opened::Broken {
                 why,
                 identity: Some(identity),
             });
         }
-        files.purge_behind_image().map_err(|e| OpenError::Io {
+        files.purge_behind_snapshot().map_err(|e| OpenError::Io {
             file: FileName::Log,
             why: e.to_string(),
         })?;
@@ -521,18 +521,18 @@ struct Files {
 
 impl Files {
     /// Completes an interrupted snapshot installation by purging the log up to the snapshot.
-    fn purge_behind_image(&mut self) -> Result<(), Fatal> {
+    fn purge_behind_snapshot(&mut self) -> Result<(), Fatal> {
         let bounds = self.log.reader().bounds();
-        let Some(image) = self.state.applied().filter(|at| bounds.last < Some(*at)) else {
+        let Some(snapshot) = self.state.applied().filter(|at| bounds.last < Some(*at)) else {
             return Ok(());
         };
         // The log is an earlier leader's and was never committed, so drop the entries after the
         // snapshot too.
-        if bounds.last.map(|last| last.index) > Some(image.index) {
+        if bounds.last.map(|last| last.index) > Some(snapshot.index) {
             let purged = bounds.purged.map(|purged| purged.index);
             self.log.truncate_after(purged)?;
         }
-        self.log.purge(image, &self.state.checkpointed())
+        self.log.purge(snapshot, &self.state.checkpointed())
     }
 
     fn with(self, dir: DataDir) -> OpenDir {
@@ -564,7 +564,7 @@ fn open_files(disk: &Arc<dyn Disk>, settings: &DirSettings) -> Result<Files, Ope
 
 /// Why the log and the state are inconsistent, if they are. The state may be ahead of the log only
 /// after a snapshot was installed and before the log was purged.
-fn misfit(files: &Files) -> Option<String> {
+fn inconsistency(files: &Files) -> Option<String> {
     let bounds = files.log.reader().bounds();
     let applied = files.state.applied();
     let installed = files.state.view().installed();

@@ -6,6 +6,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use serde_json::{Value, json};
 
+#[doc(hidden)]
+pub use SeededRng as Dice;
+
 /// How far an input got in a decoder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Depth {
@@ -44,9 +47,9 @@ impl Tally {
 }
 
 /// A deterministic random number generator.
-pub struct Dice(u64);
+pub struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     /// From a seed.
     pub fn new(seed: u64) -> Self {
         Self(seed)
@@ -175,7 +178,7 @@ pub fn fuzz(
     repair: impl Fn(&mut Vec<u8>),
     decode: impl Fn(&[u8]) -> Depth,
 ) -> Tally {
-    let mut dice = Dice::new(seed);
+    let mut rng = SeededRng::new(seed);
     let mut tally = Tally::default();
     let attempt = |bytes: &[u8]| {
         catch_unwind(AssertUnwindSafe(|| decode(bytes))).unwrap_or_else(|panic| {
@@ -187,11 +190,11 @@ pub fn fuzz(
         assert_eq!(attempt(one), Depth::Whole, "a valid input was rejected");
     }
     for _ in 0..count {
-        attempt(&dice.bytes());
+        attempt(&rng.bytes());
         tally.arbitrary += 1;
-        let mut bytes = valid[dice.below(valid.len())].clone();
-        dice.damage(&mut bytes, valid);
-        if dice.below(2) == 0 {
+        let mut bytes = valid[rng.below(valid.len())].clone();
+        rng.damage(&mut bytes, valid);
+        if rng.below(2) == 0 {
             repair(&mut bytes);
         }
         let depth = attempt(&bytes);

@@ -16,7 +16,6 @@ pub mod disk;
 pub mod error;
 #[cfg(feature = "sim")]
 pub mod fuzz;
-pub mod image;
 pub mod log;
 mod overflow;
 mod pages;
@@ -27,6 +26,7 @@ mod scrub;
 #[cfg(feature = "sim")]
 pub mod sim_disk;
 mod sizes;
+pub mod snapshot;
 pub mod state;
 mod tables;
 mod upgrade;
@@ -41,15 +41,18 @@ pub use data_dir::{
 pub use dense::{is_block, sample_block};
 pub use disk::{Disk, DiskSpace, FileName, RealDisk};
 pub use error::{Fatal, OpenError};
-pub use image::{ImageError, ImageReader, Readable, Received, Receiving, Verified};
 pub use log::{Bounds, Flushed, Log, LogReader, LogStats};
 pub use record::{BadRecord, LogPosition, LogRecord, Payload};
 pub use recovery::Accepted;
 pub use scrub::{ScrubProgress, ScrubStep};
 #[cfg(feature = "sim")]
 pub use sim_disk::SimDisk;
+pub use snapshot::{Readable, Received, Receiving, SnapshotError, SnapshotReader, Verified};
 pub use state::{
     Applied, Checkpointed, Commit, CommitResult, OpenReport, PageCacheStats, State, StateStats,
 };
 pub use value_cache::ValueCacheStats;
 pub use view::{Measurement, StateView, Totals, Views};
+
+#[doc(hidden)]
+pub use self::{SnapshotError as ImageError, SnapshotReader as ImageReader, snapshot as image};

@@ -1,6 +1,6 @@
 //! Hooks for the simulator, which do nothing without the `sim` feature:
 //!
-//! - Injected bugs (breaks), which prove that the simulator detects violations. Each omits or
+//! - Injected bugs, which prove that the simulator detects violations. Each omits or
 //!   inverts one step that a guarantee depends on.
 //! - Reverted fixes, which prove that a regression test detects its bug.
 //! - Counters of the states that a campaign must reach.
@@ -9,7 +9,7 @@
 
 /// A bug that can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Break {
+pub enum CoreBug {
     /// A restarted leader resumes its term.
     LeaderRestore,
     /// A log flush is not durable.
@@ -40,7 +40,7 @@ pub enum Break {
     WipedNodeVotes,
 }
 
-impl Break {
+impl CoreBug {
     /// All of them.
     pub const ALL: [Self; 14] = [
         Self::LeaderRestore,
@@ -81,7 +81,7 @@ impl Break {
 }
 
 /// A bug that can be injected into indexes, end users, timestamps or backups. These are not
-/// variants of [`Break`], because that released type is exhaustive.
+/// variants of [`CoreBug`], because that released type is exhaustive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FeatureBug {
@@ -146,7 +146,7 @@ mod switched {
         collections::BTreeMap,
     };
 
-    use super::{Break, FeatureBug, Fix};
+    use super::{CoreBug, FeatureBug, Fix};
 
     /// A vote: its term, its candidate, and whether that candidate is the leader.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -159,7 +159,7 @@ mod switched {
     thread_local! {
         static SENT: RefCell<BTreeMap<u64, SentVote>> = const { RefCell::new(BTreeMap::new()) };
         static FORGOTTEN: RefCell<Option<String>> = const { RefCell::new(None) };
-        static BROKEN: Cell<Option<Break>> = const { Cell::new(None) };
+        static BROKEN: Cell<Option<CoreBug>> = const { Cell::new(None) };
         static INJECTED: Cell<Option<FeatureBug>> = const { Cell::new(None) };
         static REVERTED: Cell<Option<Fix>> = const { Cell::new(None) };
         static SUBSTITUTE: RefCell<Option<Box<dyn Any>>> = const { RefCell::new(None) };
@@ -167,14 +167,14 @@ mod switched {
     }
 
     /// Whether this thread's simulation has this bug injected.
-    pub fn is_broken(what: Break) -> bool {
+    pub fn has_bug(what: CoreBug) -> bool {
         // The release build checks that its binaries lack this string.
         std::hint::black_box("flower-simulator-hooks");
         BROKEN.get() == Some(what)
     }
 
     /// Sets or clears the injected bug of this thread's simulation.
-    pub fn set(what: Option<Break>) {
+    pub fn set(what: Option<CoreBug>) {
         BROKEN.set(what);
         SENT.take();
         FORGOTTEN.take();
@@ -216,7 +216,7 @@ mod switched {
     }
 
     /// Records that a member may send this vote from now on.
-    pub fn vote_told(member: u64, (term, candidate, leads): (u64, u64, bool)) {
+    pub fn vote_sent(member: u64, (term, candidate, leads): (u64, u64, bool)) {
         let reported = SentVote {
             term,
             candidate,
@@ -256,9 +256,12 @@ mod switched {
 
 #[cfg(feature = "sim")]
 pub use switched::{
-    inject, is_broken, is_injected, is_reverted, reach, revert, set, set_substitute, substitute,
-    take_reached, vote_forgotten, vote_found, vote_told,
+    has_bug, inject, is_injected, is_reverted, reach, revert, set, set_substitute, substitute,
+    take_reached, vote_forgotten, vote_found, vote_sent,
 };
+
+#[doc(hidden)]
+pub use self::{CoreBug as Break, has_bug as is_broken, vote_sent as vote_told};
 
 /// Always false without the `sim` feature.
 #[cfg(not(feature = "sim"))]
@@ -284,7 +287,7 @@ pub const fn substitute<T>() -> Option<T> {
 /// Always false without the `sim` feature.
 #[cfg(not(feature = "sim"))]
 #[inline]
-pub const fn is_broken(_: Break) -> bool {
+pub const fn has_bug(_: CoreBug) -> bool {
     false
 }
 
@@ -296,7 +299,7 @@ pub const fn reach(_: &'static str) {}
 /// Does nothing without the `sim` feature.
 #[cfg(not(feature = "sim"))]
 #[inline]
-pub const fn vote_told(_: u64, _: (u64, u64, bool)) {}
+pub const fn vote_sent(_: u64, _: (u64, u64, bool)) {}
 
 /// Does nothing without the `sim` feature.
 #[cfg(not(feature = "sim"))]

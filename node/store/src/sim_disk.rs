@@ -71,7 +71,7 @@ pub enum Fault {
 /// A data directory in memory. Clones are the same disk.
 #[derive(Clone)]
 pub struct SimDisk {
-    world: Arc<Mutex<World>>,
+    device: Arc<Mutex<Device>>,
     /// The epoch that this handle is bound to; see [`Self::for_program`].
     bound: Option<u64>,
     format: Option<StorageFormat>,
@@ -81,7 +81,7 @@ pub struct SimDisk {
 }
 
 #[derive(Clone)]
-struct World {
+struct Device {
     random: Random,
     /// Increases with each power cut, which invalidates older handles.
     epoch: u64,
@@ -136,7 +136,7 @@ impl SimDisk {
     /// An empty disk of 1 TiB.
     pub fn new(seed: u64) -> Self {
         Self {
-            world: Arc::new(Mutex::new(World {
+            device: Arc::new(Mutex::new(Device {
                 random: Random(seed),
                 epoch: 0,
                 files: Vec::new(),
@@ -162,7 +162,7 @@ impl SimDisk {
     /// A handle for one process. It stops working after a power cut or a kill.
     #[must_use]
     pub fn for_program(&self) -> Self {
-        let epoch = self.world.lock().epoch;
+        let epoch = self.device.lock().epoch;
         Self {
             bound: Some(epoch),
             ..self.clone()
@@ -191,7 +191,7 @@ impl SimDisk {
     #[must_use]
     pub fn copy(&self) -> Self {
         Self {
-            world: Arc::new(Mutex::new(self.world.lock().clone())),
+            device: Arc::new(Mutex::new(self.device.lock().clone())),
             bound: None,
             ..*self
         }
@@ -206,9 +206,9 @@ impl SimDisk {
     /// # Panics
     /// If there is no such file.
     pub fn flip(&self, file: FileName, bit: u64) {
-        let mut world = self.world.lock();
-        let id = world.names[&self.name(file)];
-        let data = &mut world.files[id];
+        let mut device = self.device.lock();
+        let id = device.names[&self.name(file)];
+        let data = &mut device.files[id];
         for copy in [&mut data.current, &mut data.durable] {
             if let Some(byte) = copy.get_mut((bit / 8) as usize) {
                 *byte ^= 1 << (bit % 8);
@@ -219,106 +219,106 @@ impl SimDisk {
     /// Cuts and restores the power. Existing handles stop working, and new ones see the surviving
     /// data. Pending faults are cleared.
     pub fn cut_power(&self) {
-        self.world.lock().cut();
+        self.device.lock().cut();
     }
 
     /// Kills the process without cutting the power. Existing handles stop working. No data is lost,
     /// but unsynced data remains unsynced.
     pub fn kill(&self) {
-        let mut world = self.world.lock();
-        world.epoch += 1;
-        world.dead = false;
-        world.fault = None;
+        let mut device = self.device.lock();
+        device.epoch += 1;
+        device.dead = false;
+        device.fault = None;
     }
 
     /// Replaces the disk by an empty one of the same size.
     pub fn wipe(&self) {
-        let mut world = self.world.lock();
-        world.epoch += 1;
-        (world.dead, world.fault) = (false, None);
-        world.files.clear();
-        world.names.clear();
-        world.durable_names.clear();
-        world.pending_names.clear();
+        let mut device = self.device.lock();
+        device.epoch += 1;
+        (device.dead, device.fault) = (false, None);
+        device.files.clear();
+        device.names.clear();
+        device.durable_names.clear();
+        device.pending_names.clear();
     }
 
     /// A hash of the kind, location and bytes of every operation so far.
     pub fn digest(&self) -> u64 {
-        self.world.lock().digest
+        self.device.lock().digest
     }
 
     /// Makes all operations fail after `after` more have succeeded. Writes, length changes, syncs
     /// and directory changes count.
     pub fn fail_after(&self, after: u64, fault: Fault) {
-        let mut world = self.world.lock();
-        world.fault = Some((world.operations + after, fault));
+        let mut device = self.device.lock();
+        device.fault = Some((device.operations + after, fault));
     }
 
     /// Whether a fault has cut the power and it has not been restored.
     pub fn is_dead(&self) -> bool {
-        self.world.lock().dead
+        self.device.lock().dead
     }
 
     /// Clears the fault.
     pub fn heal(&self) {
-        self.world.lock().fault = None;
+        self.device.lock().fault = None;
     }
 
     /// Makes file syncs succeed without doing anything. The damage from such hardware can at best
     /// be detected, not survived.
     pub fn lie_about_syncs(&self, lying: bool) {
-        self.world.lock().lying = lying;
+        self.device.lock().lying = lying;
     }
 
     /// Sets the capacity, keeping the existing data.
     pub fn set_capacity(&self, bytes: u64) {
-        self.world.lock().capacity = bytes;
+        self.device.lock().capacity = bytes;
     }
 
     /// Bytes in use.
     pub fn used(&self) -> u64 {
-        self.world.lock().used()
+        self.device.lock().used()
     }
 
     /// The total number of mutating operations.
     pub fn operations(&self) -> u64 {
-        self.world.lock().operations
+        self.device.lock().operations
     }
 
     /// The total number of file and directory syncs.
     pub fn syncs(&self) -> u64 {
-        self.world.lock().syncs
+        self.device.lock().syncs
     }
 
     /// The total number of bytes written.
     pub fn bytes_written(&self) -> u64 {
-        self.world.lock().bytes_written
+        self.device.lock().bytes_written
     }
 
     /// A file's current contents, including unsynced writes.
     pub fn contents(&self, file: FileName) -> Option<Vec<u8>> {
-        let world = self.world.lock();
-        world
+        let device = self.device.lock();
+        device
             .names
             .get(&self.name(file))
-            .map(|id| world.files[*id].current.clone())
+            .map(|id| device.files[*id].current.clone())
     }
 
     /// Durably replaces a file's contents, to simulate corruption.
     pub fn overwrite(&self, file: FileName, bytes: Vec<u8>) {
-        let mut world = self.world.lock();
-        world.files.push(FileData {
+        let mut device = self.device.lock();
+        device.files.push(FileData {
             durable: bytes.clone(),
             current: bytes,
             ..FileData::default()
         });
-        let id = world.files.len() - 1;
-        world.names.insert(self.name(file), id);
-        world.durable_names.insert(self.name(file), id);
+        let id = device.files.len() - 1;
+        device.names.insert(self.name(file), id);
+        device.durable_names.insert(self.name(file), id);
     }
 }
 
-impl World {
+impl Device {
     /// Counts an operation, and fails it if a fault applies.
     fn operate(&mut self, epoch: u64, operation: Operation) -> io::Result<()> {
         self.alive(epoch)?;
@@ -479,94 +479,94 @@ impl FileData {
 
 impl Disk for SimDisk {
     fn open(&self, file: FileName) -> io::Result<Box<dyn StorageBackend>> {
-        let mut world = self.world.lock();
-        let epoch = self.bound.unwrap_or(world.epoch);
-        let id = match world.names.get(&self.name(file)) {
+        let mut device = self.device.lock();
+        let epoch = self.bound.unwrap_or(device.epoch);
+        let id = match device.names.get(&self.name(file)) {
             Some(id) => {
-                world.alive(epoch)?;
+                device.alive(epoch)?;
                 *id
             }
             None => {
-                world.operate(epoch, Operation::Create(file))?;
-                world.create(self.name(file))
+                device.operate(epoch, Operation::Create(file))?;
+                device.create(self.name(file))
             }
         };
         Ok(Box::new(SimFile {
-            world: self.world.clone(),
+            device: self.device.clone(),
             id,
             epoch,
         }))
     }
 
     fn len(&self, file: FileName) -> io::Result<Option<u64>> {
-        let world = self.world.lock();
-        world.alive(self.bound.unwrap_or(world.epoch))?;
-        Ok(world
+        let device = self.device.lock();
+        device.alive(self.bound.unwrap_or(device.epoch))?;
+        Ok(device
             .names
             .get(&self.name(file))
-            .map(|id| world.files[*id].current.len() as u64))
+            .map(|id| device.files[*id].current.len() as u64))
     }
 
     fn allocated(&self, file: FileName) -> io::Result<u64> {
-        let world = self.world.lock();
-        world.alive(self.bound.unwrap_or(world.epoch))?;
-        let id = world.names.get(&self.name(file));
-        Ok(id.map_or(0, |id| world.files[*id].blocks.len() as u64 * BLOCK))
+        let device = self.device.lock();
+        device.alive(self.bound.unwrap_or(device.epoch))?;
+        let id = device.names.get(&self.name(file));
+        Ok(id.map_or(0, |id| device.files[*id].blocks.len() as u64 * BLOCK))
     }
 
     fn rename(&self, from: FileName, to: FileName) -> io::Result<()> {
-        let mut world = self.world.lock();
-        let epoch = self.bound.unwrap_or(world.epoch);
-        world.operate(epoch, Operation::Rename(from, to))?;
-        let Some(id) = world.names.get(&self.name(from)).copied() else {
+        let mut device = self.device.lock();
+        let epoch = self.bound.unwrap_or(device.epoch);
+        device.operate(epoch, Operation::Rename(from, to))?;
+        let Some(id) = device.names.get(&self.name(from)).copied() else {
             return Err(io::ErrorKind::NotFound.into());
         };
-        world.change_names(vec![(self.name(from), None), (self.name(to), Some(id))]);
+        device.change_names(vec![(self.name(from), None), (self.name(to), Some(id))]);
         Ok(())
     }
 
     fn remove(&self, file: FileName) -> io::Result<()> {
-        let mut world = self.world.lock();
-        let epoch = self.bound.unwrap_or(world.epoch);
-        world.operate(epoch, Operation::Remove(file))?;
-        if world.names.contains_key(&self.name(file)) {
-            world.change_names(vec![(self.name(file), None)]);
+        let mut device = self.device.lock();
+        let epoch = self.bound.unwrap_or(device.epoch);
+        device.operate(epoch, Operation::Remove(file))?;
+        if device.names.contains_key(&self.name(file)) {
+            device.change_names(vec![(self.name(file), None)]);
         }
         Ok(())
     }
 
     fn sync_dir(&self) -> io::Result<()> {
-        let mut world = self.world.lock();
-        let epoch = self.bound.unwrap_or(world.epoch);
-        world.operate(epoch, Operation::SyncDir)?;
-        world.syncs += 1;
-        world.pending_names.clear();
-        world.durable_names = world.names.clone();
+        let mut device = self.device.lock();
+        let epoch = self.bound.unwrap_or(device.epoch);
+        device.operate(epoch, Operation::SyncDir)?;
+        device.syncs += 1;
+        device.pending_names.clear();
+        device.durable_names = device.names.clone();
         Ok(())
     }
 
     fn read_small(&self, file: FileName) -> io::Result<Option<Vec<u8>>> {
-        let world = self.world.lock();
-        world.alive(self.bound.unwrap_or(world.epoch))?;
-        Ok(world
+        let device = self.device.lock();
+        device.alive(self.bound.unwrap_or(device.epoch))?;
+        Ok(device
             .names
             .get(&self.name(file))
-            .map(|id| world.files[*id].current.clone()))
+            .map(|id| device.files[*id].current.clone()))
     }
 
     fn write_small_atomically(&self, file: FileName, bytes: &[u8]) -> io::Result<()> {
-        let mut world = self.world.lock();
-        let epoch = self.bound.unwrap_or(world.epoch);
-        world.operate(epoch, Operation::WriteSmall(file))?;
-        world.files.push(FileData::default());
-        let id = world.files.len() - 1;
-        world.write(id, 0, bytes)?;
-        world.operate(epoch, Operation::Sync(id))?;
-        world.syncs += 1;
-        world.files[id].sync();
-        world.operate(epoch, Operation::Replace(file))?;
-        world.change_names(vec![(self.name(file), Some(id))]);
-        drop(world);
+        let mut device = self.device.lock();
+        let epoch = self.bound.unwrap_or(device.epoch);
+        device.operate(epoch, Operation::WriteSmall(file))?;
+        device.files.push(FileData::default());
+        let id = device.files.len() - 1;
+        device.write(id, 0, bytes)?;
+        device.operate(epoch, Operation::Sync(id))?;
+        device.syncs += 1;
+        device.files[id].sync();
+        device.operate(epoch, Operation::Replace(file))?;
+        device.change_names(vec![(self.name(file), Some(id))]);
+        drop(device);
         self.sync_dir()
     }
 
@@ -586,16 +586,16 @@ impl Disk for SimDisk {
     }
 
     fn space(&self) -> io::Result<DiskSpace> {
-        let world = self.world.lock();
+        let device = self.device.lock();
         Ok(DiskSpace {
-            capacity: world.capacity,
-            free: world.capacity.saturating_sub(world.used()),
+            capacity: device.capacity,
+            free: device.capacity.saturating_sub(device.used()),
         })
     }
 }
 
 struct SimFile {
-    world: Arc<Mutex<World>>,
+    device: Arc<Mutex<Device>>,
     id: usize,
     epoch: u64,
 }
@@ -608,25 +608,25 @@ impl fmt::Debug for SimFile {
 
 impl StorageBackend for SimFile {
     fn len(&self) -> io::Result<u64> {
-        let world = self.world.lock();
-        world.alive(self.epoch)?;
-        Ok(world.files[self.id].current.len() as u64)
+        let device = self.device.lock();
+        device.alive(self.epoch)?;
+        Ok(device.files[self.id].current.len() as u64)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let world = self.world.lock();
-        world.alive(self.epoch)?;
+        let device = self.device.lock();
+        device.alive(self.epoch)?;
         let from = offset as usize;
-        let source = world.files[self.id].current.get(from..from + out.len());
+        let source = device.files[self.id].current.get(from..from + out.len());
         out.copy_from_slice(source.ok_or(io::ErrorKind::UnexpectedEof)?);
         Ok(())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut world = self.world.lock();
+        let mut device = self.device.lock();
         let file = self.id;
-        world.operate(self.epoch, Operation::Length { file, len })?;
-        let file = &mut world.files[file];
+        device.operate(self.epoch, Operation::Length { file, len })?;
+        let file = &mut device.files[file];
         file.current.resize(len as usize, 0);
         file.blocks.retain(|block| block * BLOCK < len);
         file.pending.push(Change::Length(len));
@@ -634,19 +634,19 @@ impl StorageBackend for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let mut world = self.world.lock();
-        world.operate(self.epoch, Operation::Sync(self.id))?;
-        world.syncs += 1;
-        if !world.lying {
-            world.files[self.id].sync();
+        let mut device = self.device.lock();
+        device.operate(self.epoch, Operation::Sync(self.id))?;
+        device.syncs += 1;
+        if !device.lying {
+            device.files[self.id].sync();
         }
         Ok(())
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let mut world = self.world.lock();
+        let mut device = self.device.lock();
         let (file, len) = (self.id, data.len());
-        world.operate(self.epoch, Operation::Write { file, offset, len })?;
-        world.write(file, offset, data)
+        device.operate(self.epoch, Operation::Write { file, offset, len })?;
+        device.write(file, offset, data)
     }
 }

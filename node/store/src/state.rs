@@ -27,7 +27,7 @@ use crate::{
     sizes::Sizes,
     tables::{self, OWN, own},
     value_cache::{ValueCache, ValueCacheStats},
-    view::{Measurement, Registry, Standing, StateView, Totals, Views, seq_of},
+    view::{Measurement, Registry, StateMetadata, StateView, Totals, Views, seq_of},
 };
 
 pub(crate) use bulk::write_run;
@@ -131,7 +131,7 @@ pub struct State {
     cache: Arc<ValueCache>,
     registry: Arc<Registry>,
     views: Views,
-    standing: Standing,
+    metadata: StateMetadata,
     durable: Option<LogPosition>,
     measured: Option<Usage>,
     checkpoints: u64,
@@ -166,7 +166,7 @@ impl State {
         let registry = Arc::new(Registry::default());
         let first = StateView::newest(&open, &cache, &registry, None)
             .map_err(|e| OpenError::from_redb(FILE, e))?;
-        let standing = first.standing().clone();
+        let metadata = first.metadata().clone();
         let state = Self {
             disk,
             cache_bytes,
@@ -175,8 +175,8 @@ impl State {
             cache,
             views: Views::new(first, registry.clone()),
             registry,
-            durable: standing.applied,
-            standing,
+            durable: metadata.applied,
+            metadata,
             measured: None,
             checkpoints: 0,
             synced: true,
@@ -192,7 +192,7 @@ impl State {
 
     /// Position of the last applied entry.
     pub fn applied(&self) -> Option<LogPosition> {
-        self.standing.applied
+        self.metadata.applied
     }
 
     /// Position up to which the state is durable.
@@ -242,11 +242,11 @@ impl State {
     pub fn buffer(&mut self, position: LogPosition, payload: &Payload) -> Result<Applied, Fatal> {
         self.usable()?;
         assert!(
-            self.standing
+            self.metadata
                 .applied
                 .is_none_or(|last| position.index > last.index),
             "entry {position} after {:?}",
-            self.standing.applied
+            self.metadata.applied
         );
         let patch = Patch::merged(payload.patches());
         let bytes = match payload {
@@ -264,11 +264,11 @@ impl State {
         if let Payload::Membership(bytes) = payload {
             self.buffer.membership = Some((position, bytes.clone()));
         }
-        self.standing.advance(position, payload);
+        self.metadata.advance(position, payload);
         let membership = self.buffer.membership.clone();
         self.views.publish(
             self.view()
-                .with_patches([patch], &self.standing, membership),
+                .with_patches([patch], &self.metadata, membership),
         );
         Ok(Applied {
             position,
@@ -340,7 +340,7 @@ impl State {
             held_views: self.views.held(),
             ..StateStats::default()
         }
-        .with_totals(self.standing.totals)
+        .with_totals(self.metadata.totals)
     }
 
     /// Closes the current file and opens the one that was renamed over it.
@@ -353,8 +353,8 @@ impl State {
         self.buffer = Buffer::default();
         let view = self.committed_view("opening an installed snapshot", None)?;
         self.views.publish(view);
-        self.standing = self.views.newest().standing().clone();
-        self.durable = self.standing.applied;
+        self.metadata = self.views.newest().metadata().clone();
+        self.durable = self.metadata.applied;
         self.measured = None;
         self.synced = true;
         Ok(Checkpointed(self.durable))
@@ -376,11 +376,14 @@ pub(crate) fn make_tables(txn: &WriteTransaction) -> Result<(), redb::Error> {
     for space in Space::ALL {
         txn.open_table(tables::of_space(space))?;
     }
-    put_standing(txn, &Standing::default())
+    put_metadata(txn, &StateMetadata::default())
 }
 
-pub(crate) fn put_standing(txn: &WriteTransaction, standing: &Standing) -> Result<(), redb::Error> {
-    let bytes = postcard::to_stdvec(standing)
+pub(crate) fn put_metadata(
+    txn: &WriteTransaction,
+    metadata: &StateMetadata,
+) -> Result<(), redb::Error> {
+    let bytes = postcard::to_stdvec(metadata)
         .map_err(|e| redb::Error::Corrupted(format!("cannot encode the state metadata: {e}")))?;
     txn.open_table(OWN)?.insert(own::STANDING, &bytes[..])?;
     Ok(())

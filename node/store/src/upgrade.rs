@@ -10,16 +10,16 @@ use crate::{
     record::LogPosition,
     state,
     tables::{self, FIRST_FORMAT, FORMAT, OWN, own},
-    view::{Standing, Totals},
+    view::{StateMetadata, Totals},
 };
 
 /// Spaces of format 1.
 const OLD_SPACES: usize = 6;
 
-/// [`Standing`] of format 1.
+/// [`StateMetadata`] of format 1.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(serde::Serialize))]
-struct OldStanding {
+struct OldMetadata {
     applied: Option<LogPosition>,
     revision: u64,
     checksum: u128,
@@ -29,8 +29,8 @@ struct OldStanding {
     images: u64,
 }
 
-impl From<OldStanding> for Standing {
-    fn from(old: OldStanding) -> Self {
+impl From<OldMetadata> for StateMetadata {
+    fn from(old: OldMetadata) -> Self {
         let mut totals = Totals {
             checksum: old.checksum,
             ..Totals::default()
@@ -67,11 +67,11 @@ fn carry_over(txn: &WriteTransaction) -> Result<(), redb::Error> {
         txn.open_table(tables::of_space(space))?;
     }
     let old = match txn.open_table(OWN)?.get(own::STANDING)? {
-        Some(raw) => postcard::from_bytes::<OldStanding>(raw.value())
+        Some(raw) => postcard::from_bytes::<OldMetadata>(raw.value())
             .map_err(|_| redb::Error::Corrupted("the state metadata is damaged".into()))?,
         None => return Ok(()),
     };
-    state::put_standing(txn, &old.into())
+    state::put_metadata(txn, &old.into())
 }
 
 #[cfg(test)]
@@ -88,7 +88,7 @@ mod tests {
             index: 70_000,
             ..LogPosition::default()
         };
-        let old = OldStanding {
+        let old = OldMetadata {
             applied: Some(position),
             revision: 900,
             checksum: 1 << 100,
@@ -116,9 +116,9 @@ mod tests {
         }
         let table = txn.open_table(OWN).unwrap();
         let raw = table.get(own::STANDING).unwrap().unwrap();
-        let standing: Standing = postcard::from_bytes(raw.value()).unwrap();
-        assert_eq!(standing, Standing::from(old));
-        assert_eq!(standing.totals.records, [1, 2, 3, 4, 5, 6, 0, 0]);
+        let metadata: StateMetadata = postcard::from_bytes(raw.value()).unwrap();
+        assert_eq!(metadata, StateMetadata::from(old));
+        assert_eq!(metadata.totals.records, [1, 2, 3, 4, 5, 6, 0, 0]);
         let format = table.get(own::FORMAT).unwrap().unwrap();
         assert_eq!(format.value(), FORMAT.to_be_bytes());
         drop((table, txn));
@@ -126,7 +126,7 @@ mod tests {
         let txn = db.begin_read().unwrap();
         let table = txn.open_table(OWN).unwrap();
         let raw = table.get(own::STANDING).unwrap().unwrap();
-        let kept: Standing = postcard::from_bytes(raw.value()).unwrap();
-        assert_eq!(kept, standing);
+        let kept: StateMetadata = postcard::from_bytes(raw.value()).unwrap();
+        assert_eq!(kept, metadata);
     }
 }

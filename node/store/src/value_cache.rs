@@ -54,8 +54,13 @@ pub(crate) struct ValueCache {
     misses: AtomicU64,
 }
 
-type Entries =
-    Cache<CacheKey, Held, Weight, BuildHasherDefault<Xxh3Hasher>, DefaultLifecycle<CacheKey, Held>>;
+type Entries = Cache<
+    CacheKey,
+    CachedValue,
+    Weight,
+    BuildHasherDefault<Xxh3Hasher>,
+    DefaultLifecycle<CacheKey, CachedValue>,
+>;
 
 impl ValueCache {
     /// Holds at most `capacity` bytes; none for 0.
@@ -138,7 +143,7 @@ impl ValueCache {
         if stamps[slot] > seq {
             return;
         }
-        let mut held = Held {
+        let mut held = CachedValue {
             value: value.cloned(),
             from: seq,
         };
@@ -234,7 +239,7 @@ impl Equivalent<CacheKey> for KeyRef<'_> {
 }
 
 #[derive(Clone)]
-struct Held {
+struct CachedValue {
     value: Option<Bytes>,
     from: u64,
 }
@@ -242,8 +247,8 @@ struct Held {
 #[derive(Clone)]
 struct Weight;
 
-impl Weighter<CacheKey, Held> for Weight {
-    fn weight(&self, key: &CacheKey, held: &Held) -> u64 {
+impl Weighter<CacheKey, CachedValue> for Weight {
+    fn weight(&self, key: &CacheKey, held: &CachedValue) -> u64 {
         (key.key.len() + held.value.as_ref().map_or(0, Bytes::len)) as u64 + OVERHEAD_BYTES
     }
 }

@@ -36,7 +36,7 @@ pub use partitions::Measurement;
 
 /// The state file's metadata, updated in the same transaction as its contents.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(crate) struct Standing {
+pub(crate) struct StateMetadata {
     pub(crate) applied: Option<LogPosition>,
     /// Highest revision of an applied entry.
     pub(crate) revision: u64,
@@ -47,7 +47,7 @@ pub(crate) struct Standing {
     pub(crate) images: u64,
 }
 
-impl Standing {
+impl StateMetadata {
     pub(crate) fn advance(&mut self, position: LogPosition, payload: &Payload) {
         self.applied = Some(position);
         if let Payload::Entry(entry) = payload {
@@ -125,7 +125,7 @@ pub struct StateView {
     buffered: Layers,
     filter: Filter,
     /// Its totals exclude the buffered writes.
-    standing: Standing,
+    metadata: StateMetadata,
     totals: OnceLock<Totals>,
     /// They exclude the buffered writes too.
     sizes: Arc<Sizes>,
@@ -146,11 +146,11 @@ impl StateView {
         let txn = open.db.begin_read()?;
         let own = txn.open_table(OWN)?;
         let damaged = |what: &str| redb::Error::Corrupted(format!("the {what} is damaged"));
-        let standing: Standing = match own.get(own::STANDING)? {
+        let metadata: StateMetadata = match own.get(own::STANDING)? {
             Some(raw) => {
                 postcard::from_bytes(raw.value()).map_err(|_| damaged("state metadata"))?
             }
-            None => Standing::default(),
+            None => StateMetadata::default(),
         };
         let membership = match own.get(own::MEMBERSHIP)? {
             Some(raw) => {
@@ -167,7 +167,7 @@ impl StateView {
                     open.damage.record(&String::from_utf8_lossy(why.value()));
                     open.damage.set_saved();
                 }
-                match damage::contain(|| Sizes::load(&txn, standing.totals.checksum)) {
+                match damage::contain(|| Sizes::load(&txn, metadata.totals.checksum)) {
                     Err(error) if open.damage.record_error(&error) => Arc::new(Sizes::unmeasured()),
                     loaded => Arc::new(loaded?),
                 }
@@ -178,9 +178,9 @@ impl StateView {
             stored: Arc::new(Stored::open(&txn, Some(open))?),
             buffered: Layers::default(),
             filter: Filter::default(),
-            seq: seq_of(standing.applied),
-            totals: standing.totals.into(),
-            standing,
+            seq: seq_of(metadata.applied),
+            totals: metadata.totals.into(),
+            metadata,
             membership,
             cache: cache.clone(),
             ticket: registry.enter(),
@@ -190,7 +190,7 @@ impl StateView {
     /// The state in a file that is not installed, and so has no metadata of its own.
     pub(crate) fn uninstalled(
         stored: Stored,
-        standing: Standing,
+        metadata: StateMetadata,
         membership: Option<(LogPosition, Bytes)>,
     ) -> Self {
         Self {
@@ -198,9 +198,9 @@ impl StateView {
             stored: Arc::new(stored),
             buffered: Layers::default(),
             filter: Filter::default(),
-            seq: seq_of(standing.applied),
-            totals: standing.totals.into(),
-            standing,
+            seq: seq_of(metadata.applied),
+            totals: metadata.totals.into(),
+            metadata,
             membership,
             cache: Arc::new(ValueCache::new(1 << 16)),
             ticket: Arc::new(Registry::default()).enter(),
@@ -211,7 +211,7 @@ impl StateView {
     pub(crate) fn with_patches(
         &self,
         patches: impl IntoIterator<Item = Arc<Patch>>,
-        standing: &Standing,
+        metadata: &StateMetadata,
         membership: Option<(LogPosition, Bytes)>,
     ) -> Self {
         let (mut buffered, mut filter) = (self.buffered.clone(), self.filter.clone());
@@ -223,11 +223,11 @@ impl StateView {
             stored: self.stored.clone(),
             buffered,
             filter,
-            standing: standing.clone(),
+            metadata: metadata.clone(),
             totals: OnceLock::new(),
             sizes: self.sizes.clone(),
             membership: membership.or_else(|| self.membership.clone()),
-            seq: seq_of(standing.applied),
+            seq: seq_of(metadata.applied),
             cache: self.cache.clone(),
             ticket: self.ticket.registry.enter(),
         }
@@ -244,11 +244,11 @@ impl StateView {
 
     /// Position of the last applied entry; absent for an empty state.
     pub fn applied(&self) -> Option<LogPosition> {
-        self.standing.applied
+        self.metadata.applied
     }
     /// Highest revision of an applied entry.
     pub fn revision(&self) -> Revision {
-        Revision(self.standing.revision)
+        Revision(self.metadata.revision)
     }
     /// The last applied configuration, encoded by the consensus module.
     pub fn membership(&self) -> Option<Bytes> {
@@ -264,7 +264,7 @@ impl StateView {
     }
     /// Like [`Self::try_totals`], but falls back to [`Self::committed_totals`] if the disk fails.
     pub fn totals(&self) -> &Totals {
-        self.try_totals().unwrap_or(&self.standing.totals)
+        self.try_totals().unwrap_or(&self.metadata.totals)
     }
     /// Sums over all records. The first call looks up every key in the write buffer.
     ///
@@ -274,7 +274,7 @@ impl StateView {
         if let Some(totals) = self.totals.get() {
             return Ok(totals);
         }
-        let mut totals = self.standing.totals;
+        let mut totals = self.metadata.totals;
         for Write { space, key, value } in last_writes(self.buffered()) {
             if let Some(before) = self.stored.get(*space, key)? {
                 totals.subtract(*space, key, &before);
@@ -287,22 +287,22 @@ impl StateView {
     }
     /// The sums without the write buffer: an estimate that reads nothing.
     pub fn committed_totals(&self) -> &Totals {
-        &self.standing.totals
+        &self.metadata.totals
     }
     /// The number of snapshots that the directory has received.
     pub fn images_received(&self) -> u64 {
-        self.standing.images
+        self.metadata.images
     }
     /// The position of the snapshot that this file was created from, if any.
     pub fn installed(&self) -> Option<LogPosition> {
-        self.standing.installed
+        self.metadata.installed
     }
 
     /// The file's format; `None` while it is empty and can take either.
     pub fn storage_format(&self) -> Option<StorageFormat> {
         match self.stored.block_bytes {
             Some(_) => Some(StorageFormat::Dense),
-            None => (!dense::is_undecided(&self.standing.totals)).then_some(StorageFormat::Plain),
+            None => (!dense::is_undecided(&self.metadata.totals)).then_some(StorageFormat::Plain),
         }
     }
     /// Whether each page is verified when it is read.
@@ -322,7 +322,7 @@ impl StateView {
     }
     /// The size of the committed keys and values in the file's encoding.
     pub fn encoded_bytes(&self) -> u64 {
-        let totals = &self.standing.totals;
+        let totals = &self.metadata.totals;
         let Some(blocks) = self.stored.block_bytes else {
             return totals.stored_bytes();
         };
@@ -336,12 +336,12 @@ impl StateView {
     pub(crate) fn with_cache(&self, cache: Arc<ValueCache>) -> Self {
         Self {
             cache,
-            ..self.with_patches([], &self.standing, None)
+            ..self.with_patches([], &self.metadata, None)
         }
     }
 
-    pub(crate) fn standing(&self) -> &Standing {
-        &self.standing
+    pub(crate) fn metadata(&self) -> &StateMetadata {
+        &self.metadata
     }
     pub(crate) fn buffered(&self) -> &[Arc<Patch>] {
         self.buffered.patches()

@@ -52,9 +52,9 @@ pub fn scrub(state: &State) -> ScrubProgress {
 }
 
 /// A seeded generator, so that failures are reproducible.
-pub struct Chance(pub u64);
+pub struct SeededRng(pub u64);
 
-impl Chance {
+impl SeededRng {
     pub fn next(&mut self) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -104,34 +104,30 @@ pub fn padded(term: u64, index: u64, bytes: usize) -> LogRecord {
 /// The committed record at `index`: a blank entry, a configuration, or patches over a few hundred
 /// keys with deletions and occasional large values.
 pub fn committed(index: u64) -> LogRecord {
-    let mut chance = Chance(index * 2 + 1);
-    chance.next();
-    let payload = match chance.below(10) {
+    let mut rng = SeededRng(index * 2 + 1);
+    rng.next();
+    let payload = match rng.below(10) {
         0 => Payload::Blank,
         1 => Payload::Membership(Bytes::from(format!("members at {index}"))),
         _ => {
-            let patches = 1 + chance.below(3);
-            let patches = (0..patches).map(|_| random_patch(&mut chance)).collect();
+            let patches = 1 + rng.below(3);
+            let patches = (0..patches).map(|_| random_patch(&mut rng)).collect();
             entry(index, patches)
         }
     };
     record(10 + index / 20, index, payload)
 }
 
-fn random_patch(chance: &mut Chance) -> PatchBuilder {
+fn random_patch(rng: &mut SeededRng) -> PatchBuilder {
     let mut patch = PatchBuilder::new();
-    for _ in 0..1 + chance.below(8) {
-        let space = Space::ALL[chance.below(6) as usize];
-        let key = chance.below(300).to_be_bytes().to_vec();
-        if chance.below(5) == 0 {
+    for _ in 0..1 + rng.below(8) {
+        let space = Space::ALL[rng.below(6) as usize];
+        let key = rng.below(300).to_be_bytes().to_vec();
+        if rng.below(5) == 0 {
             patch.delete(space, key);
         } else {
-            let size = if chance.below(40) == 0 { 60_000 } else { 120 };
-            patch.put(
-                space,
-                key,
-                vec![chance.next() as u8; chance.below(size) as usize],
-            );
+            let size = if rng.below(40) == 0 { 60_000 } else { 120 };
+            patch.put(space, key, vec![rng.next() as u8; rng.below(size) as usize]);
         }
     }
     patch

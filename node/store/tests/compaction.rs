@@ -6,7 +6,7 @@ use flower_api::capacity::StorageFormat::{Dense, Plain};
 use flower_engine::{PatchBuilder, Space, View};
 use flower_store::{Disk, OpenDir, SimDisk, sim_disk::Fault};
 
-use crate::common::{Chance, entry, open_dir, record};
+use crate::common::{SeededRng, entry, open_dir, record};
 
 /// A directory in which nine of every ten rows were deleted, with a compaction scheduled.
 fn sparse(disk: &Arc<dyn Disk>, rows: u32) -> OpenDir {
@@ -113,12 +113,12 @@ fn a_conversion_in_either_direction_survives_a_power_cut_at_any_step() {
 fn a_dense_file_is_smaller_than_its_records_even_with_random_text() {
     let sim = SimDisk::new(1);
     let disk = |format| Arc::new(sim.with_storage_format(format)) as Arc<dyn Disk>;
-    let (mut open, mut fill, mut chance) = (open_dir(&disk(None)), PatchBuilder::new(), Chance(7));
+    let (mut open, mut fill, mut rng) = (open_dir(&disk(None)), PatchBuilder::new(), SeededRng(7));
     let key = |row: u32| format!("_\0accounts\0{row:016}\0r").into_bytes();
     let mut values = Vec::new();
     for row in 0..20_000 {
         let text: String = (0..84)
-            .map(|_| char::from(b'#' + chance.below(56) as u8))
+            .map(|_| char::from(b'#' + rng.below(56) as u8))
             .collect();
         values.push(format!(
             r#"{{"account":{row},"balance":0,"filler":"{text}"}}"#

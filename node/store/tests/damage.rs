@@ -5,11 +5,11 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 use flower_api::capacity::StorageFormat::{Dense, Plain};
 use flower_engine::{Direction, PatchBuilder, Space, View, key::meta};
 use flower_store::{
-    DataDir, Disk, FileName, ImageReader, OpenDir, Opened, ScrubProgress, SimDisk, Verified,
+    DataDir, Disk, FileName, OpenDir, Opened, ScrubProgress, SimDisk, SnapshotReader, Verified,
     is_damage, sim_disk::Fault,
 };
 
-use crate::common::{Chance, MEMBER, entry, open_dir, record, scrub, settings};
+use crate::common::{MEMBER, SeededRng, entry, open_dir, record, scrub, settings};
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -32,14 +32,14 @@ fn checkpoint(open: &mut OpenDir) {
 
 /// Writes or deletes these rows.
 fn write(open: &mut OpenDir, model: &mut Model, rows: impl Iterator<Item = u64>, seed: u64) {
-    let (mut patch, mut chance) = (PatchBuilder::new(), Chance(seed));
+    let (mut patch, mut rng) = (PatchBuilder::new(), SeededRng(seed));
     for row in rows {
         let key = format!("row {row:05}").into_bytes();
-        if seed > 1 && chance.below(5) == 0 {
+        if seed > 1 && rng.below(5) == 0 {
             model.remove(&key);
             patch.delete(Space::Data, key);
         } else {
-            let value: Vec<u8> = (0..12).flat_map(|_| chance.next().to_be_bytes()).collect();
+            let value: Vec<u8> = (0..12).flat_map(|_| rng.next().to_be_bytes()).collect();
             model.insert(key.clone(), value.clone());
             patch.put(Space::Data, key, value);
         }
@@ -98,11 +98,11 @@ fn read_all(view: &dyn View, model: &Model) -> (usize, usize) {
 }
 
 /// The directory after a flip in the given page, if it still opens.
-fn flipped(original: &SimDisk, page: u64, chance: &mut Chance) -> (SimDisk, Option<OpenDir>) {
+fn flipped(original: &SimDisk, page: u64, rng: &mut SeededRng) -> (SimDisk, Option<OpenDir>) {
     let sim = original.copy();
     // The start of a page holds its structure.
-    let bytes = [64, 4096][chance.below(2) as usize];
-    sim.flip(FileName::State, page * 4096 * 8 + chance.below(bytes * 8));
+    let bytes = [64, 4096][rng.below(2) as usize];
+    sim.flip(FileName::State, page * 4096 * 8 + rng.below(bytes * 8));
     match DataDir::open(disk(&sim), &settings(), MEMBER).unwrap() {
         Opened::Fresh(open) | Opened::Member(open) => (sim, Some(open)),
         Opened::Broken { .. } => (sim, None),
@@ -123,9 +123,9 @@ fn with_checksums_a_flip_in_any_page_is_never_read_and_stops_no_write() {
         let original = SimDisk::new(1).with_storage_format(Some(format));
         let original = original.with_storage_checksums(Some(true));
         let (_, before) = filled(&original, b"1");
-        let (mut chance, mut damaged, mut partial, mut broken) = (Chance(7), 0, 0, 0);
+        let (mut rng, mut damaged, mut partial, mut broken) = (SeededRng(7), 0, 0, 0);
         for page in pages(&original) {
-            let (sim, Some(mut open)) = flipped(&original, page, &mut chance) else {
+            let (sim, Some(mut open)) = flipped(&original, page, &mut rng) else {
                 broken += 1;
                 continue;
             };
@@ -165,9 +165,9 @@ fn without_checksums_a_scrub_and_a_snapshot_find_every_flip_that_matters() {
     for format in [Dense, Plain] {
         let original = SimDisk::new(1).with_storage_format(Some(format));
         let (_, model) = filled(&original, b"1");
-        let (mut chance, mut silent) = (Chance(9), 0);
+        let (mut rng, mut silent) = (SeededRng(9), 0);
         for page in pages(&original) {
-            let (sim, Some(open)) = flipped(&original, page, &mut chance) else {
+            let (sim, Some(open)) = flipped(&original, page, &mut rng) else {
                 continue;
             };
             let verdict = scrub(&open.state);
@@ -181,7 +181,7 @@ fn without_checksums_a_scrub_and_a_snapshot_find_every_flip_that_matters() {
             let view = open_dir(&disk(&sim)).state.view();
             let scanned = scan(&*view, Bound::Unbounded, Direction::Forward);
             let is_whole = scanned == Some(model.clone().into_iter().collect());
-            let frames: Result<Vec<_>, _> = ImageReader::new(view.clone()).collect();
+            let frames: Result<Vec<_>, _> = SnapshotReader::new(view.clone()).collect();
             assert!(
                 is_whole || (frames.is_err() && view.damage().is_some()),
                 "page {page}"
@@ -210,13 +210,13 @@ fn a_scrub_sees_past_the_page_cache() {
 fn a_scrub_passes_while_entries_are_committed_and_checkpointed() {
     let sim = SimDisk::new(1);
     let (mut open, mut model) = filled(&sim, meta::DENSE_WITH_CHECKSUMS);
-    let (mut chance, mut passed) = (Chance(3), 0);
+    let (mut rng, mut passed) = (SeededRng(3), 0);
     for round in 2..60 {
-        for _ in 0..chance.below(3) {
-            let rows = (chance.below(9)..9_000).step_by(3 + chance.below(9) as usize);
+        for _ in 0..rng.below(3) {
+            let rows = (rng.below(9)..9_000).step_by(3 + rng.below(9) as usize);
             write(&mut open, &mut model, rows, round);
         }
-        if chance.below(3) == 0 {
+        if rng.below(3) == 0 {
             checkpoint(&mut open);
         }
         let progress = open.state.scrub_step().run(false).unwrap();
@@ -257,7 +257,7 @@ fn only_a_new_group_or_a_setting_gives_a_file_checksums() {
         let other = with(SimDisk::new(2));
         let mut follower = open_dir(&disk(&other));
         let mut stage = flower_store::Receiving::start(disk(&other), 1 << 20).unwrap();
-        for frame in ImageReader::new(open.state.view()) {
+        for frame in SnapshotReader::new(open.state.view()) {
             match stage.accept(&frame.unwrap()).unwrap() {
                 flower_store::Received::More(more) => stage = *more,
                 flower_store::Received::Whole(whole) => {

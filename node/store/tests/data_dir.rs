@@ -243,12 +243,12 @@ fn a_damaged_file_never_causes_an_uncaught_panic() {
     let mut outcomes = [0; 2];
     for seed in 0..120_u64 {
         let (sim, disk) = filled();
-        let mut chance = common::Chance(seed + 1);
-        let file = [FileName::Log, FileName::State][chance.below(2) as usize];
+        let mut rng = common::SeededRng(seed + 1);
+        let file = [FileName::Log, FileName::State][rng.below(2) as usize];
         let mut bytes = sim.contents(file).unwrap();
-        for _ in 0..1 + chance.below(200) {
-            let at = chance.below(bytes.len() as u64) as usize;
-            bytes[at] ^= chance.next() as u8;
+        for _ in 0..1 + rng.below(200) {
+            let at = rng.below(bytes.len() as u64) as usize;
+            bytes[at] ^= rng.next() as u8;
         }
         sim.overwrite(file, bytes);
         let opened = open(&disk);

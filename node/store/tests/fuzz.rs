@@ -10,16 +10,16 @@ use flower_api::capacity::StorageFormat;
 use flower_api::{ClusterId, MemberId, report::Recovery};
 use flower_engine::{Entry, entry::BadEntry};
 use flower_store::{
-    Accepted, BadRecord, DataDir, Disk, FileName, ImageError, ImageReader, LogRecord, OpenError,
-    Opened, Payload, Received, Receiving, SimDisk,
-    fuzz::{Depth, Dice, another_leaf, fuzz, json_depth},
+    Accepted, BadRecord, DataDir, Disk, FileName, LogRecord, OpenError, Opened, Payload, Received,
+    Receiving, SimDisk, SnapshotError, SnapshotReader,
+    fuzz::{Depth, SeededRng, another_leaf, fuzz, json_depth},
 };
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::common::{MEMBER, at, committed, open_dir, settings};
 
 const COUNT: u32 = 6_000;
-const IMAGES: u32 = 300;
+const SNAPSHOTS: u32 = 300;
 /// Few iterations, because each one opens a directory.
 const IDENTITIES: u32 = 300;
 
@@ -108,8 +108,8 @@ fn receive(frames: &[Vec<u8>], format: Option<StorageFormat>) -> Result<bool, St
         match receiving.accept(frame) {
             Ok(Received::More(more)) => receiving = *more,
             Ok(Received::Whole(_)) => return Ok(true),
-            Err(ImageError::Refused(why)) => return Err(why),
-            Err(ImageError::Fatal(fatal)) => {
+            Err(SnapshotError::Refused(why)) => return Err(why),
+            Err(SnapshotError::Fatal(fatal)) => {
                 panic!("bad bytes are no failure of the disk: {fatal}")
             }
         }
@@ -139,31 +139,31 @@ fn damage_snapshots(format: Option<StorageFormat>) {
             state.checkpoint(log.flush().unwrap()).unwrap();
         }
     }
-    let frames: Vec<Vec<u8>> = ImageReader::with_blocks(state.view())
+    let frames: Vec<Vec<u8>> = SnapshotReader::with_blocks(state.view())
         .map(|frame| frame.unwrap().to_vec())
         .collect();
     assert_eq!(receive(&frames, format), Ok(true));
-    let mut dice = Dice::new(3);
+    let mut rng = SeededRng::new(3);
     // Count only runs with a damaged frame. Reordered, missing and extra frames fail the first
     // check.
     let (mut damaged, mut deep) = (0, 0);
-    for _ in 0..IMAGES {
+    for _ in 0..SNAPSHOTS {
         let mut sent = frames.clone();
-        let how = dice.below(8);
+        let how = rng.below(8);
         match how {
             0 => {
-                let (a, b) = (dice.below(sent.len()), dice.below(sent.len()));
+                let (a, b) = (rng.below(sent.len()), rng.below(sent.len()));
                 sent.swap(a, b);
             }
             1 => {
-                sent.remove(dice.below(frames.len()));
+                sent.remove(rng.below(frames.len()));
             }
-            2 => sent.insert(dice.below(frames.len()), dice.bytes()),
+            2 => sent.insert(rng.below(frames.len()), rng.bytes()),
             _ => {
-                let which = dice.below(sent.len());
+                let which = rng.below(sent.len());
                 let mut frame = std::mem::take(&mut sent[which]);
-                dice.damage(&mut frame, &frames);
-                if dice.below(3) > 0 {
+                rng.damage(&mut frame, &frames);
+                if rng.below(3) > 0 {
                     seal(&mut frame);
                 }
                 sent[which] = frame;
@@ -185,7 +185,7 @@ fn damage_snapshots(format: Option<StorageFormat>) {
         }
     }
     assert!(
-        damaged > IMAGES / 2 && deep * 10 >= damaged,
+        damaged > SNAPSHOTS / 2 && deep * 10 >= damaged,
         "{deep} of {damaged}"
     );
 }

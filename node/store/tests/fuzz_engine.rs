@@ -141,7 +141,7 @@ fn stored_deployments() {
 }
 
 #[test]
-fn marks_of_deployments_builds_and_imports() {
+fn marks_of_deployments_backfills_and_imports() {
     let (view, _) = database();
     let active = view.get(Space::Meta, meta::ACTIVE).unwrap().unwrap();
     let tally = fuzz(

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flower_store::{Disk, FileName, Log, LogRecord, SimDisk};
 use redb::ReadableDatabase;
 
-use crate::common::{Chance, open_log, padded};
+use crate::common::{SeededRng, open_log, padded};
 
 const TAIL: u64 = 32 << 10;
 
@@ -96,8 +96,8 @@ fn a_missing_journal_is_an_error() {
 
 #[test]
 fn damage_before_the_last_frame_is_an_error() {
-    let mut chance = Chance(7);
-    for at in (0..16).chain((0..50).map(|_| chance.below(1_000) as usize)) {
+    let mut rng = SeededRng(7);
+    for at in (0..16).chain((0..50).map(|_| rng.below(1_000) as usize)) {
         let (sim, disk, log) = journaled(10);
         drop(log);
         let mut bytes = sim.contents(FileName::Journal).unwrap();

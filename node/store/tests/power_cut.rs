@@ -6,11 +6,11 @@ use std::{collections::BTreeMap, process::Command, sync::Arc};
 use bytes::Bytes;
 use flower_api::capacity::StorageFormat;
 use flower_store::{
-    Bounds, DirSettings, Disk, Fatal, FileName, ImageReader, LogPosition, LogRecord, OpenDir,
-    Received, Receiving, ScrubProgress, SimDisk, StateView, Totals, sim_disk::Fault,
+    Bounds, DirSettings, Disk, Fatal, FileName, LogPosition, LogRecord, OpenDir, Received,
+    Receiving, ScrubProgress, SimDisk, SnapshotReader, StateView, Totals, sim_disk::Fault,
 };
 
-use crate::common::{Chance, committed, open_dir_with, open_state, padded, scrub, settings};
+use crate::common::{SeededRng, committed, open_dir_with, open_state, padded, scrub, settings};
 
 const ENTRIES: u64 = 480;
 /// Power cuts per disk.
@@ -27,11 +27,11 @@ const FIRST_SEED: &str = "FLOWER_POWER_CUTS_FIRST_SEED";
 const KEEP: &str = "FLOWER_POWER_CUTS_KEEP";
 
 /// The group's committed history, as the views of a state that applied it without faults.
-struct Truth {
+struct CommittedHistory {
     views: Vec<Arc<StateView>>,
 }
 
-impl Truth {
+impl CommittedHistory {
     fn new() -> Self {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(0));
         let mut state = open_state(&disk);
@@ -52,7 +52,7 @@ impl Truth {
 
 /// Counts of rare cases that a campaign must reach to be meaningful.
 #[derive(Debug, Default, Clone, Copy)]
-struct Reached {
+struct Coverage {
     lost_flush: u32,
     unacknowledged_flush: u32,
     unacknowledged_checkpoint: u32,
@@ -64,7 +64,7 @@ struct Reached {
 
 /// The operation that a power cut interrupted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Doing {
+enum Operation {
     /// No disk operation. Only data held in memory is lost.
     Nothing,
     Flush,
@@ -77,21 +77,23 @@ enum Doing {
 /// The campaign's report: power cuts by interrupted operation, and their outcomes.
 #[derive(Debug, Default)]
 struct Cuts {
-    by: BTreeMap<Doing, u64>,
-    reached: Reached,
+    by: BTreeMap<Operation, u64>,
+    reached: Coverage,
     steps: u64,
 }
 
 impl Cuts {
-    fn of(&self, doing: Doing) -> u64 {
-        self.by.get(&doing).copied().unwrap_or(0)
+    fn of(&self, operation: Operation) -> u64 {
+        self.by.get(&operation).copied().unwrap_or(0)
     }
 
     /// The failure counts are always zero, because any loss, inconsistency or failure to open ends
     /// the campaign.
     fn json(&self) -> String {
         let by = self.by.iter();
-        let by: Vec<_> = by.map(|(doing, n)| format!("\"{doing:?}\": {n}")).collect();
+        let by: Vec<_> = by
+            .map(|(operation, n)| format!("\"{operation:?}\": {n}"))
+            .collect();
         format!(
             "{{\"commit\": \"{}\", \"cuts\": {}, \"steps\": {}, \"by\": {{{}}}, \"lost\": 0, \
              \"inconsistent\": 0, \"notOpened\": 0}}",
@@ -134,8 +136,8 @@ fn content(open: &OpenDir) -> Result<LogContent, Fatal> {
 /// The period between two power cuts, with the states that reopening may find.
 struct Life<'a> {
     open: OpenDir,
-    truth: &'a Truth,
-    chance: Chance,
+    truth: &'a CommittedHistory,
+    rng: SeededRng,
     /// The log as of the last flush, and as an interrupted flush may have left it.
     log: Vec<LogContent>,
     /// The same for checkpoints and snapshot installs.
@@ -144,23 +146,23 @@ struct Life<'a> {
     /// from an older leader.
     good: u64,
     votes: u64,
-    doing: Doing,
+    operation: Operation,
 }
 
 impl<'a> Life<'a> {
-    fn new(open: OpenDir, truth: &'a Truth, seed: u64) -> Self {
+    fn new(open: OpenDir, truth: &'a CommittedHistory, seed: u64) -> Self {
         let log = vec![content(&open).unwrap()];
         let applied = vec![open.state.applied()];
         let good = open.log.reader().bounds().last.map_or(0, |p| p.index + 1);
         let mut life = Self {
             open,
             truth,
-            chance: Chance(seed.wrapping_mul(2) | 1),
+            rng: SeededRng(seed.wrapping_mul(2) | 1),
             log,
             applied,
             good,
             votes: 0,
-            doing: Doing::Nothing,
+            operation: Operation::Nothing,
         };
         life.good = life.good_length();
         life
@@ -182,8 +184,8 @@ impl<'a> Life<'a> {
     }
 
     fn step(&mut self) -> Result<(), Fatal> {
-        self.doing = Doing::Nothing;
-        match self.chance.below(21) {
+        self.operation = Operation::Nothing;
+        match self.rng.below(21) {
             0..=5 => self.append(),
             6..=8 => self.flush(),
             9..=13 => self.apply(),
@@ -191,14 +193,14 @@ impl<'a> Life<'a> {
             15 => self.truncate_junk(),
             16 => self.checkpoint(true),
             17..=19 => self.purge(),
-            _ if self.chance.below(4) == 0 => self.install(),
+            _ if self.rng.below(4) == 0 => self.install(),
             _ => self.vote(),
         }
     }
 
     fn append(&mut self) -> Result<(), Fatal> {
         self.truncate_junk()?;
-        let upto = (self.good + 1 + self.chance.below(4)).min(ENTRIES);
+        let upto = (self.good + 1 + self.rng.below(4)).min(ENTRIES);
         self.open.log.append((self.good..upto).map(committed));
         self.good = self.good.max(upto);
         Ok(())
@@ -218,11 +220,11 @@ impl<'a> Life<'a> {
     }
 
     fn flush(&mut self) -> Result<(), Fatal> {
-        self.flush_as(Doing::Flush)
+        self.flush_as(Operation::Flush)
     }
 
-    fn flush_as(&mut self, doing: Doing) -> Result<(), Fatal> {
-        self.doing = doing;
+    fn flush_as(&mut self, operation: Operation) -> Result<(), Fatal> {
+        self.operation = operation;
         self.log.push(content(&self.open)?);
         self.open.log.flush()?;
         // The flush succeeded, even if reading it back fails.
@@ -231,12 +233,12 @@ impl<'a> Life<'a> {
     }
 
     fn apply(&mut self) -> Result<(), Fatal> {
-        self.doing = Doing::Apply;
+        self.operation = Operation::Apply;
         // A quorum has committed these entries, so the local log need not be flushed.
         let from = self.next_applied();
-        let mut upto = (from + self.chance.below(6)).min(self.good);
+        let mut upto = (from + self.rng.below(6)).min(self.good);
         // Only a long run of entries fills the write buffer, whose commit touches the disk.
-        if self.chance.below(4) == 0 {
+        if self.rng.below(4) == 0 {
             (0..24).try_for_each(|_| self.append())?;
             upto = self.good;
         }
@@ -254,14 +256,14 @@ impl<'a> Life<'a> {
     fn checkpoint(&mut self, overlap: bool) -> Result<(), Fatal> {
         self.flush()?;
         let flushed = self.open.log.flush()?;
-        self.doing = Doing::Checkpoint;
+        self.operation = Operation::Checkpoint;
         self.applied.push(self.open.state.applied());
         if let Some(checkpoint) = self.open.state.begin_checkpoint(flushed)? {
             // Entries applied meanwhile are not flushed, and must not become durable.
             if overlap {
                 self.append()?;
                 self.apply()?;
-                self.doing = Doing::Checkpoint;
+                self.operation = Operation::Checkpoint;
             }
             self.open.state.finish_checkpoint(checkpoint.write())?;
         }
@@ -274,12 +276,12 @@ impl<'a> Life<'a> {
         let Some(applied) = self.open.state.applied() else {
             return Ok(());
         };
-        let upto = applied.index - self.chance.below(5).min(applied.index);
+        let upto = applied.index - self.rng.below(5).min(applied.index);
         let flushed = self.open.log.flush()?;
         let checkpoint = self.open.state.checkpoint(flushed)?;
         self.open.log.purge(committed(upto).position, &checkpoint)?;
         // The next flush removes the records.
-        self.flush_as(Doing::Purge)
+        self.flush_as(Operation::Purge)
     }
 
     fn vote(&mut self) -> Result<(), Fatal> {
@@ -289,14 +291,14 @@ impl<'a> Life<'a> {
     }
 
     fn install(&mut self) -> Result<(), Fatal> {
-        let index = self.good + 1 + self.chance.below(20);
+        let index = self.good + 1 + self.rng.below(20);
         let Some(view) = self.truth.views.get(index as usize) else {
             return Ok(());
         };
-        self.doing = Doing::Install;
+        self.operation = Operation::Install;
         let disk = self.open.dir.disk().clone();
         let mut receiving = Receiving::start(disk, 1 << 20)?;
-        for frame in ImageReader::new(view.clone()) {
+        for frame in SnapshotReader::new(view.clone()) {
             match receiving.accept(&frame?) {
                 Ok(Received::More(more)) => receiving = *more,
                 Ok(Received::Whole(verified)) => {
@@ -306,9 +308,9 @@ impl<'a> Life<'a> {
                     let position = committed(index).position;
                     self.open.log.purge(position, &checkpoint)?;
                     self.good = index + 1;
-                    return self.flush_as(Doing::Install);
+                    return self.flush_as(Operation::Install);
                 }
-                Err(flower_store::ImageError::Fatal(fatal)) => return Err(fatal),
+                Err(flower_store::SnapshotError::Fatal(fatal)) => return Err(fatal),
                 Err(refused) => panic!("{refused}"),
             }
         }
@@ -316,7 +318,7 @@ impl<'a> Life<'a> {
     }
 
     /// Checks a directory that was reopened after the power cut.
-    fn check(&self, open: &OpenDir, seed: u64, reached: &mut Reached) {
+    fn check(&self, open: &OpenDir, seed: u64, reached: &mut Coverage) {
         assert_eq!(open.report.full_repairs, 0, "seed {seed}");
         let found = content(open).unwrap();
         let view = open.state.view();
@@ -360,7 +362,7 @@ impl<'a> Life<'a> {
 }
 
 /// Runs [`LIVES`] consecutive periods on one disk, each ended by a power cut.
-fn campaign(truth: &Truth, seed: u64, format: StorageFormat, cuts: &mut Cuts) {
+fn campaign(truth: &CommittedHistory, seed: u64, format: StorageFormat, cuts: &mut Cuts) {
     let reached = &mut cuts.reached;
     let sim = SimDisk::new(seed).with_storage_format(Some(format));
     let checksums = format == StorageFormat::Dense && seed % 5 < 3;
@@ -382,8 +384,8 @@ fn campaign(truth: &Truth, seed: u64, format: StorageFormat, cuts: &mut Cuts) {
             open.log.start_journal(&*disk, seed).unwrap();
         }
         let mut life = Life::new(open, truth, seed.wrapping_mul(1_000).wrapping_add(number));
-        sim.fail_after(life.chance.below(120), Fault::PowerCut);
-        let behind_apply = life.chance.below(8) == 0;
+        sim.fail_after(life.rng.below(120), Fault::PowerCut);
+        let behind_apply = life.rng.below(8) == 0;
         let mut running = true;
         while running && steps < 10_000 {
             running = life.step().is_ok()
@@ -400,21 +402,21 @@ fn campaign(truth: &Truth, seed: u64, format: StorageFormat, cuts: &mut Cuts) {
             assert!(
                 !unheard || may_be,
                 "seed {seed}: {:?} hid a failure",
-                life.doing
+                life.operation
             );
             running &= !unheard;
             // Some periods end just after an apply, whose writes are still only in memory.
-            if behind_apply && life.doing == Doing::Apply && life.chance.below(6) == 0 {
+            if behind_apply && life.operation == Operation::Apply && life.rng.below(6) == 0 {
                 break;
             }
         }
-        let doing = if sim.is_dead() {
-            life.doing
+        let operation = if sim.is_dead() {
+            life.operation
         } else {
-            Doing::Nothing
+            Operation::Nothing
         };
         sim.cut_power();
-        *cuts.by.entry(doing).or_default() += 1;
+        *cuts.by.entry(operation).or_default() += 1;
         // Open while the dead process's handles still exist, and use the directory after they are
         // dropped. Neither may affect the other.
         open = open_dir_with(&disk, &settings);
@@ -450,7 +452,7 @@ fn durable_data_survives_in_the_dense_format() {
 }
 
 fn cut_power(format: StorageFormat) {
-    let truth = Truth::new();
+    let truth = CommittedHistory::new();
     let mut cuts = Cuts::default();
     let number = |name| Some(std::env::var(name).ok()?.parse::<u64>().expect(name));
     let count = number(CUTS).unwrap_or(500);
@@ -472,17 +474,21 @@ fn check_coverage(cuts: &Cuts, count: u64) {
     let reached = cuts.reached;
     // At least 500 of 12,000 cuts must hit each operation, and proportionally fewer in a shorter
     // run.
-    for doing in [
-        Doing::Flush,
-        Doing::Apply,
-        Doing::Checkpoint,
-        Doing::Purge,
-        Doing::Install,
+    for operation in [
+        Operation::Flush,
+        Operation::Apply,
+        Operation::Checkpoint,
+        Operation::Purge,
+        Operation::Install,
     ] {
-        assert!(cuts.of(doing) * 24 >= count, "{doing:?}: {}", cuts.json());
+        assert!(
+            cuts.of(operation) * 24 >= count,
+            "{operation:?}: {}",
+            cuts.json()
+        );
     }
-    assert!(cuts.of(Doing::Nothing) > 0, "{}", cuts.json());
-    let Reached {
+    assert!(cuts.of(Operation::Nothing) > 0, "{}", cuts.json());
+    let Coverage {
         lost_flush,
         unacknowledged_flush,
         unacknowledged_checkpoint,

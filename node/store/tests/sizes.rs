@@ -6,7 +6,7 @@ use flower_api::features::FeatureLevel;
 use flower_engine::{PatchBuilder, Space, key::meta, partition::Partition, view::MemoryView};
 use flower_store::{Disk, Log, SimDisk, State};
 
-use crate::common::{Chance, entry, open_log, open_state, record};
+use crate::common::{SeededRng, entry, open_log, open_state, record};
 
 /// Names that are prefixes of each other, on both sides of `_` in key order.
 const NAMES: [&str; 5] = ["_", "0", "a", "a_", "aa"];
@@ -17,7 +17,7 @@ struct Fixture {
     log: Log,
     state: Option<State>,
     model: MemoryView,
-    chance: Chance,
+    rng: SeededRng,
     index: u64,
 }
 
@@ -30,7 +30,7 @@ impl Fixture {
             state: Some(open_state(&disk)),
             disk,
             model: MemoryView::default(),
-            chance: Chance(7),
+            rng: SeededRng(7),
             index: 0,
         };
         let (mut patch, level) = (PatchBuilder::new(), u64::from(level.0));
@@ -60,13 +60,13 @@ impl Fixture {
 
     /// Inserts, replaces and deletes runs of adjacent keys.
     fn patch(&mut self) -> PatchBuilder {
-        let (chance, mut patch) = (&mut self.chance, PatchBuilder::new());
+        let (rng, mut patch) = (&mut self.rng, PatchBuilder::new());
         for _ in 0..20 {
-            let space = Space::ALL[1 + chance.below(7) as usize];
-            let (name, first) = (NAMES[chance.below(5) as usize], chance.below(60));
-            let deletes = chance.below(4) == 0;
-            for n in first..first + 1 + chance.below(8) {
-                let (key, size) = (format!("{name}\0t\0{n:02}"), chance.below(5_000) as usize);
+            let space = Space::ALL[1 + rng.below(7) as usize];
+            let (name, first) = (NAMES[rng.below(5) as usize], rng.below(60));
+            let deletes = rng.below(4) == 0;
+            for n in first..first + 1 + rng.below(8) {
+                let (key, size) = (format!("{name}\0t\0{n:02}"), rng.below(5_000) as usize);
                 match deletes {
                     true => patch.delete(space, key),
                     false => patch.put(space, key, vec![0; size]),

@@ -250,15 +250,11 @@ fn the_usage_of_a_large_file_is_estimated_close_to_a_measurement() {
     let dir = tempfile::tempdir().unwrap();
     let disk: Arc<dyn Disk> = Arc::new(flower_store::RealDisk::open(dir.path()).unwrap());
     let mut open = open_dir(&disk);
-    let mut chance = common::Chance(1);
+    let mut rng = common::SeededRng(1);
     for index in 0..40_u64 {
         let mut patch = PatchBuilder::new();
         for _ in 0..1_500 {
-            patch.put(
-                Space::Data,
-                chance.next().to_be_bytes().to_vec(),
-                vec![1; 500],
-            );
+            patch.put(Space::Data, rng.next().to_be_bytes().to_vec(), vec![1; 500]);
         }
         let payload = entry(index, vec![patch]);
         open.log.append([common::record(1, index, payload.clone())]);
@@ -320,12 +316,12 @@ fn many_keys_and_large_records() {
 fn file_after_overwrites(held: bool) -> u64 {
     let (_, disk) = disk();
     let mut open = open_dir(&disk);
-    let mut chance = common::Chance(4);
+    let mut rng = common::SeededRng(4);
     let mut kept = open.state.view();
     for index in 0..150_u64 {
         let mut patch = PatchBuilder::new();
         for _ in 0..200 {
-            let key = chance.below(2_000).to_be_bytes().to_vec();
+            let key = rng.below(2_000).to_be_bytes().to_vec();
             patch.put(Space::Data, key, vec![index as u8; 200]);
         }
         let payload = entry(index, vec![patch]);

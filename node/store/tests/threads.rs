@@ -1,8 +1,8 @@
 //! Checks which of the store's types are `Send` and `Sync`.
 
 use flower_store::{
-    DataDir, ImageReader, Log, LogReader, OpenDir, Receiving, SimDisk, State, StateView, Verified,
-    Views,
+    DataDir, Log, LogReader, OpenDir, Receiving, SimDisk, SnapshotReader, State, StateView,
+    Verified, Views,
 };
 
 #[test]
@@ -12,7 +12,7 @@ fn writers_are_send_and_readers_are_sync() {
     moves::<State>();
     moves::<Receiving>();
     moves::<Verified>();
-    moves::<ImageReader>();
+    moves::<SnapshotReader>();
     moves::<OpenDir>();
     shared::<DataDir>();
     shared::<Log>();

@@ -6,7 +6,7 @@ use std::{
 
 use flower_api::{
     ClusterId, GroupId,
-    admin::{AdminApi, Bootstrap, Fence},
+    admin::{AdminApi, Bootstrap, Preconditions},
     backup::{BackupStatus, Job, Phase, Restore, Store, TakeBackup, Target},
     report::{Lifecycle, Report},
 };
@@ -15,8 +15,9 @@ use serde_json::{Value, json};
 use super::{
     call,
     common::{
-        self, Node, eventually, fence,
+        self, Node, eventually,
         group::{form, join, leader, leads, wait},
+        preconditions,
     },
     fails,
     s3::{S3, SECRET, URL},
@@ -407,9 +408,9 @@ fn an_outage_stops_no_write_and_bounds_the_log() {
 fn an_empty_node_restores_and_grows_and_prunes_only_its_own_archive() {
     let fixture = Fixture::new();
     let mut source = fixture.group(&["a"], &[]).remove(0);
-    let owner = |uid: &str, report: &Report| Fence {
+    let owner = |uid: &str, report: &Report| Preconditions {
         uid: uid.into(),
-        ..fence(report)
+        ..preconditions(report)
     };
     wait(
         source

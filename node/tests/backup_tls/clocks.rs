@@ -28,7 +28,7 @@ use super::{
     support::{
         TestNode,
         group::{member, of, step},
-        no_fence, quick, until,
+        no_preconditions, quick, until,
     },
 };
 
@@ -270,14 +270,14 @@ async fn a_leader_that_a_majority_contradicts_hands_over() {
     first.node.bootstrap(3).await.ok();
     for Member { node, .. } in &members[1..] {
         let learner = AddLearner {
-            fence: no_fence(),
+            fence: no_preconditions(),
             member: member(node),
             address: (node.running.service().unwrap().consensus.listening()).to_string(),
         };
         step(&first.node, path::ADD_LEARNER, &learner).await;
         step(&first.node, path::PROMOTE, &of(member(node))).await;
     }
-    step(&first.node, path::FORMED, &no_fence()).await;
+    step(&first.node, path::FORMED, &no_preconditions()).await;
     first.node.http.deploy(APP).await.ok();
     let skew = async |member: &Member| member.metric("flower_clock_skew_seconds").await;
 

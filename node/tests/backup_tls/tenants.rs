@@ -4,7 +4,7 @@ use std::{fs::File, time::SystemTime};
 
 use flower_api::{
     admin::AdminApi,
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use serde_json::{Value, from_value, json};
 
@@ -68,8 +68,8 @@ pub fn deploy(site: &Site, node: &Node, strict: bool, more: &str) {
 
 pub fn count(node: &Node, partition: &str) -> Value {
     eventually("the partition responds", || {
-        let answer = send(node, &format!("{partition}/q/count"), &json!({}), None);
-        (answer.status == 200).then(|| serde_json::from_slice(&answer.body).unwrap())
+        let response = send(node, &format!("{partition}/q/count"), &json!({}), None);
+        (response.status == 200).then(|| serde_json::from_slice(&response.body).unwrap())
     })
 }
 
@@ -260,9 +260,9 @@ fn a_lost_group_stays_unavailable_whatever_takes_its_address() {
     std::thread::scope(|threads| {
         threads.spawn(|| refused(&["partition", "list"]));
         threads.spawn(|| refused(&["partition", "create", "acme"]));
-        let answer = send(&first, "acme/q/count", &none, None);
-        let body = String::from_utf8_lossy(&answer.body);
-        assert!(body.contains("group-unavailable"), "{answer:?}");
+        let response = send(&first, "acme/q/count", &none, None);
+        let body = String::from_utf8_lossy(&response.body);
+        assert!(body.contains("group-unavailable"), "{response:?}");
     });
     refused(&["partition", "create", "new", "--group", "1"]);
     registration_fails(&other, "do not hold that group's data");
@@ -320,7 +320,7 @@ fn moves_that_a_restored_group_has_missed_must_be_given_up_explicitly() {
     }
     let (at, call) = (first.admin(), registration([&first, &second]));
     let path = "/v1/admin/groups/accept-loss";
-    let request = AdminRequest::with(&at, path, Patience::Long, &call).unwrap();
+    let request = AdminRequest::with(&at, path, TimeoutClass::Long, &call).unwrap();
     let response = wait(first.admin_client().exchange(&at, request)).unwrap();
     response.accepted(&at).unwrap();
     assert_eq!(count(&second, "acme"), 3);

@@ -5,10 +5,10 @@ use std::{
     time::Duration,
 };
 
-use super::{Node, eventually, fence, run};
+use super::{Node, eventually, preconditions, run};
 use flower_api::{
     ClusterId, GroupId, MemberId,
-    admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Fence, OfMember},
+    admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, OfMember, Preconditions},
     report::{Report, Role},
 };
 
@@ -32,7 +32,7 @@ pub fn form(nodes: &[Node], app: &str) {
     let client = nodes[0].admin_client();
     let first = nodes[0].report("the first answers", |r| r.identity.member.is_some());
     let bootstrap = Bootstrap {
-        fence: fence(&first),
+        fence: preconditions(&first),
         cluster: ClusterId("test".into()),
         group: GroupId(0),
         member: first.identity.member.unwrap(),
@@ -69,13 +69,17 @@ fn member(node: &Node) -> MemberId {
 
 /// Makes an admin call on whichever node leads, until it succeeds. A busy machine can cause an
 /// election at any time.
-fn on_leader<T>(nodes: &[&Node], what: &str, call: impl Fn(&Node, Fence) -> Result<T, AdminError>) {
+fn on_leader<T>(
+    nodes: &[&Node],
+    what: &str,
+    call: impl Fn(&Node, Preconditions) -> Result<T, AdminError>,
+) {
     eventually(what, || {
         let (node, report) = nodes.iter().find_map(|node| {
             let report = node.report("it answers", |_| true);
             (report.role == Role::Leader).then_some((node, report))
         })?;
-        let result = call(node, fence(&report));
+        let result = call(node, preconditions(&report));
         result
             .inspect_err(|error| eprintln!("{what}: {error}"))
             .ok()
@@ -144,8 +148,8 @@ pub fn write_until(url: &str, name: &str, args: &str, done: &AtomicBool) -> u64 
     while acknowledged == 0 || !done.load(Ordering::Relaxed) {
         let key = uuid::Uuid::now_v7().to_string();
         eventually("the call's outcome is known", || {
-            let (code, _, told) = run(&["call", name, args, "--url", url, "--key", &key]);
-            assert!(matches!(code, 0 | 3 | 4 | 5), "{told}");
+            let (code, _, output) = run(&["call", name, args, "--url", url, "--key", &key]);
+            assert!(matches!(code, 0 | 3 | 4 | 5), "{output}");
             (code == 0).then_some(())
         });
         acknowledged += 1;

@@ -80,15 +80,15 @@ async fn connect_with(at: SocketAddr, settings: &[u8]) -> TcpStream {
 }
 
 /// Parses frames into type, flags and payload.
-fn frames(mut said: &[u8]) -> Vec<(u8, u8, &[u8])> {
+fn frames(mut received: &[u8]) -> Vec<(u8, u8, &[u8])> {
     let mut all = Vec::new();
-    while let Some((head, rest)) = said.split_at_checked(9) {
+    while let Some((head, rest)) = received.split_at_checked(9) {
         let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
         let Some((body, rest)) = rest.split_at_checked(length) else {
             break;
         };
         all.push((head[3], head[4], body));
-        said = rest;
+        received = rest;
     }
     all
 }
@@ -98,18 +98,20 @@ fn frames(mut said: &[u8]) -> Vec<(u8, u8, &[u8])> {
 async fn flood(at: SocketAddr, stream: impl Fn(u32) -> Vec<u8>) -> Option<u32> {
     let (mut read, mut write) = connect(at).await.into_split();
     let reading = tokio::spawn(async move {
-        let mut said = Vec::new();
-        let ended = tokio::time::timeout(PATIENCE, read.read_to_end(&mut said)).await;
+        let mut received = Vec::new();
+        let ended = tokio::time::timeout(PATIENCE, read.read_to_end(&mut received)).await;
         assert!(ended.is_ok(), "a flood of streams is still served");
-        said
+        received
     });
     for number in 0..STREAMS {
         if write.write_all(&stream(number)).await.is_err() {
             break;
         }
     }
-    let said = reading.await.unwrap();
-    let away = frames(&said).into_iter().find(|(kind, ..)| *kind == GOAWAY);
+    let received = reading.await.unwrap();
+    let away = frames(&received)
+        .into_iter()
+        .find(|(kind, ..)| *kind == GOAWAY);
     away.map(|(_, _, body)| u32::from_be_bytes(body[4..8].try_into().unwrap()))
 }
 
@@ -172,12 +174,12 @@ async fn open_streams_do_not_block_other_clients() {
         let mut bytes: Vec<u8> = (0..250).flat_map(opened).collect();
         bytes.extend(frame(PING, 0, 0, b"all read"));
         stream.write_all(&bytes).await.unwrap();
-        let mut said = Vec::new();
+        let mut received = Vec::new();
         until("all streams are open", async || {
-            let _ =
-                tokio::time::timeout(Duration::from_millis(20), stream.read_buf(&mut said)).await;
+            let _ = tokio::time::timeout(Duration::from_millis(20), stream.read_buf(&mut received))
+                .await;
             let pong = (PING, ACK, &b"all read"[..]);
-            frames(&said).contains(&pong)
+            frames(&received).contains(&pong)
         })
         .await;
         open.push(stream);
@@ -208,8 +210,8 @@ async fn a_client_that_leaves_many_responses_unread_is_disconnected() {
     }
     let ends = idle.into_iter().map(|mut stream| {
         Box::pin(async move {
-            let mut said = [0; 4096];
-            while matches!(stream.read(&mut said).await, Ok(some) if some > 0) {}
+            let mut received = [0; 4096];
+            while matches!(stream.read(&mut received).await, Ok(some) if some > 0) {}
         })
     });
     let closed = futures::future::select_all(ends);

@@ -9,7 +9,7 @@ use http::StatusCode;
 use tokio::{io::AsyncWriteExt, net::TcpStream};
 
 use super::{
-    APP, Growth, PATIENCE, descriptors, ran_in_own_process, say, serves,
+    APP, Growth, PATIENCE, descriptors, exchange, ran_in_own_process, serves,
     support::{TestNode, quick, until},
 };
 use crate::worker_gate::WorkerGate;
@@ -60,12 +60,12 @@ async fn call(at: SocketAddr, function: &str) -> Vec<TcpStream> {
 async fn is_room(at: SocketAddr, function: &str) -> bool {
     let head = head(function, CALLS);
     let request = format!("{head}flower-deadline-ms: 500\r\nconnection: close\r\n\r\n");
-    let said = say(at, request.as_bytes()).await;
-    let said = String::from_utf8_lossy(&said);
-    match said.get(..12) {
+    let received = exchange(at, request.as_bytes()).await;
+    let received = String::from_utf8_lossy(&received);
+    match received.get(..12) {
         Some("HTTP/1.1 429") => false,
         Some("HTTP/1.1 504") => true,
-        _ => panic!("{said}"),
+        _ => panic!("{received}"),
     }
 }
 

@@ -101,7 +101,7 @@ fn the_previous_release_works_until_the_first_timer() {
     let mut joiner = Node::start(dir.path(), "d", &[]);
     switch(&mut joiner, &old);
     let call = flower_api::admin::AddLearner {
-        fence: fence(&leads(&nodes[lead])),
+        fence: preconditions(&leads(&nodes[lead])),
         member: joiner
             .report("it answers", |_| true)
             .identity

@@ -9,7 +9,7 @@ use std::{
 
 use flower_api::{
     admin::AdminApi,
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use serde_json::{Value, from_value, json};
 
@@ -149,7 +149,7 @@ impl Node {
     /// Sends a request to the admin port; returns its response or its error.
     pub fn post(&self, path: &'static str, call: Value) -> Result<Value, String> {
         let at = self.admin();
-        let request = AdminRequest::with(&at, path, Patience::Long, &call).unwrap();
+        let request = AdminRequest::with(&at, path, TimeoutClass::Long, &call).unwrap();
         let response = wait(self.admin_client().exchange(&at, request));
         let decoded = response.and_then(|response| response.decoded(&at));
         decoded.map_err(|error| format!("{:?}: {error}", error.code()))

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::sample::{DDBD74A, Sample, V26CF4D7, until_ready};
 use crate::{
     common,
-    support::{TestNode, no_fence, quick, until},
+    support::{TestNode, no_preconditions, quick, until},
 };
 
 /// A sample's archive, and the restore window that it holds.
@@ -114,7 +114,7 @@ async fn a_stranger_refuses(store: &Path) {
     let stranger = TestNode::fresh(backing_up_to(store)).await;
     let consensus = &stranger.running.service().unwrap().consensus;
     let call = Bootstrap {
-        fence: no_fence(),
+        fence: no_preconditions(),
         cluster: ClusterId("lab".into()),
         group: GroupId(0),
         member: consensus.me().member,

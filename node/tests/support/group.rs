@@ -6,7 +6,7 @@ use flower_api::{
 };
 use flower_server::config::ServeSettings;
 
-use super::{TestNode, no_fence, until};
+use super::{TestNode, no_preconditions, until};
 
 /// Makes an admin call, retrying while the group is busy with the previous one.
 pub async fn step(leader: &TestNode, at: &str, call: &impl serde::Serialize) {
@@ -36,21 +36,21 @@ pub async fn group(app: &str, serve: ServeSettings) -> Vec<TestNode> {
         let consensus = &node.running.service().unwrap().consensus;
         let member = consensus.me().member;
         let learner = AddLearner {
-            fence: no_fence(),
+            fence: no_preconditions(),
             member,
             address: consensus.listening().to_string(),
         };
         step(&nodes[0], path::ADD_LEARNER, &learner).await;
         step(&nodes[0], path::PROMOTE, &of(member)).await;
     }
-    step(&nodes[0], path::FORMED, &no_fence()).await;
+    step(&nodes[0], path::FORMED, &no_preconditions()).await;
     nodes[0].http.deploy(app).await.ok();
     nodes
 }
 
 pub fn of(member: MemberId) -> OfMember {
     OfMember {
-        fence: no_fence(),
+        fence: no_preconditions(),
         member,
     }
 }

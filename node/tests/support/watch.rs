@@ -5,7 +5,7 @@ use http::{HeaderMap, Method, StatusCode};
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
 
-use super::{Got, Http, PATIENCE};
+use super::{Http, HttpResponse, PATIENCE};
 
 /// A frame of a watch.
 #[derive(Debug, Clone)]
@@ -57,7 +57,7 @@ impl Watch {
     }
 
     /// The next frame that is not a heartbeat.
-    pub async fn news(&mut self) -> Event {
+    pub async fn next_update(&mut self) -> Event {
         loop {
             match self.next().await {
                 Some(event) if event.name == "same" => {}
@@ -83,12 +83,16 @@ fn parse(frame: &str) -> Option<Event> {
 
 impl Http {
     /// Opens a watch, or returns the error response.
-    pub async fn try_watch(&self, headers: &[(&str, &str)], body: &str) -> Result<Watch, Got> {
+    pub async fn try_watch(
+        &self,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> Result<Watch, HttpResponse> {
         let url = format!("http://{}/v1/p/_/watch", self.calls);
         let request = self.request(Method::POST, url, headers);
         let request = request.body(Full::new(body.to_owned().into())).unwrap();
         let Ok(response) = self.client.request(request).await else {
-            return Err(Got {
+            return Err(HttpResponse {
                 status: StatusCode::BAD_GATEWAY,
                 headers: HeaderMap::new(),
                 body: Bytes::new(),
@@ -103,7 +107,7 @@ impl Http {
             });
         }
         let body = body.collect().await;
-        Err(Got {
+        Err(HttpResponse {
             status: head.status,
             headers: head.headers,
             body: body.map_or_else(|_| Bytes::new(), |body| body.to_bytes()),
@@ -118,7 +122,7 @@ impl Http {
         }
     }
 
-    pub async fn change_watch(&self, id: &str, change: Value) -> Got {
+    pub async fn change_watch(&self, id: &str, change: Value) -> HttpResponse {
         let path = format!("/v1/p/_/watch/{id}");
         self.send(self.calls, Method::PATCH, &path, &[], change.to_string())
             .await

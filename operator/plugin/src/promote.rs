@@ -1,7 +1,7 @@
 //! `promote`: transfers leadership.
 
 use anyhow::{Context, Result};
-use flower_api::admin::{AdminApi, Fence, OfMember};
+use flower_api::admin::{AdminApi, OfMember, Preconditions};
 
 use crate::{args::Member, cluster::Cluster, kubectl::text, tunnel::Admin};
 
@@ -31,7 +31,7 @@ pub async fn run(cluster: &Cluster, Member { pod, wait, .. }: &Member) -> Result
     if report.identity.member == Some(member) {
         return Ok(format!("{pod} is already the leader of group {group}"));
     }
-    let fence = Fence {
+    let fence = Preconditions {
         configuration: report
             .configuration
             .map(|configuration| configuration.version),

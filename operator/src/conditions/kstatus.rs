@@ -3,7 +3,7 @@
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 
-use super::{Reason, Type, Wanted, set, unset};
+use super::{DesiredCondition, Reason, Type, set, unset};
 
 /// How far an object is from its spec.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl Progress {
             Some(wanted) => (wanted.reason, wanted.message),
             None => (Reason::AsDesired, done.to_owned()),
         };
-        let ready = Wanted {
+        let ready = DesiredCondition {
             type_: Type::Ready,
             status: *self == Self::Done,
             reason,
@@ -49,13 +49,13 @@ impl Progress {
         self.write(conditions, generation, now);
     }
 
-    fn abnormal(&self) -> Option<Wanted> {
+    fn abnormal(&self) -> Option<DesiredCondition> {
         let (type_, reason, message) = match self {
             Self::Done => return None,
             Self::Reconciling(reason, message) => (Type::Reconciling, reason, message),
             Self::Stalled(reason, message) => (Type::Stalled, reason, message),
         };
-        Some(Wanted {
+        Some(DesiredCondition {
             type_,
             status: true,
             reason: *reason,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use flower_api::{
     admin::{
-        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Endpoint, Fence, Fork, OfMember, code,
+        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Endpoint, Fork, OfMember,
+        Preconditions, code,
     },
     ids::{ClusterId, MemberId, Revision},
     partitions,
@@ -14,7 +15,7 @@ use flower_api::{
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
     Api,
-    api::{DeleteParams, PostParams, Preconditions},
+    api::{DeleteParams, PostParams},
 };
 use serde_json::{Value, json};
 
@@ -37,9 +38,12 @@ use crate::{
     names::Ordinal,
 };
 
+#[doc(hidden)]
+pub use StepOutcome as Acted;
+
 /// The outcome of a step.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Acted {
+pub enum StepOutcome {
     /// The plan had no step.
     Nothing,
     /// The step was executed.
@@ -70,10 +74,10 @@ pub struct Stage<'a> {
 
 impl Stage<'_> {
     /// The preconditions for an admin call that was planned against `configuration`.
-    pub(super) fn fence(&self, configuration: Option<ConfigVersion>) -> Fence {
+    pub(super) fn preconditions(&self, configuration: Option<ConfigVersion>) -> Preconditions {
         // The object was just read, so another uid belongs to a deleted FlowerCluster of this name.
         let owner = self.view.and_then(|view| view.owner.as_ref());
-        Fence {
+        Preconditions {
             configuration,
             deployment: self.view.and_then(|view| view.deployed),
             uid: self.cluster.uid.clone(),
@@ -87,9 +91,9 @@ impl Stage<'_> {
 ///
 /// # Errors
 /// If a Kubernetes API request fails, or a node sends an invalid response.
-pub async fn act(stage: &Stage<'_>, plan: &Plan) -> Result<Acted, Error> {
+pub async fn act(stage: &Stage<'_>, plan: &Plan) -> Result<StepOutcome, Error> {
     let acted = match &plan.step {
-        Step::None => return Ok(Acted::Nothing),
+        Step::None => return Ok(StepOutcome::Nothing),
         Step::SaveIdentity { first } => {
             save_identity(stage, cluster_id(stage)?, Some(*first)).await?
         }
@@ -109,19 +113,19 @@ pub async fn act(stage: &Stage<'_>, plan: &Plan) -> Result<Acted, Error> {
         } => restart(stage, *ordinal, uid, *evict).await?,
         _ => call(stage, plan).await?,
     };
-    if matches!(acted, Acted::Done | Acted::Saved(_)) {
-        tell(stage, &plan.step).await;
+    if matches!(acted, StepOutcome::Done | StepOutcome::Saved(_)) {
+        publish_event(stage, &plan.step).await;
     }
     Ok(acted)
 }
 
 /// Executes a [`Step::Restore`] of one lost group into its running cluster.
-pub(super) async fn rejoin(stage: &Stage<'_>, step: &Step) -> Result<Acted, Error> {
+pub(super) async fn rejoin(stage: &Stage<'_>, step: &Step) -> Result<StepOutcome, Error> {
     let reached = observe::reach(stage.ctx, stage.cluster, stage.observed, 0);
     let (Step::Restore { cluster, member }, Some((admin, at))) = (step, reached) else {
-        return Ok(Acted::Nothing);
+        return Ok(StepOutcome::Nothing);
     };
-    let call = bootstrap(stage, cluster, *member, stage.fence(None));
+    let call = bootstrap(stage, cluster, *member, stage.preconditions(None));
     restore::poll_rejoin(stage, &*admin, &at, call)
         .await
         .or_else(|error| refused(stage, step, error))
@@ -142,7 +146,7 @@ async fn save_identity(
     stage: &Stage<'_>,
     id: ClusterId,
     first: Option<MemberId>,
-) -> Result<Acted, Error> {
+) -> Result<StepOutcome, Error> {
     let mut object = stage.object.clone();
     let status = object.status.get_or_insert_default();
     status.cluster_id = Some(id);
@@ -150,7 +154,7 @@ async fn save_identity(
     group.first_member = first;
     group.bootstrapped |= first.is_none();
     let saved = status::write(stage.ctx, &object).await?;
-    Ok(Acted::Saved(Box::new(saved)))
+    Ok(StepOutcome::Saved(Box::new(saved)))
 }
 
 /// Saves the new cluster id and the chosen copy, so that a restarted operator forks the same one.
@@ -159,7 +163,7 @@ async fn save_fork(
     ordinal: Ordinal,
     member: MemberId,
     source: Option<ClusterId>,
-) -> Result<Acted, Error> {
+) -> Result<StepOutcome, Error> {
     let mut object = stage.object.clone();
     let status = object.status.get_or_insert_default();
     status.cluster_id = Some(cluster_id(stage)?);
@@ -179,21 +183,29 @@ async fn save_fork(
         ..GroupStatus::default()
     };
     let saved = status::write(stage.ctx, &object).await?;
-    Ok(Acted::Saved(Box::new(saved)))
+    Ok(StepOutcome::Saved(Box::new(saved)))
 }
 
 /// Saves the claims that a recovery abandoned, before any of them is deleted.
-async fn save_recovery(stage: &Stage<'_>, number: u32, claims: &[String]) -> Result<Acted, Error> {
+async fn save_recovery(
+    stage: &Stage<'_>,
+    number: u32,
+    claims: &[String],
+) -> Result<StepOutcome, Error> {
     let mut object = stage.object.clone();
     let status = object.status.get_or_insert_default();
     let group = status.group_mut(stage.cluster.group);
     group.recoveries = i32::try_from(number).unwrap_or(i32::MAX);
     group.given_up_claims = claims.to_vec();
     let saved = status::write(stage.ctx, &object).await?;
-    Ok(Acted::Saved(Box::new(saved)))
+    Ok(StepOutcome::Saved(Box::new(saved)))
 }
 
-async fn delete_claim(stage: &Stage<'_>, ordinal: Ordinal, uid: &str) -> Result<Acted, Error> {
+async fn delete_claim(
+    stage: &Stage<'_>,
+    ordinal: Ordinal,
+    uid: &str,
+) -> Result<StepOutcome, Error> {
     let cluster = stage.cluster;
     let name = cluster.name.claim(cluster.group, ordinal);
     let claims: Api<PersistentVolumeClaim> =
@@ -201,18 +213,18 @@ async fn delete_claim(stage: &Stage<'_>, ordinal: Ordinal, uid: &str) -> Result<
     match claims.delete(&name, &only(uid)).await {
         Ok(_) => {}
         Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {
-            return Ok(Acted::Nothing);
+            return Ok(StepOutcome::Nothing);
         }
         Err(error) => return not_done(Error::kube("deleting", format!("claim {name}"))(error)),
     }
     failpoint::reach("claim");
-    Ok(Acted::Done)
+    Ok(StepOutcome::Done)
 }
 
 /// Turns a rejection by the API server into a hold, so that the step is reported and retried.
-fn not_done(error: Error) -> Result<Acted, Error> {
+fn not_done(error: Error) -> Result<StepOutcome, Error> {
     match error.objection() {
-        Some(why) => Ok(Acted::Held(Hold::new(Reason::ApplyFailed, why))),
+        Some(why) => Ok(StepOutcome::Held(Hold::new(Reason::ApplyFailed, why))),
         None => Err(error),
     }
 }
@@ -220,7 +232,7 @@ fn not_done(error: Error) -> Result<Acted, Error> {
 /// Delete options with a uid precondition, which protects another object of the same name.
 pub(super) fn only(uid: &str) -> DeleteParams {
     DeleteParams {
-        preconditions: Some(Preconditions {
+        preconditions: Some(kube::api::Preconditions {
             uid: Some(uid.to_owned()),
             resource_version: None,
         }),
@@ -250,7 +262,7 @@ async fn restart(
     ordinal: Ordinal,
     uid: &str,
     evict: bool,
-) -> Result<Acted, Error> {
+) -> Result<StepOutcome, Error> {
     let cluster = stage.cluster;
     let name = cluster.name.pod(cluster.group, ordinal);
     let pods: Api<Pod> = Api::namespaced(stage.ctx.client.clone(), &cluster.namespace);
@@ -258,7 +270,7 @@ async fn restart(
     if (evict || stage.observed.is_member(ordinal))
         && let Some(why) = admission::rejection(stage.ctx, cluster, stage.observed, ordinal).await?
     {
-        return Ok(Acted::Held(Hold::new(
+        return Ok(StepOutcome::Held(Hold::new(
             Reason::PodRejected,
             format!("pod {name} is not restarted because its replacement would be rejected: {why}"),
         )));
@@ -271,11 +283,11 @@ async fn restart(
     match result {
         Ok(()) => {}
         Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {
-            return Ok(Acted::Nothing);
+            return Ok(StepOutcome::Nothing);
         }
         // The disruption budget refused, as when a drain has just evicted another pod.
         Err(kube::Error::Api(status)) if status.code == 429 => {
-            return Ok(Acted::Held(Hold::new(
+            return Ok(StepOutcome::Held(Hold::new(
                 Reason::EvictionRefused,
                 format!("the PodDisruptionBudget does not currently allow evicting pod {name}"),
             )));
@@ -283,11 +295,11 @@ async fn restart(
         Err(error) => return not_done(Error::kube("restarting", format!("Pod {name}"))(error)),
     }
     failpoint::reach("restart");
-    Ok(Acted::Done)
+    Ok(StepOutcome::Done)
 }
 
 /// Executes a step that is an admin API call.
-async fn call(stage: &Stage<'_>, plan: &Plan) -> Result<Acted, Error> {
+async fn call(stage: &Stage<'_>, plan: &Plan) -> Result<StepOutcome, Error> {
     if let Some(held) = failed_unseen(stage, &plan.step) {
         return Ok(held);
     }
@@ -296,26 +308,26 @@ async fn call(stage: &Stage<'_>, plan: &Plan) -> Result<Acted, Error> {
         _ => stage.view.map_or(0, |view| view.leader_ordinal),
     };
     let Some((admin, at)) = observe::reach(stage.ctx, stage.cluster, stage.observed, target) else {
-        return Ok(Acted::Nothing);
+        return Ok(StepOutcome::Nothing);
     };
     if let Step::Restore { cluster, member } = &plan.step {
-        let call = bootstrap(stage, cluster, *member, stage.fence(None));
+        let call = bootstrap(stage, cluster, *member, stage.preconditions(None));
         return restore::poll(stage, &*admin, &at, call)
             .await
             .or_else(|error| refused(stage, &plan.step, error));
     }
-    let answer = send(
+    let response = send(
         stage,
         &plan.step,
         &admin,
         &at,
-        stage.fence(plan.configuration),
+        stage.preconditions(plan.configuration),
     )
     .await;
-    match answer {
+    match response {
         Ok(point) => {
             failpoint::reach(point);
-            Ok(Acted::Done)
+            Ok(StepOutcome::Done)
         }
         Err(error) => refused(stage, &plan.step, error),
     }
@@ -327,7 +339,7 @@ async fn send(
     step: &Step,
     admin: &Arc<dyn AdminApi>,
     at: &Endpoint,
-    fence: Fence,
+    fence: Preconditions,
 ) -> Result<&'static str, AdminError> {
     let of = |member: &MemberId| OfMember {
         fence: fence.clone(),
@@ -397,8 +409,8 @@ async fn send(
 
 /// Drops the configuration precondition for calls that do not depend on it. Membership changes
 /// would otherwise fail them needlessly.
-fn loose(fence: Fence) -> Fence {
-    Fence {
+fn loose(fence: Preconditions) -> Preconditions {
+    Preconditions {
         configuration: None,
         ..fence
     }
@@ -410,7 +422,12 @@ fn address(cluster: &ValidatedCluster, ordinal: Ordinal) -> String {
         .peer_address(&cluster.namespace, cluster.group, ordinal)
 }
 
-fn bootstrap(stage: &Stage<'_>, id: &ClusterId, member: MemberId, fence: Fence) -> Bootstrap {
+fn bootstrap(
+    stage: &Stage<'_>,
+    id: &ClusterId,
+    member: MemberId,
+    fence: Preconditions,
+) -> Bootstrap {
     Bootstrap {
         fence,
         cluster: id.clone(),
@@ -429,7 +446,7 @@ fn allows_partial(stage: &Stage<'_>) -> bool {
         .is_some_and(|app| app.allow_partial)
 }
 
-fn deploy(stage: &Stage<'_>, fence: Fence) -> Deploy {
+fn deploy(stage: &Stage<'_>, fence: Preconditions) -> Deploy {
     Deploy {
         fence,
         source: stage.observed.bundle.clone().unwrap_or_default(),
@@ -439,7 +456,7 @@ fn deploy(stage: &Stage<'_>, fence: Fence) -> Deploy {
 
 /// Treats the bundle to deploy as rejected if its backfill failed in the background. Like any
 /// rejected bundle, it is retried later.
-fn failed_unseen(stage: &Stage<'_>, step: &Step) -> Option<Acted> {
+fn failed_unseen(stage: &Stage<'_>, step: &Step) -> Option<StepOutcome> {
     let Step::Deploy { hash } = step else {
         return None;
     };
@@ -451,22 +468,27 @@ fn failed_unseen(stage: &Stage<'_>, step: &Step) -> Option<Acted> {
     Some(refuse_bundle(stage, hash, Some(failed.revision), why))
 }
 
-fn refuse_bundle(stage: &Stage<'_>, hash: &str, failed_at: Option<Revision>, why: String) -> Acted {
+fn refuse_bundle(
+    stage: &Stage<'_>,
+    hash: &str,
+    failed_at: Option<Revision>,
+    why: String,
+) -> StepOutcome {
     stage.ctx.refuse(&stage.cluster.uid, hash, failed_at, &why);
-    Acted::BundleRefused(why)
+    StepOutcome::BundleRefused(why)
 }
 
 /// Handles a step that could not be executed now. A deployment is deferred so that later steps can
 /// run, because one of them may be the restart that lets the group accept it.
-fn not_now(stage: &Stage<'_>, step: &Step, why: &dyn std::fmt::Display) -> Acted {
+fn not_now(stage: &Stage<'_>, step: &Step, why: &dyn std::fmt::Display) -> StepOutcome {
     let message = format!("{step}: {why}");
     if let Step::Deploy { hash } = step {
         stage.ctx.defer(&stage.cluster.uid, hash, &message);
     }
-    Acted::Held(Hold::new(Reason::NodeRefused, message))
+    StepOutcome::Held(Hold::new(Reason::NodeRefused, message))
 }
 
-fn refused(stage: &Stage<'_>, step: &Step, error: AdminError) -> Result<Acted, Error> {
+fn refused(stage: &Stage<'_>, step: &Step, error: AdminError) -> Result<StepOutcome, Error> {
     let problem = match error {
         AdminError::Refused(problem) => problem,
         // The outcome is unknown; the next reconciliation observes it.
@@ -479,7 +501,7 @@ fn refused(stage: &Stage<'_>, step: &Step, error: AdminError) -> Result<Acted, E
         }
     };
     if problem.code == code::STALE_SPEC {
-        return Ok(Acted::Stale(problem.detail));
+        return Ok(StepOutcome::Stale(problem.detail));
     }
     if let Step::Deploy { hash } = step {
         if problem.code == partitions::code::REJECTED {
@@ -489,7 +511,7 @@ fn refused(stage: &Stage<'_>, step: &Step, error: AdminError) -> Result<Acted, E
                 .is_none_or(|data| data["deployed"] != false)
             {
                 // The bundle is active. The status reports the partitions that rejected it.
-                return Ok(Acted::Done);
+                return Ok(StepOutcome::Done);
             }
             if !allows_partial(stage) {
                 let why = format!(
@@ -500,7 +522,10 @@ fn refused(stage: &Stage<'_>, step: &Step, error: AdminError) -> Result<Acted, E
             }
         }
         if problem.code == code::BUILDING {
-            return Ok(Acted::Held(Hold::new(Reason::Building, problem.detail)));
+            return Ok(StepOutcome::Held(Hold::new(
+                Reason::Building,
+                problem.detail,
+            )));
         }
         if !problem.retryable && problem.code != code::STALE_DEPLOYMENT {
             return Ok(refuse_bundle(stage, hash, None, problem.to_string()));
@@ -510,7 +535,7 @@ fn refused(stage: &Stage<'_>, step: &Step, error: AdminError) -> Result<Acted, E
 }
 
 /// Publishes an event for an executed step.
-async fn tell(stage: &Stage<'_>, step: &Step) {
+async fn publish_event(stage: &Stage<'_>, step: &Step) {
     let reason = match step {
         Step::None | Step::NoteGeneration => return,
         Step::Restore { .. } => Reason::Restored,

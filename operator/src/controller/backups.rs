@@ -49,9 +49,9 @@ pub(super) async fn run(ctx: Arc<Ctx>, backups: Api<FlowerBackup>, stop: Cancell
         .applied_objects()
         .map_ok(|backup| ObjectRef::from_obj(&backup))
         .take_until(stop.cancelled_owned());
-    let pass = |backup, ctx| Box::pin(reconcile(backup, ctx));
+    let reconciliation = |backup, ctx| Box::pin(reconcile(backup, ctx));
     let config = controller::Config::default().concurrency(super::CONCURRENCY);
-    applier(pass, retry, ctx, store, queue, config)
+    applier(reconciliation, retry, ctx, store, queue, config)
         .for_each(|result| async move {
             match result {
                 Ok(_) | Err(controller::Error::ObjectNotFound(_)) => {}

@@ -1,7 +1,7 @@
 //! Executes one group's plan: applies its objects, runs its tasks and takes its step.
 
 use super::{
-    act::{self, Acted, Stage},
+    act::{self, Stage, StepOutcome},
     apply, build,
     groups::Group,
     maintain, metadata,
@@ -16,9 +16,9 @@ use super::{
 use crate::{conditions::Reason, context::Ctx, crd::FlowerCluster, error::Error};
 
 /// The result for one group. A failure is recorded here so that it stops no other group.
-pub(super) struct Outcome {
+pub(super) struct GroupOutcome {
     pub plan: Plan,
-    pub acted: Acted,
+    pub acted: StepOutcome,
     /// Returned after the status has been written, to retry with a backoff.
     pub error: Option<Error>,
 }
@@ -26,28 +26,28 @@ pub(super) struct Outcome {
 /// Converges one group. `object` is replaced if the step saved it.
 ///
 /// # Errors
-/// A write conflict, which makes the whole pass stale.
+/// A write conflict, which makes the whole reconciliation stale.
 pub(super) async fn run(
     ctx: &Ctx,
     object: &mut FlowerCluster,
     group: &mut Group,
     mut planned: GroupPlan,
-) -> Result<Outcome, Error> {
+) -> Result<GroupOutcome, Error> {
     std::mem::swap(&mut group.cluster, &mut planned.spec);
     group.template_hash.clone_from(&planned.template_hash);
     let (acted, error) = match attempt(ctx, object, group, &mut planned).await {
         Ok(ended) => ended,
         Err(error) if error.is_conflict() => return Err(error),
         Err(error) => (
-            Acted::Held(Hold::new(Reason::ApplyFailed, error.to_string())),
+            StepOutcome::Held(Hold::new(Reason::ApplyFailed, error.to_string())),
             Some(error),
         ),
     };
-    if let Acted::Saved(saved) = &acted {
+    if let StepOutcome::Saved(saved) = &acted {
         object.clone_from(saved);
     }
     let plan = planned.plan;
-    Ok(Outcome { plan, acted, error })
+    Ok(GroupOutcome { plan, acted, error })
 }
 
 async fn attempt(
@@ -55,7 +55,7 @@ async fn attempt(
     object: &FlowerCluster,
     group: &mut Group,
     planned: &mut GroupPlan,
-) -> Result<(Acted, Option<Error>), Error> {
+) -> Result<(StepOutcome, Option<Error>), Error> {
     let plan = &mut planned.plan;
     let stage = Stage {
         ctx,
@@ -71,19 +71,19 @@ async fn attempt(
     if let Some((error, hold)) = unapplied {
         // The step may depend on the object that was rejected.
         plan.step = Step::None;
-        return Ok((Acted::Held(hold), Some(error)));
+        return Ok((StepOutcome::Held(hold), Some(error)));
     }
     let checks = group.checks.clone().unwrap_or_default();
     maintain::run(&stage, &group.template_hash, &checks, &planned.tasks, plan).await;
     let step = async {
         match planned.obstacle.take() {
-            Some(hold) => Ok(Acted::Held(hold)),
+            Some(hold) => Ok(StepOutcome::Held(hold)),
             None if planned.rejoins => act::rejoin(&stage, &plan.step).await,
             None => act::act(&stage, plan).await,
         }
     };
     let acted = ctx.metrics.step(&plan.step, step).await?;
-    if let (Acted::BundleRefused(why), AppView::Bundle { refused, .. }) =
+    if let (StepOutcome::BundleRefused(why), AppView::Bundle { refused, .. }) =
         (&acted, &mut group.observed.app)
     {
         // Plan again, so that the status shows the work that remains.

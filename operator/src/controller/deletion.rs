@@ -7,7 +7,7 @@ use kube::{
 };
 use serde_json::json;
 
-use super::{apply, observe, pass::End, status::refused, validate::ValidatedCluster};
+use super::{apply, observe, reconciliation::End, status::refused, validate::ValidatedCluster};
 use crate::{
     conditions::{self, Type},
     context::Ctx,

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::{act, apply, build::routes, plan::Hold, status, validate::ValidatedCluster};
 use crate::{
-    conditions::{self, Reason, Type, Wanted},
+    conditions::{self, DesiredCondition, Reason, Type},
     context::Ctx,
     crd::{
         FlowerCluster,
@@ -120,7 +120,7 @@ async fn converge(
 }
 
 /// The condition `RouteAccepted`, from what the Gateways have written into the live route.
-fn acceptance(spec: &HttpRoute, live: &Value, namespace: &str) -> Wanted {
+fn acceptance(spec: &HttpRoute, live: &Value, namespace: &str) -> DesiredCondition {
     let mut result = (
         Reason::RouteAttached,
         "every Gateway has accepted the HTTPRoute".to_owned(),
@@ -152,7 +152,7 @@ fn acceptance(spec: &HttpRoute, live: &Value, namespace: &str) -> Wanted {
         }
     }
     let (reason, message) = result;
-    Wanted {
+    DesiredCondition {
         type_: Type::RouteAccepted,
         status: reason == Reason::RouteAttached,
         reason,

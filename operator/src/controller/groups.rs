@@ -70,7 +70,7 @@ impl Group {
         }
     }
 
-    /// Whether the group's members cannot be judged or changed.
+    /// Whether the group's members cannot be assessed or changed.
     pub fn is_frozen(&self) -> bool {
         plan::standstill(self.facts(), self.view.as_ref()).is_some()
             || hibernation::is_active(&self.cluster, &self.observed)

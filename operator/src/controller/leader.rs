@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use flower_api::{
-    admin::{AdminError, Endpoint, Fence},
-    transport::{AdminRequest, AdminTransport, Patience},
+    admin::{AdminError, Endpoint, Preconditions},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
     wire,
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -15,7 +15,7 @@ use crate::{context::Ctx, crd::FlowerCluster};
 pub(super) struct Leader {
     /// `None` unless the leader can be reached.
     route: Option<(Arc<dyn AdminTransport>, Endpoint)>,
-    pub fence: Fence,
+    pub fence: Preconditions,
 }
 
 impl Leader {
@@ -31,7 +31,7 @@ impl Leader {
         let transport = observe::transport(ctx, &group.cluster, &group.observed);
         Self {
             route: transport.zip(pod.and_then(|pod| pod.endpoint())),
-            fence: stage.fence(None),
+            fence: stage.preconditions(None),
         }
     }
 
@@ -46,7 +46,7 @@ impl Leader {
                 why: "it has no address".to_owned(),
             });
         };
-        let request = AdminRequest::with(at, path, Patience::Long, &call)?;
+        let request = AdminRequest::with(at, path, TimeoutClass::Long, &call)?;
         transport.exchange(at, request).await?.decoded(at)
     }
 }

@@ -149,7 +149,7 @@ impl Runner<'_> {
         };
         let (admin, at) = self.admin(view.leader_ordinal)?;
         let call = SetGroups {
-            fence: self.stage.fence(None),
+            fence: self.stage.preconditions(None),
             groups: groups.to_vec(),
         };
         admin
@@ -157,7 +157,7 @@ impl Runner<'_> {
             .await
             .map_err(self.failed("registering the groups with", view.leader_ordinal))?;
         let note = format!("registered the addresses of {} groups", groups.len());
-        self.tell(Reason::GroupsRegistered, note).await;
+        self.publish_event(Reason::GroupsRegistered, note).await;
         Ok(())
     }
 
@@ -166,7 +166,7 @@ impl Runner<'_> {
             return Ok(());
         };
         let (admin, at) = self.admin(view.leader_ordinal)?;
-        let fence = self.stage.fence(Some(view.configuration.version));
+        let fence = self.stage.preconditions(Some(view.configuration.version));
         admin
             .transfer(&at, &OfMember { fence, member })
             .await
@@ -178,7 +178,8 @@ impl Runner<'_> {
             false => "to spread the leaders over nodes",
         };
         let note = format!("pod {pod} takes over, {why}");
-        self.tell(Reason::LeadershipTransferred, note).await;
+        self.publish_event(Reason::LeadershipTransferred, note)
+            .await;
         Ok(())
     }
 
@@ -262,7 +263,7 @@ impl Runner<'_> {
         });
         self.annotate(ordinal, hashes).await?;
         let pod = self.facts.pod(ordinal);
-        self.tell(
+        self.publish_event(
             Reason::PodResized,
             format!("pod {pod} matches spec.resources without a restart"),
         )
@@ -282,11 +283,11 @@ impl Runner<'_> {
                 .await?;
         }
         let (admin, at) = self.admin(view.leader_ordinal)?;
-        let fence = self.stage.fence(Some(view.configuration.version));
+        let fence = self.stage.preconditions(Some(view.configuration.version));
         match admin.catch_up(&at, &OfMember { fence, member }).await {
             Ok(_) => {
                 let pod = self.facts.pod(ordinal);
-                self.tell(
+                self.publish_event(
                     Reason::SnapshotRequested,
                     format!("pod {pod} will catch up from a snapshot"),
                 )
@@ -312,7 +313,7 @@ impl Runner<'_> {
             .await
             .map_err(self.failed("scheduling a compaction of", ordinal))?;
         let pod = self.facts.pod(ordinal);
-        self.tell(
+        self.publish_event(
             Reason::Compacting,
             format!("pod {pod} will restart to compact its state file"),
         )
@@ -343,7 +344,7 @@ impl Runner<'_> {
             .patch(&name, &PatchParams::apply(labels::MANAGER), &patch)
             .await
             .map_err(Error::kube("expanding", format!("claim {name}")))?;
-        self.tell(
+        self.publish_event(
             Reason::VolumeExpanded,
             format!("claim {name} now requests {size}"),
         )
@@ -391,7 +392,7 @@ impl Runner<'_> {
         move |source| Error::Admin { action, source }
     }
 
-    async fn tell(&self, reason: Reason, note: String) {
+    async fn publish_event(&self, reason: Reason, note: String) {
         tracing::info!("{note}");
         self.stage
             .ctx

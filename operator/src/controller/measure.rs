@@ -5,7 +5,7 @@ use std::time::Instant;
 use prometheus::IntGaugeVec;
 
 use super::{
-    act::Acted,
+    act::StepOutcome,
     observe::observed::AuthView,
     plan::{Step, hibernation},
     status::Inputs,
@@ -33,15 +33,17 @@ impl Metrics {
     pub async fn step(
         &self,
         step: &Step,
-        run: impl Future<Output = Result<Acted, Error>>,
-    ) -> Result<Acted, Error> {
+        run: impl Future<Output = Result<StepOutcome, Error>>,
+    ) -> Result<StepOutcome, Error> {
         if *step == Step::None {
             return run.await;
         }
         let began = Instant::now();
         let result = run.await;
         let outcome = match &result {
-            Ok(Acted::Held(_) | Acted::Stale(_) | Acted::BundleRefused(_)) => "held",
+            Ok(StepOutcome::Held(_) | StepOutcome::Stale(_) | StepOutcome::BundleRefused(_)) => {
+                "held"
+            }
             Ok(_) => "done",
             Err(_) => "failed",
         };

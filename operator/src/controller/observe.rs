@@ -383,13 +383,13 @@ async fn nodes(
         let endpoint = pod.endpoint()?;
         let name = cluster.name.pod(cluster.group, *ordinal);
         Some(async move {
-            let answer =
+            let response =
                 tokio::time::timeout(ctx.settings.report_timeout, admin.report(&endpoint)).await;
             let locked_out = matches!(
-                &answer,
+                &response,
                 Ok(Err(error)) if error.code() == Some(wire::code::UNAUTHENTICATED)
             );
-            let view = match answer {
+            let view = match response {
                 // The address may have been reassigned to another pod, whose report must be
                 // ignored.
                 Ok(Ok(report)) if report.identity.name != name => NodeView::Unreachable {

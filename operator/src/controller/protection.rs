@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::{
-    conditions::{self, Reason, Type, Wanted},
+    conditions::{self, DesiredCondition, Reason, Type},
     context::Ctx,
     crd::{FlowerCluster, FlowerClusterStatus},
     labels::MANAGER,
@@ -30,7 +30,7 @@ const LIFETIME: Duration = Duration::from_secs(60);
 /// The latest result for some objects of one kind and namespace.
 #[derive(Default)]
 pub(crate) struct Protection {
-    result: Option<(Wanted, Instant)>,
+    result: Option<(DesiredCondition, Instant)>,
 }
 
 impl Protection {
@@ -81,7 +81,7 @@ pub(super) async fn report(ctx: &Ctx, object: &FlowerCluster, status: &mut Flowe
 }
 
 /// `None` if the API server is unavailable, or the object is gone or no longer protected.
-async fn probe<K>(api: Api<K>, name: &str) -> Option<Wanted>
+async fn probe<K>(api: Api<K>, name: &str) -> Option<DesiredCondition>
 where
     K: Clone + Debug + Serialize + DeserializeOwned,
 {
@@ -102,7 +102,7 @@ where
         ),
         _ => return None,
     };
-    Some(Wanted {
+    Some(DesiredCondition {
         type_: Type::DeletionProtected,
         status: reason == Reason::Enforced,
         reason,

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::{
     Watched,
-    pass::{self, End},
+    reconciliation::{self, End},
 };
 use crate::{
     conditions::{self, Reason, Type},
@@ -74,7 +74,7 @@ impl Quiet {
         let (period, key) = (self.period(object), ObjectRef::from_obj(object));
         let quiet_for = period.start.elapsed();
         if quiet_for >= ctx.settings.resync / 2 {
-            let checked = read_only::pass(ctx, object.meta(), &period.responses).await;
+            let checked = read_only::reconcile(ctx, object.meta(), &period.responses).await;
             let status = object.0.as_ref().ok().and_then(|one| one.status.as_ref());
             match checked {
                 Some(end @ (End::Waiting | End::Settled)) if status.is_some_and(is_dormant) => {
@@ -89,7 +89,7 @@ impl Quiet {
                 Some(End::Gone | End::Stepped) | None => self.end(&key),
             }
         }
-        let end = pass::run(ctx, object.meta()).await?;
+        let end = reconciliation::run(ctx, object.meta()).await?;
         if end == End::Gone {
             self.end(&key);
         }

@@ -3,7 +3,7 @@
 use kube::ResourceExt;
 
 use super::{
-    converge::Outcome,
+    converge::GroupOutcome,
     groups::Group,
     plan::Hold,
     status::{self, Inputs, outlook},
@@ -39,7 +39,7 @@ pub(super) async fn summarize(
     ctx: &Ctx,
     object: &FlowerCluster,
     groups: &[Group],
-    outcomes: &[Outcome],
+    outcomes: &[GroupOutcome],
     app_hold: Option<&Hold>,
 ) -> FlowerClusterStatus {
     let now = (ctx.now)();
@@ -59,7 +59,7 @@ pub(super) async fn summarize(
     let mut status = status::compute_all(old, &all, app_hold);
     status::setup::update(&mut status, groups, now);
     status::restore::update(&mut status, groups);
-    let (restored, warnings) = status::restore::news(old, &status);
+    let (restored, warnings) = status::restore::event_notes(old, &status);
     for note in restored {
         ctx.events.normal(object, Reason::Restored, &note).await;
     }
@@ -97,7 +97,7 @@ pub(super) async fn summarize(
 }
 
 /// Publishes events when the hold or the deployment problem has changed.
-pub(super) async fn tell(
+pub(super) async fn publish_events(
     ctx: &Ctx,
     object: &FlowerCluster,
     old: &FlowerClusterStatus,
@@ -115,21 +115,21 @@ pub(super) async fn tell(
             ctx.events.warning(object, reason, &message).await;
         }
     }
-    if let Some(now) = Trouble::of(new)
-        && Trouble::of(old).is_none_or(|before| !now.is_told_by(&before))
+    if let Some(now) = DeployProblem::of(new)
+        && DeployProblem::of(old).is_none_or(|before| !now.is_reported_by(&before))
     {
         ctx.events.warning(object, now.reason, now.message).await;
     }
 }
 
 /// The reason the application is not deployed.
-struct Trouble<'a> {
+struct DeployProblem<'a> {
     reason: Reason,
     message: &'a str,
     bundle: Option<&'a str>,
 }
 
-impl<'a> Trouble<'a> {
+impl<'a> DeployProblem<'a> {
     fn of(status: &'a FlowerClusterStatus) -> Option<Self> {
         let app = Type::AppDeployed.as_str();
         let conditions = &status.conditions;
@@ -152,7 +152,7 @@ impl<'a> Trouble<'a> {
     }
     /// Whether the event for `before` already covers this problem. A rejected bundle is retried
     /// repeatedly, and numbers in the error, such as row counts, keep changing.
-    fn is_told_by(&self, before: &Self) -> bool {
+    fn is_reported_by(&self, before: &Self) -> bool {
         let words = |text: &'a str| text.chars().filter(|one| !one.is_ascii_digit());
         self.reason == before.reason
             && self.bundle == before.bundle

@@ -14,7 +14,7 @@ use super::{
     converge::objection,
     groups::Group,
     leader::Leader,
-    plan::cluster::{ClusterState, Inspection, Request},
+    plan::cluster::{ClusterRequest, ClusterState, Inspection},
     restore,
 };
 use crate::{context::Ctx, crd::WhenDeleted, error::Error};
@@ -23,16 +23,16 @@ use crate::{context::Ctx, crd::WhenDeleted, error::Error};
 pub(super) async fn send(
     ctx: &Ctx,
     state: &mut ClusterState,
-    request: Request,
+    request: ClusterRequest,
 ) -> Result<(), Error> {
     let (first, responses) = (&state.groups[0], &mut state.responses);
     let leader = Leader::of(ctx, &state.object, first);
     match request {
-        Request::Shrink(groups) => {
+        ClusterRequest::Shrink(groups) => {
             let fence = leader.fence.clone();
             responses.shrink = Some(leader.post(path::SHRINK, Shrink { fence, groups }).await);
         }
-        Request::DeleteGroups => {
+        ClusterRequest::DeleteGroups => {
             let deleted = async {
                 for group in state.removed.iter().rev() {
                     delete_objects(ctx, group).await?;
@@ -41,10 +41,10 @@ pub(super) async fn send(
             };
             responses.deletion = Some(objection(deleted.await)?.map_or(Ok(()), Err));
         }
-        Request::InspectCanaries(names) => {
+        ClusterRequest::InspectCanaries(names) => {
             responses.inspection = Some(inspect(&leader, &names).await);
         }
-        Request::StartCanaries(partitions) => {
+        ClusterRequest::StartCanaries(partitions) => {
             let source = first.observed.bundle.clone();
             let call = StartCanaries {
                 fence: leader.fence.clone(),
@@ -54,15 +54,15 @@ pub(super) async fn send(
             };
             responses.start = Some(leader.post(path::START_CANARIES, call).await);
         }
-        Request::StopCanaries => {
+        ClusterRequest::StopCanaries => {
             let stopped = leader.post::<Done>(path::STOP_CANARIES, ()).await;
             responses.stop = Some(stopped.map(drop));
         }
-        Request::BackUp(name) => {
+        ClusterRequest::BackUp(name) => {
             let request = |group| backups::request(ctx, group, name.clone());
             responses.backups = Some(join_all(state.groups.iter().map(request)).await);
         }
-        Request::Follow(promotion) => {
+        ClusterRequest::Follow(promotion) => {
             let request = |group| restore::follow(ctx, group, promotion);
             responses.followers = Some(join_all(state.groups.iter().map(request)).await);
         }

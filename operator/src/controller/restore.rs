@@ -11,7 +11,7 @@ use flower_api::{
 };
 
 use super::{
-    act::{Acted, Stage},
+    act::{Stage, StepOutcome},
     groups::Group,
     observe,
     plan::{Hold, standby},
@@ -24,9 +24,9 @@ pub(super) async fn poll(
     admin: &dyn AdminApi,
     at: &Endpoint,
     bootstrap: Bootstrap,
-) -> Result<Acted, AdminError> {
+) -> Result<StepOutcome, AdminError> {
     let Some(spec) = stage.cluster.restore.clone() else {
-        return Ok(Acted::Nothing);
+        return Ok(StepOutcome::Nothing);
     };
     let mut call = Restore {
         bootstrap,
@@ -45,7 +45,7 @@ pub(super) async fn poll(
         .find(|one| one.group == stage.cluster.group)
     else {
         let message = "status.standby has no revision for this group; delete this FlowerCluster and its claims, and restore again";
-        return Ok(Acted::Held(Hold::new(Reason::RestoreFailed, message)));
+        return Ok(StepOutcome::Held(Hold::new(Reason::RestoreFailed, message)));
     };
     call.source.clone_from(&promoted.source);
     call.target = Target::Revision(Revision(group.revision));
@@ -90,9 +90,9 @@ pub(super) async fn poll_rejoin(
     admin: &dyn AdminApi,
     at: &Endpoint,
     bootstrap: Bootstrap,
-) -> Result<Acted, AdminError> {
+) -> Result<StepOutcome, AdminError> {
     let Some(backup) = &stage.cluster.backup else {
-        return Ok(Acted::Nothing);
+        return Ok(StepOutcome::Nothing);
     };
     let call = Restore {
         bootstrap,
@@ -105,9 +105,9 @@ pub(super) async fn poll_rejoin(
     admin.rejoin(at, &call).await.map(outcome)
 }
 
-fn outcome(job: Job) -> Acted {
+fn outcome(job: Job) -> StepOutcome {
     let (reason, message) = match job.phase {
-        Phase::Completed => return Acted::Done,
+        Phase::Completed => return StepOutcome::Done,
         Phase::Running => (
             Reason::Restoring,
             format!("the restore is {}% complete", percent(&job)),
@@ -120,7 +120,7 @@ fn outcome(job: Job) -> Acted {
             ),
         ),
     };
-    Acted::Held(Hold::new(reason, message))
+    StepOutcome::Held(Hold::new(reason, message))
 }
 
 /// Progress in steps of 5, because every status change triggers a reconciliation.

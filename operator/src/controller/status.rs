@@ -26,7 +26,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt, api::PostParams};
 
 use super::{
-    act::Acted,
+    act::StepOutcome,
     observe::{
         observed::{AppView, NodeView, Observed},
         raft_view::RaftView,
@@ -37,7 +37,7 @@ use super::{
 
 use crate::{
     amount,
-    conditions::{self, Reason, Type, Wanted},
+    conditions::{self, DesiredCondition, Reason, Type},
     context::Ctx,
     crd::{
         FlowerCluster, FlowerClusterStatus,
@@ -62,7 +62,7 @@ pub struct Inputs<'a> {
     /// Plan.
     pub plan: &'a Plan,
     /// The step's outcome.
-    pub acted: &'a Acted,
+    pub acted: &'a StepOutcome,
     /// Current time.
     pub now: Timestamp,
 }
@@ -158,7 +158,7 @@ pub fn refused(
 ) -> FlowerClusterStatus {
     let mut status = old.clone();
     status.observed_generation = Some(generation);
-    let wanted = |type_, reason| Wanted {
+    let wanted = |type_, reason| DesiredCondition {
         type_,
         status: false,
         reason,
@@ -186,11 +186,12 @@ fn count(number: usize) -> i32 {
 /// The hold to show. One from executing the step takes precedence over the planned one.
 fn hold(inputs: &Inputs<'_>) -> Option<Hold> {
     match inputs.acted {
-        Acted::Held(hold) => Some(hold.clone()),
-        Acted::Stale(why) => Some(Hold::new(Reason::NewerSpecSeen, why.clone())),
-        Acted::Nothing | Acted::Done | Acted::Saved(_) | Acted::BundleRefused(_) => {
-            inputs.plan.hold.clone()
-        }
+        StepOutcome::Held(hold) => Some(hold.clone()),
+        StepOutcome::Stale(why) => Some(Hold::new(Reason::NewerSpecSeen, why.clone())),
+        StepOutcome::Nothing
+        | StepOutcome::Done
+        | StepOutcome::Saved(_)
+        | StepOutcome::BundleRefused(_) => inputs.plan.hold.clone(),
     }
 }
 

@@ -11,7 +11,7 @@ use flower_api::{
         code, path,
     },
     tokens,
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -71,7 +71,7 @@ impl Client {
 
     pub async fn list(&self) -> Result<Listing, AdminError> {
         let request = AdminRequest {
-            patience: Patience::Long,
+            patience: TimeoutClass::Long,
             ..AdminRequest::get(path::PARTITIONS)
         };
         let response = self.transport.exchange(&self.at, request).await?;
@@ -148,7 +148,7 @@ impl Client {
         path: &'static str,
         call: impl Serialize,
     ) -> Result<T, AdminError> {
-        let request = AdminRequest::with(&self.at, path, Patience::Long, &call)?;
+        let request = AdminRequest::with(&self.at, path, TimeoutClass::Long, &call)?;
         let response = self.transport.exchange(&self.at, request).await?;
         response.decoded(&self.at)
     }

@@ -9,7 +9,7 @@ use flower_api::{
 
 /// An existing partition.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Found {
+pub(super) struct ListedPartition {
     /// The group that serves it, which during a move is the source.
     pub group: GroupId,
     pub moving: bool,
@@ -32,7 +32,7 @@ pub(super) struct Incoming {
 #[derive(Debug, Default)]
 pub(super) struct Listing {
     /// By name, with `_`.
-    pub partitions: BTreeMap<String, Found>,
+    pub partitions: BTreeMap<String, ListedPartition>,
     /// The groups whose partitions are missing.
     pub unavailable: Vec<GroupId>,
     pub incoming: Vec<Incoming>,
@@ -56,7 +56,7 @@ impl Listing {
                 }
                 PartitionState::Removing => continue,
             };
-            let found = Found {
+            let found = ListedPartition {
                 group: row.partition.group,
                 moving,
                 deployed: row.partition.deployment.is_some(),

@@ -9,7 +9,7 @@ use flower_api::{
 
 use super::{
     declared::{Cluster, Declared, Tenant},
-    listing::{Found, Listing},
+    listing::{ListedPartition, Listing},
 };
 use crate::{
     conditions::{
@@ -31,7 +31,7 @@ pub(super) enum Action {
 
 /// The next step for one FlowerPartition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum PartitionStep {
     /// Leaves the object as it is.
     Skip,
     /// Adds or removes the finalizer.
@@ -82,40 +82,40 @@ impl<'a> Planner<'a> {
     }
 
     /// The tenant's partition, unless it is unknown or another FlowerPartition manages it.
-    pub fn found(&self, tenant: &Tenant) -> Option<&'a Found> {
+    pub fn found(&self, tenant: &Tenant) -> Option<&'a ListedPartition> {
         let found = self.listing.ok()?.partitions.get(tenant.partition());
         found.filter(|_| self.rival(tenant).is_none())
     }
 
-    pub fn step(&self, tenant: &Tenant) -> Step {
+    pub fn step(&self, tenant: &Tenant) -> PartitionStep {
         let step = if tenant.deleting {
             self.deletion(tenant)
         } else {
             self.convergence(tenant)
         };
         match (step, self.cluster) {
-            (Step::Act(_), Some(cluster)) if !cluster.accepts_changes() => {
-                Step::Report(suspended(cluster))
+            (PartitionStep::Act(_), Some(cluster)) if !cluster.accepts_changes() => {
+                PartitionStep::Report(suspended(cluster))
             }
             (step, _) => step,
         }
     }
 
     /// Admits an action, unless it is a move that must wait for another.
-    pub fn admit(&mut self, action: Action) -> Step {
+    pub fn admit(&mut self, action: Action) -> PartitionStep {
         let Action::Move { from, to } = action else {
-            return Step::Act(action);
+            return PartitionStep::Act(action);
         };
         let other = if self.sources.contains(&from) {
             format!("out of group {from}")
         } else if self.destinations.insert(to) {
             self.sources.insert(from);
-            return Step::Act(action);
+            return PartitionStep::Act(action);
         } else {
             "into that group".to_owned()
         };
         let message = format!("the move to group {to} waits for another move {other}");
-        Step::Report(Reconciling(Reason::Moving, message))
+        PartitionStep::Report(Reconciling(Reason::Moving, message))
     }
 
     /// The other FlowerPartition that manages this one's partition.
@@ -124,34 +124,34 @@ impl<'a> Planner<'a> {
         owner.filter(|owner| owner.uid != tenant.uid)
     }
 
-    fn deletion(&self, tenant: &Tenant) -> Step {
+    fn deletion(&self, tenant: &Tenant) -> PartitionStep {
         if !tenant.has_finalizer() {
-            return Step::Skip;
+            return PartitionStep::Skip;
         }
         if !deletes_data(tenant, self.cluster) || self.rival(tenant).is_some() {
-            return Step::Finalizer(false);
+            return PartitionStep::Finalizer(false);
         }
         match self.listing {
-            Ok(_) => Step::Act(Action::Delete),
-            Err(why) => Step::Report(why.clone()),
+            Ok(_) => PartitionStep::Act(Action::Delete),
+            Err(why) => PartitionStep::Report(why.clone()),
         }
     }
 
-    fn convergence(&self, tenant: &Tenant) -> Step {
+    fn convergence(&self, tenant: &Tenant) -> PartitionStep {
         let deletes = tenant.spec.deletion_policy == DeletionPolicy::Delete;
         if tenant.has_finalizer() && !deletes {
-            return Step::Finalizer(false);
+            return PartitionStep::Finalizer(false);
         }
         let quota = match self.validate(tenant) {
             Ok(quota) => quota,
-            Err(refusal) => return Step::Report(refusal),
+            Err(refusal) => return PartitionStep::Report(refusal),
         };
         let listing = match self.listing {
             Ok(listing) => listing,
             Err(why) => return self.outage(tenant, why.clone()),
         };
         if deletes && !tenant.has_finalizer() {
-            return Step::Finalizer(true);
+            return PartitionStep::Finalizer(true);
         }
         if let Some(found) = self.found(tenant) {
             return self.adjust(tenant, found, quota, listing);
@@ -168,8 +168,8 @@ impl<'a> Planner<'a> {
             .map(|one| GroupId(one.groups.saturating_sub(1)));
         let needed = group.or(last.filter(|_| is_first));
         match needed.and_then(|group| self.unusable(group, listing)) {
-            Some(why) => Step::Report(why),
-            None => Step::Act(Action::Create(group, quota)),
+            Some(why) => PartitionStep::Report(why),
+            None => PartitionStep::Act(Action::Create(group, quota)),
         }
     }
 
@@ -197,43 +197,51 @@ impl<'a> Planner<'a> {
     }
 
     /// A brief outage must not rewrite the status of every partition twice.
-    fn outage(&self, tenant: &Tenant, why: Progress) -> Step {
+    fn outage(&self, tenant: &Tenant, why: Progress) -> PartitionStep {
         let ready = conditions::is_true(&tenant.status.conditions, Type::Ready);
         if self.brief_outage && ready && tenant.is_observed() {
-            Step::Skip
+            PartitionStep::Skip
         } else {
-            Step::Report(why)
+            PartitionStep::Report(why)
         }
     }
 
-    fn adjust(&self, tenant: &Tenant, found: &Found, quota: Quota, listing: &Listing) -> Step {
+    fn adjust(
+        &self,
+        tenant: &Tenant,
+        found: &ListedPartition,
+        quota: Quota,
+        listing: &Listing,
+    ) -> PartitionStep {
         let from = found.group;
         if found.quota.without_files() != quota.without_files() {
             if found.usage.is_some() {
-                return Step::Act(Action::SetQuota(quota));
+                return PartitionStep::Act(Action::SetQuota(quota));
             }
             let message = format!(
                 "group {from} runs a version without quotas; upgrade the cluster's spec.image"
             );
-            return Step::Report(Stalled(Reason::UpgradeRequired, message));
+            return PartitionStep::Report(Stalled(Reason::UpgradeRequired, message));
         }
         if found.quota.file_bytes != quota.file_bytes {
-            return Step::Act(Action::SetFileQuota(quota.file_bytes));
+            return PartitionStep::Act(Action::SetFileQuota(quota.file_bytes));
         }
         match tenant.spec.group {
-            Some(_) if found.moving => Step::Report(Reconciling(
+            Some(_) if found.moving => PartitionStep::Report(Reconciling(
                 Reason::Moving,
                 format!("the partition is being moved out of group {from}, or restored"),
             )),
             Some(to) if to != from => match self.unusable(to, listing) {
-                Some(why) => Step::Report(why),
-                None => Step::Act(Action::Move { from, to }),
+                Some(why) => PartitionStep::Report(why),
+                None => PartitionStep::Act(Action::Move { from, to }),
             },
-            _ if listing.has_application() && !found.deployed => Step::Report(Reconciling(
-                Reason::Deploying,
-                "the partition does not run the cluster's application yet".to_owned(),
-            )),
-            _ => Step::Report(Done),
+            _ if listing.has_application() && !found.deployed => {
+                PartitionStep::Report(Reconciling(
+                    Reason::Deploying,
+                    "the partition does not run the cluster's application yet".to_owned(),
+                ))
+            }
+            _ => PartitionStep::Report(Done),
         }
     }
 

@@ -41,7 +41,7 @@ use crate::{
     crd::restore::{FlowerRestore, FlowerRestoreStatus, RestoreStage},
     error::Error,
 };
-use progress::Request;
+use progress::RestoreRequest;
 
 const CONCURRENCY: u16 = 8;
 
@@ -61,9 +61,9 @@ pub(super) async fn run(ctx: &Arc<Ctx>, namespace: Option<&str>) -> Infallible {
             .applied_objects()
             .map_ok(|restore| ObjectRef::from_obj(&restore));
         let all = store.clone();
-        let pass = |restore, ctx| Box::pin(reconcile(restore, all.clone(), ctx));
+        let reconciliation = |restore, ctx| Box::pin(reconcile(restore, all.clone(), ctx));
         let config = controller::Config::default().concurrency(CONCURRENCY);
-        let results = applier(pass, retry, Arc::clone(ctx), store, queue, config);
+        let results = applier(reconciliation, retry, Arc::clone(ctx), store, queue, config);
         results
             .for_each(|result| async move {
                 match result {
@@ -98,7 +98,7 @@ async fn reconcile(
     };
     let mut status = old.clone();
     let (request, all) = (progress::request(&restore.spec, &status), all.state());
-    let is_new = request == Some(Request::Restore) && status.phase == RestoreStage::Pending;
+    let is_new = request == Some(RestoreRequest::Restore) && status.phase == RestoreStage::Pending;
     let progress = match (progress::wait_for_turn(&restore, &all), request) {
         (Some(waiting), _) if is_new => waiting,
         (_, Some(request)) => match advance(&objects, &restore, request, &mut status).await? {
@@ -175,7 +175,7 @@ async fn is_current(objects: &Objects, cached: &FlowerRestore) -> Result<bool, E
 async fn advance(
     objects: &Objects,
     restore: &FlowerRestore,
-    request: Request,
+    request: RestoreRequest,
     status: &mut FlowerRestoreStatus,
 ) -> Result<Option<Progress>, Error> {
     let (name, spec) = (&objects.key.name, &restore.spec);
@@ -192,14 +192,18 @@ async fn advance(
         Ok(cluster) => cluster,
         Err(why) => return Ok(Some(why)),
     };
-    if request == Request::Restore && status.cluster_id.is_some() && status.cluster_id != cluster.id
+    if request == RestoreRequest::Restore
+        && status.cluster_id.is_some()
+        && status.cluster_id != cluster.id
     {
         let why = format!("FlowerCluster {name} was replaced during the restore");
         return Ok(Some(progress::fail(request, status, &why)));
     }
     let from = match from.transpose() {
         Ok(from) => from.unwrap_or_default(),
-        Err(why) if request == Request::Restore => return Ok(Some(plan::unavailable(name, &why))),
+        Err(why) if request == RestoreRequest::Restore => {
+            return Ok(Some(plan::unavailable(name, &why)));
+        }
         Err(_) => ArchiveSearch::default(),
     };
     let client = match Client::connect(objects, cluster).await {
@@ -221,7 +225,7 @@ async fn advance(
     let progress = progress::record(spec, request, response, status);
     // The cause may pass, and a copy of this object must not then roll the partition back.
     if status.phase == RestoreStage::Failed
-        && let Err(error) = send(&client, restore, Request::Cancel, time_ms, &from).await
+        && let Err(error) = send(&client, restore, RestoreRequest::Cancel, time_ms, &from).await
         && progress::is_transient(&error)
     {
         status.phase = before;
@@ -241,7 +245,7 @@ async fn announce(
     objects: &Objects,
     cluster: &Cluster,
     restore: &FlowerRestore,
-    request: Request,
+    request: RestoreRequest,
     progress: &Progress,
 ) {
     let spec = &restore.spec;
@@ -257,11 +261,11 @@ async fn announce(
                 .warning(&subject, *reason, &format!("{about} failed: {why}"))
                 .await;
         }
-        (_, Request::Restore) => {
+        (_, RestoreRequest::Restore) => {
             let note = format!("{about}: rolling it back to {}", spec.time);
             events.normal(&subject, Reason::Restored, &note).await;
         }
-        (_, Request::Undo) => {
+        (_, RestoreRequest::Undo) => {
             let note = format!("{about}: returning to the replaced data");
             events.normal(&subject, Reason::Restored, &note).await;
         }
@@ -272,7 +276,7 @@ async fn announce(
 async fn send(
     client: &Client,
     restore: &FlowerRestore,
-    request: Request,
+    request: RestoreRequest,
     time_ms: u64,
     from: &ArchiveSearch,
 ) -> Result<PartitionRestore, AdminError> {
@@ -281,10 +285,10 @@ async fn send(
         format!("{}@{time_ms}", restore.name_any()),
     );
     let path = match request {
-        Request::Undo => path::UNDO_RESTORE,
-        Request::Discard => path::DISCARD_UNDO,
-        Request::Cancel => path::CANCEL_RESTORE,
-        Request::Restore => {
+        RestoreRequest::Undo => path::UNDO_RESTORE,
+        RestoreRequest::Discard => path::DISCARD_UNDO,
+        RestoreRequest::Cancel => path::CANCEL_RESTORE,
+        RestoreRequest::Restore => {
             let call = RestorePartition {
                 name,
                 id,

@@ -4,7 +4,7 @@ use std::{collections::HashMap, time::Duration};
 
 use tokio::time::Instant;
 
-use super::plan::{Action, Step};
+use super::plan::{Action, PartitionStep};
 use crate::conditions::kstatus::Progress;
 
 const FIRST: Duration = Duration::from_secs(2);
@@ -45,10 +45,16 @@ impl Retries {
     }
 
     /// The step to take instead of an action that was tried too recently.
-    pub fn postponed(&mut self, uid: &str, action: Action, now: Instant) -> Option<Step> {
+    pub fn postponed(&mut self, uid: &str, action: Action, now: Instant) -> Option<PartitionStep> {
         let attempt = self.0.get_mut(uid)?;
-        (attempt.action == action && now < *attempt.ended.get_or_insert(now) + attempt.delay)
-            .then(|| attempt.failure.clone().map_or(Step::Skip, Step::Report))
+        (attempt.action == action && now < *attempt.ended.get_or_insert(now) + attempt.delay).then(
+            || {
+                attempt
+                    .failure
+                    .clone()
+                    .map_or(PartitionStep::Skip, PartitionStep::Report)
+            },
+        )
     }
 
     /// Forgets the FlowerPartitions for which `unfinished` is false.

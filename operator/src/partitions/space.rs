@@ -9,7 +9,7 @@ use flower_api::{
     report::Report,
 };
 
-use super::listing::{Found, Listing};
+use super::listing::{ListedPartition, Listing};
 
 /// The volumes of the members that responded. By default none is known, and every move fits.
 #[derive(Default)]
@@ -38,11 +38,11 @@ impl Space {
     }
 
     /// The size of a copy of a partition, without its receipts.
-    pub fn size_of(&self, found: &Found) -> CopySize {
+    pub fn size_of(&self, found: &ListedPartition) -> CopySize {
         self.rest_of(found, 0)
     }
 
-    fn rest_of(&self, found: &Found, copied_bytes: u64) -> CopySize {
+    fn rest_of(&self, found: &ListedPartition, copied_bytes: u64) -> CopySize {
         let usage = found.usage.unwrap_or_default();
         let bytes = usage.stored_bytes.unwrap_or(0).saturating_sub(copied_bytes);
         let source = self.volumes.get(&found.group).and_then(|all| all.first());

@@ -3,7 +3,7 @@
 use flower_api::ids::ClusterId;
 use jiff::Timestamp;
 
-use super::{declared::Tenant, listing::Found};
+use super::{declared::Tenant, listing::ListedPartition};
 use crate::{
     conditions::{Reason, kstatus::Progress},
     controller::{protection::Protection, status::footprint},
@@ -23,7 +23,7 @@ pub(super) struct Update {
 pub(super) fn update(
     tenant: &Tenant,
     cluster: Option<&ClusterId>,
-    found: Option<&Found>,
+    found: Option<&ListedPartition>,
     progress: &Progress,
     protection: &Protection,
     now: Timestamp,
@@ -61,7 +61,7 @@ pub(super) fn update(
     })
 }
 
-fn state(tenant: &Tenant, found: Option<&Found>, progress: &Progress) -> TenantState {
+fn state(tenant: &Tenant, found: Option<&ListedPartition>, progress: &Progress) -> TenantState {
     let duplicate = matches!(progress, Progress::Stalled(Reason::DuplicatePartition, _));
     match found {
         _ if tenant.deleting => TenantState::Deleting,

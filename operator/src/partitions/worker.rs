@@ -16,7 +16,7 @@ use super::{
     declared::{Cluster, Declared, Tenant},
     listing::Listing,
     objects::Objects,
-    plan::{self, Action, Planner, Step},
+    plan::{self, Action, PartitionStep, Planner},
     rebalance::Rebalancer,
     retries::Retries,
     scaling::{self, Drain},
@@ -114,8 +114,8 @@ impl Worker {
     /// One reconciliation, which neither a hung request nor a panic can make the last.
     async fn guarded(&mut self, declared: Declared) -> Pace {
         let limit = self.objects.ctx.settings.pass_limit;
-        let pass = AssertUnwindSafe(self.reconcile(&declared)).catch_unwind();
-        let error = match timeout(limit, pass).await {
+        let reconciliation = AssertUnwindSafe(self.reconcile(&declared)).catch_unwind();
+        let error = match timeout(limit, reconciliation).await {
             Ok(Ok(pace)) => return pace,
             Ok(Err(_)) => Error::Panicked("while reconciling partitions".to_owned()),
             Err(_) => Error::TimedOut(limit),
@@ -264,18 +264,20 @@ impl Worker {
                 self.retries.still_moving(&tenant.uid);
             }
             let mut step = planner.step(tenant);
-            if let Step::Act(action) = step {
+            if let PartitionStep::Act(action) = step {
                 let postponed = self.retries.postponed(&tenant.uid, action, now);
                 step = postponed.unwrap_or_else(|| planner.admit(action));
             }
-            if step != Step::Report(Progress::Done) {
+            if step != PartitionStep::Report(Progress::Done) {
                 agenda.unfinished.insert(&tenant.uid);
             }
             match step {
-                Step::Skip => {}
-                Step::Finalizer(present) => agenda.tasks.push((tenant, Task::Finalizer(present))),
-                Step::Act(action) => agenda.tasks.push((tenant, Task::Act(action))),
-                Step::Report(progress) => {
+                PartitionStep::Skip => {}
+                PartitionStep::Finalizer(present) => {
+                    agenda.tasks.push((tenant, Task::Finalizer(present)))
+                }
+                PartitionStep::Act(action) => agenda.tasks.push((tenant, Task::Act(action))),
+                PartitionStep::Report(progress) => {
                     let Some(update) =
                         status::update(tenant, id, found, &progress, &self.protection, time)
                     else {

@@ -33,7 +33,7 @@ const DRAIN: Duration = Duration::from_secs(15);
 const SILENCE: Duration = Duration::from_secs(300);
 /// Timeout for the start of a response. Slightly longer than the API server's own
 /// `--request-timeout` of 1 minute. A watch response starts immediately.
-const ANSWER: Duration = Duration::from_secs(65);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(65);
 /// Interval between API server probes.
 const PROBE: Duration = Duration::from_secs(30);
 
@@ -124,7 +124,9 @@ fn patient(mut config: Config) -> kube::Result<Client> {
     // from a stale plan.
     config.default_retry = false;
     let client = ClientBuilder::try_from(config)?;
-    Ok(client.with_layer(&TimeoutLayer::new(ANSWER)).build())
+    Ok(client
+        .with_layer(&TimeoutLayer::new(RESPONSE_TIMEOUT))
+        .build())
 }
 
 fn context(args: &RunArgs, client: Client) -> anyhow::Result<Ctx> {
@@ -308,7 +310,7 @@ mod tests {
             matches!(request, Err(kube::Error::Service(_))),
             "{request:?}"
         );
-        assert!(started.elapsed() >= ANSWER);
+        assert!(started.elapsed() >= RESPONSE_TIMEOUT);
         assert!(started.elapsed() < SILENCE);
     }
 }

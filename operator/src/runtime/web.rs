@@ -45,7 +45,7 @@ pub async fn serve(
                 if open.len() == CONNECTIONS {
                     drop(open.pop_front());
                 }
-                let connection = tokio::spawn(answer(stream, app.clone()));
+                let connection = tokio::spawn(respond(stream, app.clone()));
                 open.push_back(AbortOnDropHandle::new(connection));
             }
             Err(error) => {
@@ -57,7 +57,7 @@ pub async fn serve(
 }
 
 /// Serves a connection's single request.
-async fn answer(stream: TcpStream, app: Router) {
+async fn respond(stream: TcpStream, app: Router) {
     let connection = http1::Builder::new()
         .keep_alive(false)
         .max_buf_size(HEAD_BYTES)

@@ -10,7 +10,7 @@ async fn with_canary() -> Fleet {
     let fleet = Fleet::operated(1, json!({ "app": app, "rollout": rollout })).await;
     fleet.create("beta", 0, 1);
     assert!(
-        fleet.world.is("AppDeployed"),
+        fleet.env.is("AppDeployed"),
         "the first bundle needs no canary"
     );
     fleet
@@ -18,7 +18,7 @@ async fn with_canary() -> Fleet {
 
 /// The bundles of the cluster and of the canary.
 fn bundles(fleet: &Fleet) -> String {
-    let cluster = fleet.world.node(0, |node| node.bundle.clone().unwrap());
+    let cluster = fleet.env.node(0, |node| node.bundle.clone().unwrap());
     let canary = fleet
         .catalog
         .lock()
@@ -34,44 +34,44 @@ fn bundles(fleet: &Fleet) -> String {
 
 #[track_caller]
 fn assert_app(fleet: &Fleet, text: &str) {
-    let condition = fleet.world.condition("AppDeployed");
+    let condition = fleet.env.condition("AppDeployed");
     assert!(condition.contains(text), "{condition}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_good_bundle_reaches_the_cluster_only_after_its_canary() {
     let mut fleet = with_canary().await;
-    fleet.world.bundle("second");
+    fleet.env.bundle("second");
     fleet.run(110).await;
     assert_eq!(bundles(&fleet), "first, second");
     assert_app(&fleet, "False CheckingApp");
-    fleet.world.assert_holds("CheckingApp");
+    fleet.env.assert_holds("CheckingApp");
     fleet.run(40).await;
     assert_eq!(bundles(&fleet), "second, none");
-    assert!(fleet.world.is("Ready") && fleet.world.status().app_rollout.is_none());
+    assert!(fleet.env.is("Ready") && fleet.env.status().app_rollout.is_none());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_bad_bundle_is_rolled_back_and_not_tried_again() {
     let mut fleet = with_canary().await;
-    fleet.world.bundle("broken");
+    fleet.env.bundle("broken");
     fleet.run(20).await;
     assert_app(
         &fleet,
         "the error rate of partition 'beta' rose from 1% to 50%",
     );
-    assert!(fleet.world.is("Stalled") && fleet.world.is("Available"));
+    assert!(fleet.env.is("Stalled") && fleet.env.is("Available"));
     assert_eq!(fleet.notes("RolledBack").len(), 1);
     // A ConfigMap that is missing for a moment does not make the operator forget.
-    fleet.world.delete("v1/namespaces/shop/configmaps/app");
+    fleet.env.delete("v1/namespaces/shop/configmaps/app");
     fleet.run(10).await;
-    fleet.world.bundle("broken");
+    fleet.env.bundle("broken");
     for _ in 0..10 {
         fleet.run(2).await;
         assert_eq!(bundles(&fleet), "first, none");
     }
     // The next bundle waits until the errors of this one no longer count.
-    fleet.world.bundle("second");
+    fleet.env.bundle("second");
     fleet.run(60).await;
     assert_eq!(bundles(&fleet), "first, none");
     fleet.run(200).await;
@@ -82,34 +82,32 @@ async fn a_bad_bundle_is_rolled_back_and_not_tried_again() {
 async fn no_canary_is_left_behind() {
     type Change = fn(&Fleet);
     let cases: [(Change, &str); 5] = [
-        (|fleet| fleet.world.bundle("first"), "first, none"),
+        (|fleet| fleet.env.bundle("first"), "first, none"),
         (
-            |fleet| fleet.world.edit(|spec| spec["app"] = Value::Null),
+            |fleet| fleet.env.edit(|spec| spec["app"] = Value::Null),
             "first, none",
         ),
         (
-            |fleet| fleet.world.edit(|spec| spec["rollout"] = Value::Null),
+            |fleet| fleet.env.edit(|spec| spec["rollout"] = Value::Null),
             "second, none",
         ),
-        (|fleet| fleet.world.bundle("third"), "third, none"),
+        (|fleet| fleet.env.bundle("third"), "third, none"),
         (
             |fleet| {
-                fleet.world.bundle("first");
-                fleet
-                    .world
-                    .edit_all(|object| object["status"] = Value::Null);
+                fleet.env.bundle("first");
+                fleet.env.edit_all(|object| object["status"] = Value::Null);
             },
             "first, none",
         ),
     ];
     for (change, expected) in cases {
         let mut fleet = with_canary().await;
-        fleet.world.bundle("second");
+        fleet.env.bundle("second");
         fleet.run(20).await;
         change(&fleet);
         fleet.run(300).await;
         assert_eq!(bundles(&fleet), expected);
-        assert!(fleet.world.is("Ready") && fleet.world.status().app_rollout.is_none());
+        assert!(fleet.env.is("Ready") && fleet.env.status().app_rollout.is_none());
     }
 }
 
@@ -134,17 +132,17 @@ async fn a_bundle_that_cannot_be_checked_is_not_deployed() {
             "UpgradeRequired",
         ),
         (
-            |fleet| fleet.world.bundle("stricter"),
+            |fleet| fleet.env.bundle("stricter"),
             "AppDeployed",
             "PartitionsRejected",
         ),
     ];
     for (change, type_, reason) in cases {
         let mut fleet = with_canary().await;
-        fleet.world.bundle("second");
+        fleet.env.bundle("second");
         change(&fleet);
         fleet.run(200).await;
-        let condition = fleet.world.condition(type_);
+        let condition = fleet.env.condition(type_);
         assert!(condition.contains(reason), "{condition}");
         assert_eq!(bundles(&fleet), "first, none");
     }
@@ -156,9 +154,9 @@ async fn a_deleted_canary_does_not_keep_a_bad_bundle_in_the_others() {
     fleet.create("alpha", 0, 1);
     let names = json!(["alpha", "beta"]);
     fleet
-        .world
+        .env
         .edit(|spec| spec["rollout"]["app"]["partitions"] = names);
-    fleet.world.bundle("broken");
+    fleet.env.bundle("broken");
     for _ in 0..10 {
         if bundles(&fleet) == "first, none" {
             fleet.run(2).await;
@@ -175,16 +173,16 @@ async fn a_deleted_canary_does_not_keep_a_bad_bundle_in_the_others() {
 #[tokio::test(start_paused = true)]
 async fn only_a_return_to_an_earlier_bundle_needs_no_canary() {
     let mut fleet = with_canary().await;
-    fleet.world.bundle("second");
+    fleet.env.bundle("second");
     fleet.run(150).await;
-    fleet.world.bundle("third");
+    fleet.env.bundle("third");
     fleet.run(20).await;
     assert_eq!(bundles(&fleet), "second, third");
-    fleet.world.bundle("first");
+    fleet.env.bundle("first");
     fleet.run(6).await;
     assert_eq!(bundles(&fleet), "first, none");
     // The bundle that was reverted has to prove itself again.
-    fleet.world.bundle("second");
+    fleet.env.bundle("second");
     fleet.run(150).await;
     assert_eq!(bundles(&fleet), "first, second");
 }

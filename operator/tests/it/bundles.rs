@@ -7,7 +7,7 @@ use flower_api::limits::BUNDLE_BYTES;
 use k8s_openapi::ByteString;
 use serde_json::json;
 
-use super::support::{admin::hash, world::World};
+use super::support::{admin::hash, test_env::TestEnv};
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
@@ -15,34 +15,34 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-fn store(world: &World, file: Vec<u8>) {
+fn store(env: &TestEnv, file: Vec<u8>) {
     let map = json!({
         "apiVersion": "v1", "kind": "ConfigMap",
         "metadata": { "name": "app", "namespace": "shop" },
         "binaryData": { "app.js": ByteString(file) },
     });
-    world.api.put("v1/namespaces/shop/configmaps/app", map);
+    env.api.put("v1/namespaces/shop/configmaps/app", map);
 }
 
-async fn deployed(source: &str) -> World {
+async fn deployed(source: &str) -> TestEnv {
     let app = json!({ "bundle": { "configMapKeyRef": { "name": "app", "key": "app.js" } } });
-    let mut world = World::new(json!({ "replicas": 1, "app": app }));
-    store(&world, gzip(source.as_bytes()));
-    world.settle().await;
-    world
+    let mut env = TestEnv::new(json!({ "replicas": 1, "app": app }));
+    store(&env, gzip(source.as_bytes()));
+    env.settle().await;
+    env
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_compressed_bundle_may_exceed_the_size_of_a_config_map() {
     let source = "// é\n".repeat(200_000);
-    let world = deployed(&source).await;
-    assert!(world.is("AppDeployed"));
-    assert_eq!(world.status().app.unwrap().hash, Some(hash(&source)));
+    let env = deployed(&source).await;
+    assert!(env.is("AppDeployed"));
+    assert_eq!(env.status().app.unwrap().hash, Some(hash(&source)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_damaged_or_oversized_file_leaves_the_application_unchanged() {
-    let mut world = deployed("first").await;
+    let mut env = deployed("first").await;
     let good = gzip(b"export const second = 2;");
     let mut cases = vec![
         (
@@ -64,13 +64,13 @@ async fn a_damaged_or_oversized_file_leaves_the_application_unchanged() {
         (file, "BundleRefused")
     }));
     for (file, reason) in cases {
-        store(&world, file);
-        world.run(1).await;
-        let condition = world.condition("AppDeployed");
+        store(&env, file);
+        env.run(1).await;
+        let condition = env.condition("AppDeployed");
         assert!(
             condition.starts_with(&format!("False {reason}")),
             "{condition}"
         );
     }
-    assert_eq!(world.calls("deploy").len(), 1);
+    assert_eq!(env.calls("deploy").len(), 1);
 }

@@ -1,9 +1,9 @@
 //! Snapshot catch-up, its bandwidth limit and its progress.
 
-use flower_api::report::ImageProgress;
+use flower_api::report::SnapshotProgress;
 use serde_json::json;
 
-use super::support::world::{World, pod};
+use super::support::test_env::{TestEnv, pod};
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_is_requested_once_and_only_when_it_is_cheaper() {
@@ -16,22 +16,22 @@ async fn a_snapshot_is_requested_once_and_only_when_it_is_cheaper() {
         (json!({}), 20_000, 2, 65, 0),
         (json!({ "enabled": false }), 20_000, 2, 512, 0),
     ] {
-        let mut world = World::sizable(json!({ "snapshot": { "catchUp": settings } })).await;
-        world.node(0, |node| node.capacity.log_bytes = log_mib << 20);
-        world.node(2, |node| {
+        let mut env = TestEnv::sizable(json!({ "snapshot": { "catchUp": settings } })).await;
+        env.node(0, |node| node.capacity.log_bytes = log_mib << 20);
+        env.node(2, |node| {
             (node.stalled, node.free_bytes) = (true, free_mib << 20)
         });
-        world.nodes.0.lock().write(entries);
+        env.nodes.0.lock().write(entries);
         // A restart that waits for the lagging follower.
-        world.node(1, |node| node.capacity.target_workers = 8);
+        env.node(1, |node| node.capacity.target_workers = 8);
         for _ in 0..3 {
-            world.run(1).await;
-            world.restart_operator();
-            world.nodes.0.lock().purged = 0;
+            env.run(1).await;
+            env.restart_operator();
+            env.nodes.0.lock().purged = 0;
         }
-        world.assert_holds("MemberUnhealthy");
+        env.assert_holds("MemberUnhealthy");
         assert_eq!(
-            world.calls("catch-up").len(),
+            env.calls("catch-up").len(),
             expected,
             "{settings} {entries} {log_mib}"
         );
@@ -46,29 +46,32 @@ async fn a_request_is_honored_or_refused_and_then_removed() {
         (1, true, "RequestRefused"),
         (0, true, "RequestRefused"),
     ] {
-        let mut world = World::sizable(json!({})).await;
-        world.nodes.0.lock().reports_capacity = new_nodes;
-        world.node(2, |node| node.up = false);
-        world.nodes.0.lock().write(10);
-        world.request(ordinal, "catch-up");
-        world.run(2).await;
-        assert!(world.published(event), "{ordinal} {event}");
-        assert!(world.api.get(&pod(ordinal)).unwrap()["metadata"]["annotations"]["flowerdb.dev/catch-up"].is_null());
+        let mut env = TestEnv::sizable(json!({})).await;
+        env.nodes.0.lock().reports_capacity = new_nodes;
+        env.node(2, |node| node.up = false);
+        env.nodes.0.lock().write(10);
+        env.request(ordinal, "catch-up");
+        env.run(2).await;
+        assert!(env.published(event), "{ordinal} {event}");
+        assert!(
+            env.api.get(&pod(ordinal)).unwrap()["metadata"]["annotations"]["flowerdb.dev/catch-up"]
+                .is_null()
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_bandwidth_is_set_live_and_again_after_a_restart() {
-    let mut world = World::sizable(json!({})).await;
+    let mut env = TestEnv::sizable(json!({})).await;
     for (bandwidth, mib) in [(json!("8Mi"), 8), (json!(null), 256)] {
-        let before = world.uids("pods");
-        world.edit(|spec| spec["snapshot"]["bandwidth"] = bandwidth);
-        world.settle().await;
-        assert_eq!(world.uids("pods"), before);
-        world.delete(&pod(1));
-        world.settle().await;
+        let before = env.uids("pods");
+        env.edit(|spec| spec["snapshot"]["bandwidth"] = bandwidth);
+        env.settle().await;
+        assert_eq!(env.uids("pods"), before);
+        env.delete(&pod(1));
+        env.settle().await;
         assert_eq!(
-            [0, 1, 2].map(|at| world.node(at, |node| node.capacity.snapshot_bandwidth_bytes >> 20)),
+            [0, 1, 2].map(|at| env.node(at, |node| node.capacity.snapshot_bandwidth_bytes >> 20)),
             [mib; 3]
         );
     }
@@ -76,25 +79,25 @@ async fn the_bandwidth_is_set_live_and_again_after_a_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn the_status_follows_a_transfer() {
-    let world = World::sizable(json!({})).await;
+    let env = TestEnv::sizable(json!({})).await;
     for (sent_bytes, percent, left) in [(41, 40, 59), (43, 40, 59), (80, 80, 20)] {
-        world.node(0, |node| {
+        env.node(0, |node| {
             node.capacity.snapshot_seconds_left = Some(100 - sent_bytes)
         });
-        world.node(2, |node| {
-            node.receiving = Some(ImageProgress {
+        env.node(2, |node| {
+            node.receiving = Some(SnapshotProgress {
                 sent_bytes,
                 total_bytes: 100,
             })
         });
-        world.pass().await;
+        env.reconcile().await;
         assert_eq!(
-            json!(world.status().snapshot),
+            json!(env.status().snapshot),
             json!({ "pod": "orders-g0-2", "percent": percent, "secondsLeft": left })
         );
     }
-    world.node(2, |node| node.receiving = None);
-    world.pass().await;
-    assert_eq!(world.status().snapshot, None);
-    assert!(world.published("SnapshotProgress") && world.published("SnapshotEnded"));
+    env.node(2, |node| node.receiving = None);
+    env.reconcile().await;
+    assert_eq!(env.status().snapshot, None);
+    assert!(env.published("SnapshotProgress") && env.published("SnapshotEnded"));
 }

@@ -6,7 +6,7 @@ use flower_api::{
 };
 use flower_operator::{
     controller::{
-        act::Acted,
+        act::StepOutcome,
         observed::{AppView, AuthView},
         raft_view::RaftView,
         status::{self, Inputs},
@@ -27,7 +27,7 @@ fn after(case: &Case) -> FlowerClusterStatus {
         observed,
         view: view.as_ref(),
         plan: &case.plan(),
-        acted: &Acted::Nothing,
+        acted: &StepOutcome::Nothing,
         now: Timestamp::from_second(1_800_000_000).expect("a time"),
     };
     status::compute(&observed.status, &inputs)

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::support::{
     IMAGE,
     tenants::{Fleet, wait},
-    world::{CRASHES, HANGS, World},
+    test_env::{CRASHES, HANGS, TestEnv},
 };
 
 const NEXT: &str = "registry.example/flower:next";
@@ -31,7 +31,7 @@ enum Act {
     Revert,
     LosePod(usize, u32),
     RestartOperator,
-    Passes(usize),
+    Reconciliations(usize),
 }
 
 fn act() -> impl Strategy<Value = Act> {
@@ -48,7 +48,7 @@ fn act() -> impl Strategy<Value = Act> {
         2 => Just(Act::Revert),
         4 => (0usize..2, 0u32..3).prop_map(|(group, ordinal)| Act::LosePod(group, ordinal)),
         2 => Just(Act::RestartOperator),
-        14 => (1usize..5).prop_map(Act::Passes),
+        14 => (1usize..5).prop_map(Act::Reconciliations),
     ]
 }
 
@@ -71,19 +71,19 @@ impl Run {
         let fleet = Fleet::operated(2, spec).await;
         fleet.create("beta", 0, 1);
         fleet.create("other", 1, 1);
-        fleet.world.edit(|spec| spec["replicas"] = json!(3));
+        fleet.env.edit(|spec| spec["replicas"] = json!(3));
         let history = Vec::new();
         let mut run = Self { fleet, history };
         run.converge().await;
         run
     }
 
-    fn groups(&self) -> [&World; 2] {
-        [&self.fleet.world, &self.fleet.world.others[0]]
+    fn groups(&self) -> [&TestEnv; 2] {
+        [&self.fleet.env, &self.fleet.env.others[0]]
     }
 
     fn set(&mut self, field: &str, value: Value) {
-        self.fleet.world.edit(|spec| {
+        self.fleet.env.edit(|spec| {
             self.history.push(spec.clone());
             spec[field] = value;
         });
@@ -92,7 +92,7 @@ impl Run {
     async fn perform(&mut self, act: &Act) {
         match *act {
             Act::Image(image) => self.set("image", json!(image)),
-            Act::Bundle(source) => self.fleet.world.bundle(source),
+            Act::Bundle(source) => self.fleet.env.bundle(source),
             Act::Groups(count) => self.set("groups", json!(count)),
             Act::Replicas(count) => self.set("replicas", json!(count)),
             Act::Memory(gib) => {
@@ -103,7 +103,7 @@ impl Run {
             }
             Act::Hibernate(is_on) => self.set("hibernated", json!(is_on)),
             Act::ChecksImages(is_on) => {
-                let mut rollout = json!(self.fleet.world.object().spec.rollout);
+                let mut rollout = json!(self.fleet.env.object().spec.rollout);
                 rollout["image"] = json!(is_on.then(|| json!({ "timeoutSeconds": 60 })));
                 self.set("rollout", rollout);
             }
@@ -113,42 +113,42 @@ impl Run {
                     json!(is_on.then(|| json!({ "requireApproval": true }))),
                 );
             }
-            Act::Approve => self.fleet.world.approve(),
+            Act::Approve => self.fleet.env.approve(),
             Act::Revert => {
                 if let Some(earlier) = self.history.pop() {
-                    self.fleet.world.edit(|spec| *spec = earlier);
+                    self.fleet.env.edit(|spec| *spec = earlier);
                 }
             }
             Act::LosePod(group, ordinal) => {
                 let key = self.groups()[group].pod_key(ordinal);
-                self.fleet.world.delete(&key);
-                self.fleet.world.turn();
+                self.fleet.env.delete(&key);
+                self.fleet.env.turn();
             }
             Act::RestartOperator => {
-                let world = &mut self.fleet.world;
-                let (connect, now) = (Arc::clone(&world.ctx.connect), world.ctx.now);
-                world.restart_operator();
-                let ctx = Arc::get_mut(&mut world.ctx).unwrap();
+                let env = &mut self.fleet.env;
+                let (connect, now) = (Arc::clone(&env.ctx.connect), env.ctx.now);
+                env.restart_operator();
+                let ctx = Arc::get_mut(&mut env.ctx).unwrap();
                 (ctx.connect, ctx.now) = (connect, now);
                 self.fleet.restart().await;
             }
-            Act::Passes(count) => {
+            Act::Reconciliations(count) => {
                 for _ in 0..count {
-                    self.pass().await;
+                    self.reconcile().await;
                 }
             }
         }
     }
 
     /// Reconciles once, checks what that has done, and lets ten seconds pass.
-    async fn pass(&mut self) {
+    async fn reconcile(&mut self) {
         let before = self
             .groups()
             .map(|group| (group.working_voters(), pods(group)));
-        let scaling = self.fleet.world.status().scaling;
+        let scaling = self.fleet.env.status().scaling;
         self.fleet.run(2).await;
-        let world = &self.fleet.world;
-        let (spec, status) = (world.object().spec, world.status());
+        let env = &self.fleet.env;
+        let (spec, status) = (env.object().spec, env.status());
         let rollout = status.rollout.as_ref();
         let is_approved = status.maintenance.as_ref().is_some_and(|one| one.approved);
         let may_restart = spec.maintenance.is_none()
@@ -187,7 +187,7 @@ impl Run {
             }
         }
         if spec.rollout.is_some_and(|all| all.app.is_some()) {
-            let nodes = world.nodes.0.lock();
+            let nodes = env.nodes.0.lock();
             let mut bundles = nodes.nodes.values().map(|node| node.bundle.as_deref());
             assert!(bundles.all(|bundle| bundle != Some("broken")));
         }
@@ -196,12 +196,12 @@ impl Run {
 
     async fn converge(&mut self) {
         for _ in 0..150 {
-            self.pass().await;
-            let world = &self.fleet.world;
-            world.approve();
-            let (object, status) = (world.object(), world.status());
-            let is_done = world.is("Ready")
-                && world.is("AppDeployed")
+            self.reconcile().await;
+            let env = &self.fleet.env;
+            env.approve();
+            let (object, status) = (env.object(), env.status());
+            let is_done = env.is("Ready")
+                && env.is("AppDeployed")
                 && status.observed_generation == object.metadata.generation
                 && status.plan.is_none()
                 && status.maintenance.is_none()
@@ -212,11 +212,11 @@ impl Run {
                 return;
             }
         }
-        panic!("no convergence: {:#?}", self.fleet.world.status());
+        panic!("no convergence: {:#?}", self.fleet.env.status());
     }
 }
 
-fn pods(group: &World) -> [Value; 7] {
+fn pods(group: &TestEnv) -> [Value; 7] {
     let uid =
         |at| group.api.get(&group.pod_key(at as u32)).unwrap_or_default()["metadata"]["uid"].take();
     std::array::from_fn(uid)
@@ -228,7 +228,7 @@ async fn converges(acts: &[Act], image: &'static str) {
         run.perform(act).await;
     }
     // An image that was rolled back is not tried again, however sound it is.
-    let rollout = run.fleet.world.status().rollout;
+    let rollout = run.fleet.env.status().rollout;
     let has_failed = rollout.is_some_and(|one| one.image == image && one.failure.is_some());
     let image = if has_failed {
         "registry.example/flower:corrected"
@@ -243,7 +243,7 @@ async fn converges(acts: &[Act], image: &'static str) {
         run.perform(&act).await;
     }
     run.converge().await;
-    let spec = run.fleet.world.object().spec;
+    let spec = run.fleet.env.object().spec;
     let replicas = spec.replicas.unsigned_abs();
     for group in run.groups().into_iter().take(spec.groups as usize) {
         assert_eq!(
@@ -252,21 +252,20 @@ async fn converges(acts: &[Act], image: &'static str) {
         );
         assert!((0..replicas).all(|at| group.image(at).as_deref() == Some(image)));
     }
-    let world = &run.fleet.world;
-    assert_eq!(world.uids("pods").len(), (spec.groups * replicas) as usize);
-    assert_eq!(world.status().image.as_deref(), Some(image));
+    let env = &run.fleet.env;
+    assert_eq!(env.uids("pods").len(), (spec.groups * replicas) as usize);
+    assert_eq!(env.status().image.as_deref(), Some(image));
     assert!(
-        world
-            .nodes
+        env.nodes
             .0
             .lock()
             .nodes
             .values()
             .all(|node| node.bundle.as_deref() == Some("third"))
     );
-    let pods = world.uids("pods");
-    run.perform(&Act::Passes(3)).await;
-    assert_eq!(run.fleet.world.uids("pods"), pods);
+    let pods = env.uids("pods");
+    run.perform(&Act::Reconciliations(3)).await;
+    assert_eq!(run.fleet.env.uids("pods"), pods);
 }
 
 // `PROPTEST_CASES` makes the run longer.

@@ -3,14 +3,14 @@
 use flower_api::report::{CopiedData, LogEnd};
 use serde_json::{Value, json};
 
-use super::support::world::{World, address};
+use super::support::test_env::{TestEnv, address};
 
 const CLAIMS: &str = "persistentvolumeclaims";
 
 /// A cluster on copied volumes. The highest ordinal has the most complete log.
-async fn copied(replicas: u32) -> World {
-    let world = World::formed(json!({ "replicas": replicas })).await;
-    let mut group = world.nodes.0.lock();
+async fn copied(replicas: u32) -> TestEnv {
+    let env = TestEnv::formed(json!({ "replicas": replicas })).await;
+    let mut group = env.nodes.0.lock();
     for (index, node) in (0..).zip(group.nodes.values_mut()) {
         (node.broken, node.configuration) = (true, None);
         node.copy = Some(CopiedData {
@@ -25,18 +25,17 @@ async fn copied(replicas: u32) -> World {
     group.leader = None;
     group.log.clear();
     drop(group);
-    world
+    env
 }
 
-fn annotate(world: &World, value: &str) {
-    world.edit_all(|object| {
+fn annotate(env: &TestEnv, value: &str) {
+    env.edit_all(|object| {
         object["metadata"]["annotations"] = json!({ "flowerdb.dev/fork": value })
     });
 }
 
-fn set_up(world: &World, ordinal: u32, up: bool) {
-    world
-        .nodes
+fn set_up(env: &TestEnv, ordinal: u32, up: bool) {
+    env.nodes
         .0
         .lock()
         .nodes
@@ -45,8 +44,8 @@ fn set_up(world: &World, ordinal: u32, up: bool) {
         .up = up;
 }
 
-fn calls(world: &World) -> Vec<String> {
-    world.nodes.0.lock().log.clone()
+fn calls(env: &TestEnv) -> Vec<String> {
+    env.nodes.0.lock().log.clone()
 }
 
 #[tokio::test(start_paused = true)]
@@ -59,10 +58,10 @@ async fn the_most_complete_copy_is_forked_on_request() {
         (1, 3, false),
         (3, 1, true),
     ] {
-        let mut world = copied(volumes).await;
-        let (source, best) = (world.status().cluster_id, volumes - 1);
-        let claims = world.uids(CLAIMS);
-        world.edit_all(|object| {
+        let mut env = copied(volumes).await;
+        let (source, best) = (env.status().cluster_id, volumes - 1);
+        let claims = env.uids(CLAIMS);
+        env.edit_all(|object| {
             object["spec"]["replicas"] = json!(replicas);
             // The source was itself a fork, and had been recovered.
             let group = &mut object["status"]["groups"][0];
@@ -73,61 +72,56 @@ async fn the_most_complete_copy_is_forked_on_request() {
                 object["status"] = Value::Null;
             }
         });
-        annotate(&world, "prod/orders");
-        world.run(4).await;
+        annotate(&env, "prod/orders");
+        env.run(4).await;
+        assert!(env.condition("Degraded").starts_with("True CopiedVolumes"));
         assert!(
-            world
-                .condition("Degraded")
-                .starts_with("True CopiedVolumes")
-        );
-        assert!(
-            world
-                .condition("Ready")
+            env.condition("Ready")
                 .contains("kubectl annotate flower orders flowerdb.dev/fork=shop/orders")
         );
 
-        set_up(&world, best, false);
-        annotate(&world, "shop/orders");
-        world.run(4).await;
-        assert!(calls(&world).is_empty());
+        set_up(&env, best, false);
+        annotate(&env, "shop/orders");
+        env.run(4).await;
+        assert!(calls(&env).is_empty());
 
-        set_up(&world, best, true);
-        world.nodes.0.lock().lose_next_answer = true;
+        set_up(&env, best, true);
+        env.nodes.0.lock().lose_next_response = true;
         for _ in 0..5 {
-            world.run(1).await;
-            world.restart_operator();
+            env.run(1).await;
+            env.restart_operator();
         }
-        assert_eq!(calls(&world), [format!("fork {}", address(best))]);
-        assert!(world.uids(CLAIMS).starts_with(&claims));
+        assert_eq!(calls(&env), [format!("fork {}", address(best))]);
+        assert!(env.uids(CLAIMS).starts_with(&claims));
 
-        set_up(&world, best, true);
-        world.settle().await;
-        assert!(world.is("Ready"));
-        assert_ne!(world.status().cluster_id, source);
-        assert_eq!(world.voters(), (0..replicas).collect::<Vec<_>>());
+        set_up(&env, best, true);
+        env.settle().await;
+        assert!(env.is("Ready"));
+        assert_ne!(env.status().cluster_id, source);
+        assert_eq!(env.voters(), (0..replicas).collect::<Vec<_>>());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_fork_is_repeated_only_on_a_new_request() {
-    let mut world = copied(3).await;
-    annotate(&world, "shop/orders");
-    world.run(3).await;
-    world.lose_volume(2);
-    world.run(5).await;
-    assert_eq!(calls(&world), ["fork 10.0.0.2"]);
+    let mut env = copied(3).await;
+    annotate(&env, "shop/orders");
+    env.run(3).await;
+    env.lose_volume(2);
+    env.run(5).await;
+    assert_eq!(calls(&env), ["fork 10.0.0.2"]);
     for value in ["", "shop/orders"] {
-        annotate(&world, value);
-        world.run(3).await;
+        annotate(&env, value);
+        env.run(3).await;
     }
-    assert_eq!(calls(&world), ["fork 10.0.0.2", "fork 10.0.0.1"]);
+    assert_eq!(calls(&env), ["fork 10.0.0.2", "fork 10.0.0.1"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_group_with_foreign_addresses_gets_no_call_but_does_get_a_new_image() {
     for (ours, theirs) in [(".shop.", ".prod."), ("orders", "billing")] {
-        let mut world = World::formed(json!({ "replicas": 1 })).await;
-        for node in world.nodes.0.lock().nodes.values_mut() {
+        let mut env = TestEnv::formed(json!({ "replicas": 1 })).await;
+        for node in env.nodes.0.lock().nodes.values_mut() {
             for address in node
                 .configuration
                 .as_mut()
@@ -138,20 +132,16 @@ async fn a_group_with_foreign_addresses_gets_no_call_but_does_get_a_new_image() 
                 *address = address.replace(ours, theirs);
             }
         }
-        let (before, pods, claims) = (calls(&world), world.uids("pods"), world.uids(CLAIMS));
-        annotate(&world, "shop/orders");
-        world.edit(|spec| {
+        let (before, pods, claims) = (calls(&env), env.uids("pods"), env.uids(CLAIMS));
+        annotate(&env, "shop/orders");
+        env.edit(|spec| {
             spec["replicas"] = json!(3);
             spec["image"] = json!("flower:2");
         });
-        world.run(8).await;
-        assert!(
-            world
-                .condition("Degraded")
-                .starts_with("True CopiedVolumes")
-        );
-        assert_eq!(calls(&world), before);
-        assert_ne!(world.uids("pods")[0], pods[0]);
-        assert_eq!(world.uids(CLAIMS)[0], claims[0]);
+        env.run(8).await;
+        assert!(env.condition("Degraded").starts_with("True CopiedVolumes"));
+        assert_eq!(calls(&env), before);
+        assert_ne!(env.uids("pods")[0], pods[0]);
+        assert_eq!(env.uids(CLAIMS)[0], claims[0]);
     }
 }

@@ -7,7 +7,7 @@ use super::{
     plan::{case, check},
     support::{
         case::{Case, id},
-        world::{World, address},
+        test_env::{TestEnv, address},
     },
 };
 
@@ -116,18 +116,18 @@ fn busy_members_are_compared_by_their_samples() {
 
 #[tokio::test(start_paused = true)]
 async fn states_that_differ_degrade_the_cluster_and_replace_nobody() {
-    let world = World::formed(json!({})).await;
+    let env = TestEnv::formed(json!({})).await;
     let members = || {
-        let nodes = world.nodes.0.lock();
+        let nodes = env.nodes.0.lock();
         Vec::from_iter(nodes.nodes.values().map(|node| node.member))
     };
     let before = members();
-    (world.nodes.0.lock().nodes.get_mut(&address(1)).unwrap()).diverged = true;
+    (env.nodes.0.lock().nodes.get_mut(&address(1)).unwrap()).diverged = true;
     for _ in 0..5 {
-        world.pass().await;
+        env.reconcile().await;
     }
-    let degraded = world.condition("Degraded");
+    let degraded = env.condition("Degraded");
     assert!(degraded.starts_with("True StatesDiffer"), "{degraded}");
-    assert!(world.is("Available"));
+    assert!(env.is("Available"));
     assert_eq!(members(), before);
 }

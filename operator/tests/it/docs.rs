@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::support::{
     tenants::{self, Fleet},
-    world::World,
+    test_env::TestEnv,
 };
 
 /// The dashboards, with the number of queries that each has at least.
@@ -39,13 +39,13 @@ fn file(path: &str) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn every_metric_is_documented_and_every_documented_one_exists() {
-    let mut world = World::formed(json!({})).await;
-    world.edit(|spec| spec["tls"] = json!({}));
-    world.run(1).await;
-    let fleet = Fleet::start(world).await;
+    let mut env = TestEnv::formed(json!({})).await;
+    env.edit(|spec| spec["tls"] = json!({}));
+    env.run(1).await;
+    let fleet = Fleet::start(env).await;
     fleet.declare("acme", json!({ "group": 9, "deletionProtection": true }));
     tenants::wait(3).await;
-    let text = fleet.world.ctx.metrics.text();
+    let text = fleet.env.ctx.metrics.text();
     let exported: BTreeSet<&str> = text
         .lines()
         .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next())
@@ -174,47 +174,46 @@ fn permission_of(method: &str, path: &str) -> Option<(String, String, String)> {
 
 #[tokio::test(start_paused = true)]
 async fn the_role_allows_the_operators_requests_and_little_more() {
-    let mut world = World::sizable(
+    let mut env = TestEnv::sizable(
         json!({ "replicas": 5, "networkPolicy": {}, "app": { "bundle": { "configMapKeyRef": { "name": "a", "key": "b" } } } })).await;
-    world.restart_operator();
-    world
-        .api
+    env.restart_operator();
+    env.api
         .0
         .lock()
         .groups
         .push("monitoring.coreos.com/v1".to_owned());
-    world.settle().await;
-    world.edit(|spec| {
+    env.settle().await;
+    env.edit(|spec| {
         spec["image"] = json!("registry.example/flower:2");
         spec["replicas"] = json!(3);
         spec["networkPolicy"] = json!(null);
         spec["monitoring"] = json!({ "podMonitor": false });
         spec["volumeClaims"] = json!({ "whenDeleted": "Delete" });
     });
-    world.settle().await;
-    world.node(1, |node| node.broken = true);
-    world.turn();
-    world.settle().await;
-    world.edit(|spec| {
+    env.settle().await;
+    env.node(1, |node| node.broken = true);
+    env.turn();
+    env.settle().await;
+    env.edit(|spec| {
         spec["resources"] = json!({ "limits": { "memory": "1Gi" } });
         spec["storage"] = json!({ "size": "20Gi" });
         spec["expose"] = super::expose::all_routes();
     });
-    world.settle().await;
-    world.edit(|spec| spec["expose"] = json!(null));
-    world.settle().await;
-    super::backup::request(&world, "manual").await;
-    world.add_group();
-    world.settle().await;
-    let mut fleet = Fleet::start(world).await;
-    fleet.world.edit(|spec| spec["groups"] = json!(1));
+    env.settle().await;
+    env.edit(|spec| spec["expose"] = json!(null));
+    env.settle().await;
+    super::backup::request(&env, "manual").await;
+    env.add_group();
+    env.settle().await;
+    let mut fleet = Fleet::start(env).await;
+    fleet.env.edit(|spec| spec["groups"] = json!(1));
     fleet.run(20).await;
     fleet.declare("acme", json!({ "deletionPolicy": "Delete" }));
     super::restores::declare(&fleet, json!({}));
     tenants::wait(3).await;
     fleet.delete("acme");
     tenants::wait(3).await;
-    let log = fleet.world.api.take_log();
+    let log = fleet.env.api.take_log();
     let role = role();
     let called: BTreeSet<_> = log
         .iter()

@@ -8,8 +8,8 @@ use super::{
     restores::{KEY, declare},
     support::{
         tenants::{Fleet, wait},
+        test_env::{SET, TestEnv},
         validated,
-        world::{SET, World},
     },
 };
 
@@ -17,8 +17,8 @@ fn encrypted() -> Value {
     json!({ "store": store(), "encryption": { "secretName": "keys" } })
 }
 
-fn report(world: &World, encryption: Value) {
-    let backup = &mut world.nodes.0.lock().backup;
+fn report(env: &TestEnv, encryption: Value) {
+    let backup = &mut env.nodes.0.lock().backup;
     backup.error = encryption["error"].as_str().map(Into::into);
     backup.encryption = Some(serde_json::from_value(encryption).expect("a status"));
 }
@@ -77,39 +77,38 @@ fn pods_start_without_their_keys_and_list_each_claim_once() {
 
 #[tokio::test(start_paused = true)]
 async fn nodes_that_cannot_encrypt_send_plaintext_only_where_they_already_do() {
-    let mut world = World::formed(json!({ "backup": { "store": store() } })).await;
+    let mut env = TestEnv::formed(json!({ "backup": { "store": store() } })).await;
     let template =
-        |world: &World| world.api.get(SET).expect("the set")["spec"]["template"].to_string();
-    let before = template(&world);
-    world.edit(|spec| spec["backup"] = encrypted());
-    world.run(3).await;
-    world.assert_holds("UpgradeRequired");
-    assert_eq!(template(&world), before);
-    world.edit(|spec| spec["backup"]["store"]["url"] = json!("s3://bucket/encrypted"));
-    world.run(1).await;
-    assert!(!template(&world).contains("FLOWER_BACKUP_URL"));
-    world.nodes.0.lock().backup.can_encrypt = true;
-    world.run(1).await;
-    assert!(template(&world).contains("FLOWER_BACKUP_KEYS_FILE"));
+        |env: &TestEnv| env.api.get(SET).expect("the set")["spec"]["template"].to_string();
+    let before = template(&env);
+    env.edit(|spec| spec["backup"] = encrypted());
+    env.run(3).await;
+    env.assert_holds("UpgradeRequired");
+    assert_eq!(template(&env), before);
+    env.edit(|spec| spec["backup"]["store"]["url"] = json!("s3://bucket/encrypted"));
+    env.run(1).await;
+    assert!(!template(&env).contains("FLOWER_BACKUP_URL"));
+    env.nodes.0.lock().backup.can_encrypt = true;
+    env.run(1).await;
+    assert!(template(&env).contains("FLOWER_BACKUP_KEYS_FILE"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_key_is_listed_until_no_group_needs_it() {
-    let mut world = World::new(json!({ "replicas": 1, "backup": encrypted() }));
-    world.add_group();
-    world.settle().await;
+    let mut env = TestEnv::new(json!({ "replicas": 1, "backup": encrypted() }));
+    env.add_group();
+    env.settle().await;
     assert!(
-        world
-            .condition("ReferencesResolved")
+        env.condition("ReferencesResolved")
             .contains("backup.encryption.secretName")
     );
-    let second = &world.others[0];
+    let second = &env.others[0];
     let needed =
         |ids: &[&str]| Value::from_iter(ids.iter().map(|id| json!({ "id": id, "lastUsedMs": 1 })));
-    archive(&world, 600, 10);
+    archive(&env, 600, 10);
     archive(second, 600, 10);
     report(
-        &world,
+        &env,
         json!({ "keys": ["b", "a"], "needed": needed(&["b"]) }),
     );
     for (reported, expected) in [
@@ -129,30 +128,30 @@ async fn a_key_is_listed_until_no_group_needs_it() {
         ),
     ] {
         report(second, reported);
-        world.pass().await;
-        assert_eq!(json!(world.status())["backup"]["encryption"], expected);
-        assert!(world.is("Archiving"));
+        env.reconcile().await;
+        assert_eq!(json!(env.status())["backup"]["encryption"], expected);
+        assert!(env.is("Archiving"));
     }
     report(second, json!({ "error": "no backup key" }));
-    world.pass().await;
+    env.reconcile().await;
     assert_eq!(
-        world.condition("Archiving"),
+        env.condition("Archiving"),
         "False BackupKeyMissing: group 1: no backup key"
     );
-    assert!(world.published("BackupKeyMissing") && world.is("Ready"));
+    assert!(env.published("BackupKeyMissing") && env.is("Ready"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_restore_names_the_previous_stores_once_the_pods_have_them() {
-    let mut world = World::new(json!({ "replicas": 1, "backup": { "store": store() } }));
-    world.settle().await;
+    let mut env = TestEnv::new(json!({ "replicas": 1, "backup": { "store": store() } }));
+    env.settle().await;
     let previous = json!([{ "store": store(), "encryption": { "secretName": "old-keys" } }]);
-    world.edit(|spec| spec["backup"]["previousStores"] = previous);
-    let mut fleet = Fleet::start(world).await;
+    env.edit(|spec| spec["backup"]["previousStores"] = previous);
+    let mut fleet = Fleet::start(env).await;
     fleet.create("acme", 0, 1);
     declare(&fleet, json!({ "sourceClusterId": "earlier" }));
     wait(30).await;
-    let status = |fleet: &Fleet| fleet.world.api.get(KEY).expect("the restore")["status"].take();
+    let status = |fleet: &Fleet| fleet.env.api.get(KEY).expect("the restore")["status"].take();
     assert!(
         status(&fleet)["message"]
             .to_string()
@@ -160,7 +159,7 @@ async fn a_restore_names_the_previous_stores_once_the_pods_have_them() {
     );
     assert_eq!(fleet.calls(), [""; 0]);
 
-    fleet.world.settle().await;
+    fleet.env.settle().await;
     wait(600).await;
     assert_eq!(status(&fleet)["phase"], "Completed");
     let searched = fleet.catalog.lock().operations.searched.clone();

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::support::{
     IMAGE, flower_cluster,
-    world::{SET, World},
+    test_env::{SET, TestEnv},
 };
 
 fn bucket() -> Value {
@@ -23,15 +23,15 @@ fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
 
 #[tokio::test(start_paused = true)]
 async fn a_store_reaches_the_pods_even_if_its_secret_is_missing() {
-    let mut world = World::formed(json!({})).await;
-    let (before, template) = (world.uids("pods"), |world: &World| {
-        world.api.get(SET).unwrap()["spec"]["template"]["spec"].take()
+    let mut env = TestEnv::formed(json!({})).await;
+    let (before, template) = (env.uids("pods"), |env: &TestEnv| {
+        env.api.get(SET).unwrap()["spec"]["template"]["spec"].take()
     });
-    let without = template(&world);
-    world.edit(|spec| spec["files"] = bucket());
-    world.settle().await;
-    assert!(world.uids("pods").iter().all(|uid| !before.contains(uid)));
-    let pod = template(&world);
+    let without = template(&env);
+    env.edit(|spec| spec["files"] = bucket());
+    env.settle().await;
+    assert!(env.uids("pods").iter().all(|uid| !before.contains(uid)));
+    let pod = template(&env);
     let container = &pod["containers"][0];
     for (name, value) in [
         ("FLOWER_FILES_URL", "s3://media/orders"),
@@ -45,15 +45,15 @@ async fn a_store_reaches_the_pods_even_if_its_secret_is_missing() {
     assert!(mount["mountPath"] == "/etc/flower/files" && mount["readOnly"] == true);
     let secret = &named(&pod["volumes"], "flower-files")["secret"];
     assert!(secret["secretName"] == "media" && secret["optional"] == true);
-    let unresolved = world.condition("ReferencesResolved");
+    let unresolved = env.condition("ReferencesResolved");
     assert!(
         unresolved.contains("Secret media (spec.files.store.secretName)"),
         "{unresolved}"
     );
 
-    world.edit(|spec| spec["files"] = Value::Null);
-    world.settle().await;
-    assert_eq!(template(&world), without);
+    env.edit(|spec| spec["files"] = Value::Null);
+    env.settle().await;
+    assert_eq!(template(&env), without);
 }
 
 #[test]

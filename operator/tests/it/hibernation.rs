@@ -2,18 +2,18 @@
 
 use serde_json::json;
 
-use super::support::world::{World, claim};
+use super::support::test_env::{TestEnv, claim};
 
 #[tokio::test(start_paused = true)]
 async fn the_pods_stop_and_the_same_members_return() {
-    let mut world = World::new(json!({}));
-    world.add_group();
-    world.settle().await;
-    let claims = world.uids("persistentvolumeclaims");
-    let members = world.nodes.0.lock().configuration();
-    world.edit(|spec| spec["hibernated"] = json!(true));
-    world.settle().await;
-    assert!(world.uids("pods").is_empty());
+    let mut env = TestEnv::new(json!({}));
+    env.add_group();
+    env.settle().await;
+    let claims = env.uids("persistentvolumeclaims");
+    let members = env.nodes.0.lock().configuration();
+    env.edit(|spec| spec["hibernated"] = json!(true));
+    env.settle().await;
+    assert!(env.uids("pods").is_empty());
     for type_ in [
         "Ready",
         "Available",
@@ -22,29 +22,29 @@ async fn the_pods_stop_and_the_same_members_return() {
         "QuorumAtRisk",
     ] {
         assert!(
-            world.condition(type_).starts_with("False Hibernated"),
+            env.condition(type_).starts_with("False Hibernated"),
             "{type_}"
         );
     }
     assert!(
-        !world.ctx.metrics.text().contains("quorum_margin"),
+        !env.ctx.metrics.text().contains("quorum_margin"),
         "an alert would fire"
     );
-    world.edit(|spec| spec["hibernated"] = json!(false));
-    world.settle().await;
-    assert!(world.is("Ready"));
-    assert_eq!(world.uids("persistentvolumeclaims"), claims);
-    assert_eq!(world.nodes.0.lock().configuration(), members);
+    env.edit(|spec| spec["hibernated"] = json!(false));
+    env.settle().await;
+    assert!(env.is("Ready"));
+    assert_eq!(env.uids("persistentvolumeclaims"), claims);
+    assert_eq!(env.nodes.0.lock().configuration(), members);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_pod_that_keeps_the_only_volume_alive_is_not_stopped() {
-    let mut world = World::formed(json!({ "replicas": 1 })).await;
-    world.change(&claim(0), |claim| {
+    let mut env = TestEnv::formed(json!({ "replicas": 1 })).await;
+    env.change(&claim(0), |claim| {
         claim["metadata"]["deletionTimestamp"] = json!("2026-01-02T03:04:07Z")
     });
-    world.edit(|spec| spec["hibernated"] = json!(true));
-    world.run(4).await;
-    world.assert_holds("ClaimDeletedInUse");
-    assert_eq!(world.uids("pods").len(), 1);
+    env.edit(|spec| spec["hibernated"] = json!(true));
+    env.run(4).await;
+    env.assert_holds("ClaimDeletedInUse");
+    assert_eq!(env.uids("pods").len(), 1);
 }

@@ -8,7 +8,7 @@ use super::{
     backup::{request, respond},
     support::{
         IMAGE, flower_cluster,
-        world::{SET, World},
+        test_env::{SET, TestEnv},
     },
 };
 
@@ -23,29 +23,29 @@ fn backup() -> Value {
     })
 }
 
-async fn two_groups(backup: Value) -> World {
-    let mut world = World::new(json!({ "replicas": 1, "backup": backup }));
-    world.nodes.0.lock().backup.can_encrypt = true;
-    world.add_group();
-    world.others[0].nodes.0.lock().backup.can_encrypt = true;
-    world.settle().await;
-    world
+async fn two_groups(backup: Value) -> TestEnv {
+    let mut env = TestEnv::new(json!({ "replicas": 1, "backup": backup }));
+    env.nodes.0.lock().backup.can_encrypt = true;
+    env.add_group();
+    env.others[0].nodes.0.lock().backup.can_encrypt = true;
+    env.settle().await;
+    env
 }
 
-async fn keep_for(world: &World, name: &str, period: &str) -> Value {
+async fn keep_for(env: &TestEnv, name: &str, period: &str) -> Value {
     let key = format!("flowerdb.dev/v1alpha1/namespaces/shop/flowerbackups/{name}");
-    let mut object = world.api.get(&key).expect("the FlowerBackup");
+    let mut object = env.api.get(&key).expect("the FlowerBackup");
     object["spec"]["keepFor"] = json!(period);
-    world.api.put(&key, object);
-    request(world, name).await
+    env.api.put(&key, object);
+    request(env, name).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_flower_backup_pins_the_time_of_its_last_snapshot_and_never_shortens_the_pin() {
-    let world = two_groups(json!({ "store": store("s3://bucket/shop") })).await;
-    respond(&world, Phase::Completed);
-    respond(&world.others[0], Phase::Completed);
-    let later = world.others[0]
+    let env = two_groups(json!({ "store": store("s3://bucket/shop") })).await;
+    respond(&env, Phase::Completed);
+    respond(&env.others[0], Phase::Completed);
+    let later = env.others[0]
         .nodes
         .0
         .lock()
@@ -54,35 +54,35 @@ async fn a_flower_backup_pins_the_time_of_its_last_snapshot_and_never_shortens_t
         .as_mut()
         .map(|one| one.at_ms += 250);
     assert!(later.is_some());
-    assert_eq!(request(&world, "audit").await["phase"], "Completed");
+    assert_eq!(request(&env, "audit").await["phase"], "Completed");
 
-    respond(&world, Phase::Running);
-    let status = keep_for(&world, "audit", "30d").await;
+    respond(&env, Phase::Running);
+    let status = keep_for(&env, "audit", "30d").await;
     assert_eq!(
         (&status["phase"], &status["pin"]["until"]),
         (&json!("Running"), &Value::Null)
     );
-    respond(&world, Phase::Completed);
+    respond(&env, Phase::Completed);
     let pin = json!({ "time": "2027-01-15T08:00:00.250Z", "until": "2027-02-14T08:00:00.250Z" });
-    assert_eq!(request(&world, "audit").await["pin"], pin);
-    let status = keep_for(&world, "audit", "1d").await;
+    assert_eq!(request(&env, "audit").await["pin"], pin);
+    let status = keep_for(&env, "audit", "1d").await;
     assert_eq!(
         (&status["phase"], &status["pin"]),
         (&json!("Completed"), &pin)
     );
-    assert_eq!(keep_for(&world, "audit", "999y").await["phase"], "Pending");
-    respond(&world, Phase::Failed);
-    let status = keep_for(&world, "audit", "1y").await;
+    assert_eq!(keep_for(&env, "audit", "999y").await["phase"], "Pending");
+    respond(&env, Phase::Failed);
+    let status = keep_for(&env, "audit", "1y").await;
     assert_eq!(status["message"], "cannot pin the snapshots: access denied");
     let calls = [30, 30, 366].map(|days| format!("pin audit Some(1800000000250) {days}"));
-    assert_eq!(world.calls("pin"), calls);
-    assert_eq!(world.calls("backup"), ["backup audit"]);
+    assert_eq!(env.calls("pin"), calls);
+    assert_eq!(env.calls("backup"), ["backup audit"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_conditions_show_the_worst_group_and_outlast_a_failover() {
-    let world = two_groups(backup()).await;
-    let template = world.api.get(SET).expect("the StatefulSet").to_string();
+    let env = two_groups(backup()).await;
+    let template = env.api.get(SET).expect("the StatefulSet").to_string();
     for expected in [
         "FLOWER_BACKUP_KEEP_MONTHLY",
         "s3://west/shop",
@@ -91,8 +91,7 @@ async fn the_conditions_show_the_worst_group_and_outlast_a_failover() {
         assert!(template.contains(expected), "{expected}");
     }
     assert!(
-        world
-            .condition("SnapshotsKept")
+        env.condition("SnapshotsKept")
             .starts_with("False KeepPending")
     );
     let copied = |lag_ms, error: Option<&str>| CopyStatus {
@@ -101,7 +100,7 @@ async fn the_conditions_show_the_worst_group_and_outlast_a_failover() {
         pending_snapshots: Some(0),
         error: error.map(Into::into),
     };
-    world.nodes.0.lock().backup.copy = Some(copied(2_000, None));
+    env.nodes.0.lock().backup.copy = Some(copied(2_000, None));
     for (report, expected) in [
         (CopyStatus::default(), "False CopyBehind: group 1"),
         (copied(59_000, None), "True Copied"),
@@ -115,45 +114,45 @@ async fn the_conditions_show_the_worst_group_and_outlast_a_failover() {
             "False CopyFailed: group 1: denied",
         ),
     ] {
-        world.others[0].nodes.0.lock().backup.copy = Some(report);
-        world.pass().await;
-        let condition = world.condition("BackupCopied");
+        env.others[0].nodes.0.lock().backup.copy = Some(report);
+        env.reconcile().await;
+        let condition = env.condition("BackupCopied");
         assert!(condition.starts_with(expected), "{condition}");
     }
     for (error, expected) in [
         (None, "True Kept"),
         (Some("lost"), "False KeepFailed: lost"),
     ] {
-        world.nodes.0.lock().backup.kept = Some(KeptStatus {
+        env.nodes.0.lock().backup.kept = Some(KeptStatus {
             snapshots: Some(1),
             oldest_ms: Some(0),
             newest_ms: Some(0),
             error: error.map(Into::into),
         });
-        world.pass().await;
-        assert!(world.condition("SnapshotsKept").starts_with(expected));
+        env.reconcile().await;
+        assert!(env.condition("SnapshotsKept").starts_with(expected));
     }
-    assert!(world.published("CopyFailed") && world.published("KeepFailed") && world.is("Ready"));
+    assert!(env.published("CopyFailed") && env.published("KeepFailed") && env.is("Ready"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn older_nodes_get_neither_setting() {
-    let mut world =
-        World::formed(json!({ "backup": { "store": store("s3://bucket/shop") } })).await;
-    world.nodes.0.lock().backup.can_encrypt = false;
-    let before = world.api.get(SET);
-    world.edit(|spec| spec["backup"] = backup());
-    world.run(3).await;
-    world.assert_holds("does not support spec.backup.keep");
-    assert_eq!(world.api.get(SET), before);
+    let mut env =
+        TestEnv::formed(json!({ "backup": { "store": store("s3://bucket/shop") } })).await;
+    env.nodes.0.lock().backup.can_encrypt = false;
+    let before = env.api.get(SET);
+    env.edit(|spec| spec["backup"] = backup());
+    env.run(3).await;
+    env.assert_holds("does not support spec.backup.keep");
+    assert_eq!(env.api.get(SET), before);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_restore_passes_the_name_of_a_kept_snapshot() {
     let restore = json!({ "store": store("s3://west/shop"), "keptSnapshot": "2026-03-01" });
-    let mut world = World::new(json!({ "restore": restore }));
-    world.run(6).await;
-    assert_eq!(world.calls("kept")[0], "kept 2026-03-01");
+    let mut env = TestEnv::new(json!({ "restore": restore }));
+    env.run(6).await;
+    assert_eq!(env.calls("kept")[0], "kept 2026-03-01");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use super::{
     backup, restores,
     support::{
         tenants::{Fleet, wait},
-        world::{ROOT, World},
+        test_env::{ROOT, TestEnv},
     },
 };
 
@@ -73,52 +73,52 @@ impl States {
 #[tokio::test(start_paused = true)]
 async fn a_cluster_is_current_only_when_it_runs_its_spec() {
     let mut states = States::of("FlowerCluster");
-    let mut expect = |name: &str, world: &World, expected| {
-        states.expect(name, world.api.get(ROOT).expect("the object"), expected);
+    let mut expect = |name: &str, env: &TestEnv, expected| {
+        states.expect(name, env.api.get(ROOT).expect("the object"), expected);
     };
     let bundle = json!({ "configMapKeyRef": { "name": "app", "key": "app.js" } });
-    let mut world = World::new(json!({ "app": { "bundle": bundle } }));
-    expect("created", &world, UNSEEN);
-    while !world.is("Ready") {
-        world.run(1).await;
-        expect("forming", &world, WORKING);
+    let mut env = TestEnv::new(json!({ "app": { "bundle": bundle } }));
+    expect("created", &env, UNSEEN);
+    while !env.is("Ready") {
+        env.run(1).await;
+        expect("forming", &env, WORKING);
     }
-    expect("ready, but without its ConfigMap", &world, WORKING);
-    world.bundle("first");
-    world.settle().await;
-    expect("ready", &world, DONE);
-    world.bundle("a syntax error");
-    world.run(3).await;
-    expect("bundle rejected", &world, STALLED);
-    world.bundle("second");
-    world.settle().await;
+    expect("ready, but without its ConfigMap", &env, WORKING);
+    env.bundle("first");
+    env.settle().await;
+    expect("ready", &env, DONE);
+    env.bundle("a syntax error");
+    env.run(3).await;
+    expect("bundle rejected", &env, STALLED);
+    env.bundle("second");
+    env.settle().await;
 
-    world.edit(|spec| spec["image"] = json!("registry.example/flower:2"));
-    expect("edited", &world, UNSEEN);
-    world.run(3).await;
-    expect("rolling out", &world, WORKING);
-    world.settle().await;
-    world.edit(|spec| spec["replicas"] = json!(4));
-    world.run(1).await;
-    expect("spec refused", &world, STALLED);
-    world.edit(|spec| spec["replicas"] = json!(3));
-    world.settle().await;
-    expect("corrected", &world, DONE);
+    env.edit(|spec| spec["image"] = json!("registry.example/flower:2"));
+    expect("edited", &env, UNSEEN);
+    env.run(3).await;
+    expect("rolling out", &env, WORKING);
+    env.settle().await;
+    env.edit(|spec| spec["replicas"] = json!(4));
+    env.run(1).await;
+    expect("spec refused", &env, STALLED);
+    env.edit(|spec| spec["replicas"] = json!(3));
+    env.settle().await;
+    expect("corrected", &env, DONE);
 
     for (field, kstatus) in [("paused", "Current"), ("hibernated", "InProgress")] {
-        world.edit(|spec| spec[field] = json!(true));
-        world.run(6).await;
-        expect(field, &world, (&[], kstatus, "Suspended"));
-        world.edit(|spec| spec[field] = json!(false));
-        world.settle().await;
+        env.edit(|spec| spec[field] = json!(true));
+        env.run(6).await;
+        expect(field, &env, (&[], kstatus, "Suspended"));
+        env.edit(|spec| spec[field] = json!(false));
+        env.settle().await;
     }
-    (0..3).for_each(|ordinal| world.node(ordinal, |node| node.up = false));
-    world.run(2).await;
-    expect("no leader", &world, WORKING);
+    (0..3).for_each(|ordinal| env.node(ordinal, |node| node.up = false));
+    env.run(2).await;
+    expect("no leader", &env, WORKING);
 
-    let world = World::new(json!({ "resources": { "limits": { "memory": "1Mi" } } }));
-    world.pass().await;
-    expect("refused from the start", &world, STALLED);
+    let env = TestEnv::new(json!({ "resources": { "limits": { "memory": "1Mi" } } }));
+    env.reconcile().await;
+    expect("refused from the start", &env, STALLED);
     states.export();
 }
 
@@ -142,7 +142,7 @@ async fn a_partition_is_current_only_in_its_group() {
     fleet.edit("acme", "group", json!(1));
     wait(3).await;
     states.expect("moving", fleet.object("acme"), WORKING);
-    fleet.world.edit(|spec| spec["hibernated"] = json!(true));
+    fleet.env.edit(|spec| spec["hibernated"] = json!(true));
     wait(3).await;
     let suspended = (WORKING.0, "InProgress", "Suspended");
     states.expect("hibernated", fleet.object("acme"), suspended);
@@ -153,32 +153,32 @@ async fn a_partition_is_current_only_in_its_group() {
 async fn a_backup_is_current_once_complete_even_if_an_older_operator_ended_it() {
     let mut states = States::of("FlowerBackup");
     let store = json!({ "url": "s3://bucket/shop", "workloadIdentity": true });
-    let mut world = World::new(json!({ "replicas": 1, "backup": { "store": store } }));
+    let mut env = TestEnv::new(json!({ "replicas": 1, "backup": { "store": store } }));
     let key = |name: &str| format!("flowerdb.dev/v1alpha1/namespaces/shop/flowerbackups/{name}");
-    let object = |world: &World, name: &str| world.api.get(&key(name)).expect("the object");
-    backup::request(&world, "good").await;
-    states.expect("pending", object(&world, "good"), WORKING);
-    let mut created = object(&world, "good");
+    let object = |env: &TestEnv, name: &str| env.api.get(&key(name)).expect("the object");
+    backup::request(&env, "good").await;
+    states.expect("pending", object(&env, "good"), WORKING);
+    let mut created = object(&env, "good");
     created["status"].take();
     states.expect("created", created, UNSEEN);
-    world.settle().await;
-    backup::request(&world, "good").await;
-    states.expect("running", object(&world, "good"), WORKING);
+    env.settle().await;
+    backup::request(&env, "good").await;
+    states.expect("running", object(&env, "good"), WORKING);
     for (name, phase, expected) in [
         ("good", Phase::Completed, DONE),
         ("bad", Phase::Failed, STALLED),
     ] {
-        backup::respond(&world, phase);
-        backup::request(&world, name).await;
-        states.expect(name, object(&world, name), expected);
-        world.change(&key(name), |object| {
+        backup::respond(&env, phase);
+        backup::request(&env, name).await;
+        states.expect(name, object(&env, name), expected);
+        env.change(&key(name), |object| {
             let status = object["status"].as_object_mut().expect("a status");
             status.retain(|field, _| !["conditions", "observedGeneration"].contains(&&**field));
         });
-        let requests = world.calls("backup").len();
-        backup::request(&world, name).await;
-        states.expect(&format!("{name}, older"), object(&world, name), expected);
-        assert_eq!(world.calls("backup").len(), requests);
+        let requests = env.calls("backup").len();
+        backup::request(&env, name).await;
+        states.expect(&format!("{name}, older"), object(&env, name), expected);
+        assert_eq!(env.calls("backup").len(), requests);
     }
     states.export();
 }
@@ -186,13 +186,13 @@ async fn a_backup_is_current_once_complete_even_if_an_older_operator_ended_it() 
 #[tokio::test(start_paused = true)]
 async fn a_restore_is_current_once_it_has_run_or_is_undone() {
     let (mut states, fleet) = (States::of("FlowerRestore"), restores::with_tenant().await);
-    let object = || fleet.world.api.get(restores::KEY).expect("the object");
+    let object = || fleet.env.api.get(restores::KEY).expect("the object");
     restores::declare(&fleet, json!({}));
     states.expect("created", object(), UNSEEN);
     wait(10).await;
     states.expect("completed", object(), DONE);
     fleet
-        .world
+        .env
         .change(restores::KEY, |object| object["spec"]["undo"] = json!(true));
     states.expect("edited", object(), UNSEEN);
     wait(10).await;
@@ -201,7 +201,7 @@ async fn a_restore_is_current_once_it_has_run_or_is_undone() {
         ("waiting", json!({ "partitionName": "other" }), WORKING),
         ("failed", json!({ "time": "1970-01-01T00:00:00Z" }), STALLED),
     ] {
-        fleet.world.delete(restores::KEY);
+        fleet.env.delete(restores::KEY);
         restores::declare(&fleet, changes);
         wait(10).await;
         states.expect(name, object(), expected);
@@ -214,21 +214,21 @@ async fn the_scale_subresource_counts_replicas_per_group() {
     let crd = generate::flower_clusters();
     let path = &crd["spec"]["versions"][0]["subresources"]["scale"]["statusReplicasPath"];
     let pointer = path.as_str().expect("a path").replace('.', "/");
-    let scale = |world: &World| {
-        let object = world.api.get(ROOT).expect("the object");
+    let scale = |env: &TestEnv| {
+        let object = env.api.get(ROOT).expect("the object");
         object.pointer(&pointer).and_then(Value::as_i64)
     };
-    let mut world = World::new(json!({}));
-    world.add_group();
-    world.settle().await;
-    assert_eq!((scale(&world), world.status().replicas), (Some(3), 6));
+    let mut env = TestEnv::new(json!({}));
+    env.add_group();
+    env.settle().await;
+    assert_eq!((scale(&env), env.status().replicas), (Some(3), 6));
 
     // It reaches the spec only when the last group does.
-    world.others[0].nodes.0.lock().leader = None;
-    for node in world.others[0].nodes.0.lock().nodes.values_mut() {
+    env.others[0].nodes.0.lock().leader = None;
+    for node in env.others[0].nodes.0.lock().nodes.values_mut() {
         node.up = false;
     }
-    world.edit(|spec| spec["replicas"] = json!(1));
-    world.run(30).await;
-    assert_eq!((scale(&world), world.status().replicas), (Some(3), 4));
+    env.edit(|spec| spec["replicas"] = json!(1));
+    env.run(30).await;
+    assert_eq!((scale(&env), env.status().replicas), (Some(3), 4));
 }

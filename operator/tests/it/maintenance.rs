@@ -7,49 +7,49 @@ use serde_json::{Value, json};
 
 use super::support::{
     IMAGE,
-    world::{CRASHES, SET, World, claim},
+    test_env::{CRASHES, SET, TestEnv, claim},
 };
 
 const NEW: &str = "registry.example/flower:new";
 
-/// The world's clock shows Friday, 08:00 UTC.
+/// The fake clock shows Friday, 08:00 UTC.
 fn saturdays() -> Value {
     json!({ "schedule": "0 2 * * 6", "duration": "2h", "timeZone": "America/New_York" })
 }
 
-fn open_window(world: &mut World) {
-    Arc::get_mut(&mut world.ctx).unwrap().now =
+fn open_window(env: &mut TestEnv) {
+    Arc::get_mut(&mut env.ctx).unwrap().now =
         || "2027-01-16T07:30:00Z".parse::<Timestamp>().unwrap();
 }
 
-async fn assert_waits(world: &mut World, text: &str) {
-    let pods = world.uids("pods");
-    world.run(12).await;
-    assert_eq!(world.uids("pods"), pods, "{text}");
-    world.assert_holds("False WaitingForMaintenance");
-    world.assert_holds(text);
-    assert!(world.is("Ready") && !world.is("Reconciling"));
+async fn assert_waits(env: &mut TestEnv, text: &str) {
+    let pods = env.uids("pods");
+    env.run(12).await;
+    assert_eq!(env.uids("pods"), pods, "{text}");
+    env.assert_holds("False WaitingForMaintenance");
+    env.assert_holds(text);
+    assert!(env.is("Ready") && !env.is("Reconciling"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn every_planned_restart_waits_for_the_window() {
-    type Change = fn(&World);
+    type Change = fn(&TestEnv);
     let changes: [(Change, &str); 4] = [
         (
-            |world| world.edit(|spec| spec["image"] = json!(NEW)),
+            |env| env.edit(|spec| spec["image"] = json!(NEW)),
             "orders-g0-0, orders-g0-1, orders-g0-2: its template has changed",
         ),
         (
-            |world| world.edit(|spec| spec["storage"] = json!({ "size": "5Gi" })),
+            |env| env.edit(|spec| spec["storage"] = json!({ "size": "5Gi" })),
             "spec.storage.size was lowered",
         ),
         (
-            |world| world.request(1, "compact"),
+            |env| env.request(1, "compact"),
             "orders-g0-1: its state file needs a compaction",
         ),
         (
-            |world| {
-                world.change(SET, |set| {
+            |env| {
+                env.change(SET, |set| {
                     let annotations = &mut set["spec"]["template"]["metadata"]["annotations"];
                     annotations["kubectl.kubernetes.io/restartedAt"] = json!("now");
                 });
@@ -58,30 +58,30 @@ async fn every_planned_restart_waits_for_the_window() {
         ),
     ];
     for (change, text) in changes {
-        let mut world = World::sizable(json!({ "maintenance": { "window": saturdays() } })).await;
-        let pods = world.uids("pods");
-        change(&world);
-        assert_waits(&mut world, text).await;
-        world.assert_holds("window from 2027-01-16T07:00:00Z to 2027-01-16T09:00:00Z");
-        assert_eq!(world.status().image.as_deref(), Some(IMAGE));
-        open_window(&mut world);
-        world.settle().await;
-        assert!(world.uids("pods") != pods && world.status().maintenance.is_none());
+        let mut env = TestEnv::sizable(json!({ "maintenance": { "window": saturdays() } })).await;
+        let pods = env.uids("pods");
+        change(&env);
+        assert_waits(&mut env, text).await;
+        env.assert_holds("window from 2027-01-16T07:00:00Z to 2027-01-16T09:00:00Z");
+        assert_eq!(env.status().image.as_deref(), Some(IMAGE));
+        open_window(&mut env);
+        env.settle().await;
+        assert!(env.uids("pods") != pods && env.status().maintenance.is_none());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_approval_covers_one_change() {
-    let mut world = World::sizable(json!({ "maintenance": { "requireApproval": true } })).await;
+    let mut env = TestEnv::sizable(json!({ "maintenance": { "requireApproval": true } })).await;
     for image in [NEW, IMAGE, NEW] {
-        world.edit(|spec| spec["image"] = json!("registry.example/flower:reviewed"));
-        assert_waits(&mut world, "kubectl flower approve orders").await;
-        world.approve();
-        world.edit(|spec| spec["image"] = json!(image));
-        assert_waits(&mut world, "restarts wait for approval").await;
-        world.approve();
-        world.settle().await;
-        assert_eq!(world.status().image.as_deref(), Some(image));
+        env.edit(|spec| spec["image"] = json!("registry.example/flower:reviewed"));
+        assert_waits(&mut env, "kubectl flower approve orders").await;
+        env.approve();
+        env.edit(|spec| spec["image"] = json!(image));
+        assert_waits(&mut env, "restarts wait for approval").await;
+        env.approve();
+        env.settle().await;
+        assert_eq!(env.status().image.as_deref(), Some(image));
     }
 }
 
@@ -89,47 +89,47 @@ async fn an_approval_covers_one_change() {
 async fn an_approval_replaces_the_window_unless_both_are_required() {
     for is_required in [false, true] {
         let policy = json!({ "window": saturdays(), "requireApproval": is_required });
-        let mut world = World::sizable(json!({ "maintenance": policy })).await;
-        world.edit(|spec| spec["image"] = json!(NEW));
-        assert_waits(&mut world, "maintenance window").await;
-        world.approve();
+        let mut env = TestEnv::sizable(json!({ "maintenance": policy })).await;
+        env.edit(|spec| spec["image"] = json!(NEW));
+        assert_waits(&mut env, "maintenance window").await;
+        env.approve();
         if is_required {
-            assert_waits(&mut world, "restarts wait for the maintenance window").await;
-            open_window(&mut world);
+            assert_waits(&mut env, "restarts wait for the maintenance window").await;
+            open_window(&mut env);
         }
-        world.settle().await;
-        assert_eq!(world.status().image.as_deref(), Some(NEW));
+        env.settle().await;
+        assert_eq!(env.status().image.as_deref(), Some(NEW));
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn repairs_and_resizes_do_not_wait() {
-    let mut world = World::sizable(json!({ "maintenance": { "requireApproval": true } })).await;
-    world.edit(|spec| spec["resources"] = json!({ "limits": { "memory": "1Gi" } }));
-    world.settle().await;
-    assert!(world.published("PodResized"));
+    let mut env = TestEnv::sizable(json!({ "maintenance": { "requireApproval": true } })).await;
+    env.edit(|spec| spec["resources"] = json!({ "limits": { "memory": "1Gi" } }));
+    env.settle().await;
+    assert!(env.published("PodResized"));
 
-    world.edit(|spec| spec["image"] = json!(NEW));
-    world.node(1, |node| node.up = false);
-    world.run(6).await;
-    world.change(&claim(2), |claim| {
+    env.edit(|spec| spec["image"] = json!(NEW));
+    env.node(1, |node| node.up = false);
+    env.run(6).await;
+    env.change(&claim(2), |claim| {
         claim["metadata"]["deletionTimestamp"] = json!("2026-01-02T03:04:07Z");
     });
-    world.run(12).await;
-    assert_eq!(world.working_voters(), (vec![0, 1, 2], 3));
-    assert_waits(&mut world, "(orders-g0-0: its template has changed)").await;
+    env.run(12).await;
+    assert_eq!(env.working_voters(), (vec![0, 1, 2], 3));
+    assert_waits(&mut env, "(orders-g0-0: its template has changed)").await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_checked_image_reaches_no_pod_before_its_approval() {
     let spec = json!({ "maintenance": { "requireApproval": true }, "rollout": { "image": {} } });
-    let mut world = World::sizable(spec).await;
-    world.edit(|spec| spec["image"] = json!(CRASHES));
-    assert_waits(&mut world, "its template has changed").await;
-    assert_eq!(world.template()["spec"]["containers"][0]["image"], IMAGE);
-    world.approve();
-    world.run(3).await;
-    assert_eq!(world.image(1).as_deref(), Some(CRASHES));
+    let mut env = TestEnv::sizable(spec).await;
+    env.edit(|spec| spec["image"] = json!(CRASHES));
+    assert_waits(&mut env, "its template has changed").await;
+    assert_eq!(env.template()["spec"]["containers"][0]["image"], IMAGE);
+    env.approve();
+    env.run(3).await;
+    assert_eq!(env.image(1).as_deref(), Some(CRASHES));
 }
 
 #[tokio::test(start_paused = true)]
@@ -141,9 +141,9 @@ async fn an_invalid_policy_is_refused() {
     ] {
         let mut window = saturdays();
         window[field] = json!(value);
-        let world = World::new(json!({ "maintenance": { "window": window } }));
-        world.pass().await;
-        let accepted = world.condition("Accepted");
+        let env = TestEnv::new(json!({ "maintenance": { "window": window } }));
+        env.reconcile().await;
+        let accepted = env.condition("Accepted");
         assert!(
             accepted.starts_with("False MaintenanceInvalid") && accepted.contains(field),
             "{accepted}"
@@ -154,15 +154,15 @@ async fn an_invalid_policy_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn a_nearly_full_volume_is_replaced_without_approval() {
     let storage = |size| json!({ "size": size, "storageClassName": "rigid" });
-    let mut world = World::sizable(json!({
+    let mut env = TestEnv::sizable(json!({
         "maintenance": { "requireApproval": true }, "rollout": { "image": {} }, "storage": storage("1Gi"),
     }))
     .await;
-    world.edit(|spec| (spec["storage"], spec["image"]) = (storage("2Gi"), json!(NEW)));
-    assert_waits(&mut world, "does not allow expansion").await;
-    (0..3).for_each(|at| world.node(at, |node| node.free_bytes = 150 << 20));
-    world.run(30).await;
-    assert_eq!(world.volumes(), ["2Gi rigid"; 3]);
-    assert_waits(&mut world, "its template has changed").await;
-    assert!((0..3).all(|at| world.image(at).as_deref() == Some(IMAGE)));
+    env.edit(|spec| (spec["storage"], spec["image"]) = (storage("2Gi"), json!(NEW)));
+    assert_waits(&mut env, "does not allow expansion").await;
+    (0..3).for_each(|at| env.node(at, |node| node.free_bytes = 150 << 20));
+    env.run(30).await;
+    assert_eq!(env.volumes(), ["2Gi rigid"; 3]);
+    assert_waits(&mut env, "its template has changed").await;
+    assert!((0..3).all(|at| env.image(at).as_deref() == Some(IMAGE)));
 }

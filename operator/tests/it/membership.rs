@@ -5,7 +5,7 @@
 use proptest::{prelude::*, sample::select};
 use serde_json::json;
 
-use super::support::world::{World, address, pod};
+use super::support::test_env::{TestEnv, address, pod};
 
 #[derive(Debug, Clone)]
 enum Act {
@@ -38,7 +38,7 @@ enum Act {
     /// Clients write.
     Write(u64),
     /// Reconciliations alternate with steps of the fake cluster.
-    Passes(usize),
+    Reconciliations(usize),
     /// One reconciliation, without advancing the fake cluster.
     Pass,
 }
@@ -55,7 +55,7 @@ fn act() -> impl Strategy<Value = Act> {
         1 => (1u32..4).prop_map(Act::Template),
         1 => (0u32..6).prop_map(Act::ScaleByHand),
         2 => (1u64..10_000).prop_map(Act::Write),
-        6 => (1usize..6).prop_map(Act::Passes),
+        6 => (1usize..6).prop_map(Act::Reconciliations),
         3 => Just(Act::Pass),
         1 => (1u32..4).prop_map(Act::Memory),
         2 => (1u32..4, select(&["elastic", "rigid"][..])).prop_map(|(size, class)| Act::Storage(size, class)),
@@ -66,8 +66,8 @@ fn act() -> impl Strategy<Value = Act> {
 
 /// Whether a majority of the voters stays intact without this member's data. The test must not
 /// cause an unrecoverable loss.
-fn may_lose(world: &World, ordinal: u32) -> bool {
-    let group = world.nodes.0.lock();
+fn may_lose(env: &TestEnv, ordinal: u32) -> bool {
+    let group = env.nodes.0.lock();
     let Some(configuration) = group.configuration() else {
         return false;
     };
@@ -79,7 +79,7 @@ fn may_lose(world: &World, ordinal: u32) -> bool {
             Some(**id) != victim
                 && (0..7).any(|at| {
                     // A deleted pod may take its volume with it in the next step.
-                    let node = world.api.get(&pod(at)).and(group.nodes.get(&address(at)));
+                    let node = env.api.get(&pod(at)).and(group.nodes.get(&address(at)));
                     node.is_some_and(|node| node.member == **id && node.up && !node.broken)
                 })
         })
@@ -87,127 +87,124 @@ fn may_lose(world: &World, ordinal: u32) -> bool {
     good > voters.len() / 2
 }
 
-async fn perform(world: &mut World, act: &Act) {
+async fn perform(env: &mut TestEnv, act: &Act) {
     match act {
-        Act::Scale(replicas) => world.edit(|spec| spec["replicas"] = json!(replicas)),
-        Act::LoseVolume(ordinal) if may_lose(world, *ordinal) => world.lose_volume(*ordinal),
-        Act::Break(ordinal) if may_lose(world, *ordinal) => {
-            if let Some(node) = world.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
+        Act::Scale(replicas) => env.edit(|spec| spec["replicas"] = json!(replicas)),
+        Act::LoseVolume(ordinal) if may_lose(env, *ordinal) => env.lose_volume(*ordinal),
+        Act::Break(ordinal) if may_lose(env, *ordinal) => {
+            if let Some(node) = env.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
                 node.broken = node.cluster.is_some();
             }
         }
         Act::Stop(ordinal) => {
-            if let Some(node) = world.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
+            if let Some(node) = env.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
                 node.up = false;
             }
         }
         Act::Start(ordinal) => {
-            if let Some(node) = world.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
+            if let Some(node) = env.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
                 node.up = true;
             }
         }
         Act::CrashAfterCall => {
-            world.nodes.0.lock().lose_next_answer = true;
-            world.pass().await;
-            world.restart_operator();
+            env.nodes.0.lock().lose_next_response = true;
+            env.reconcile().await;
+            env.restart_operator();
         }
         Act::Memory(gib) => {
-            world.edit(|spec| spec["resources"]["limits"]["memory"] = json!(format!("{gib}Gi")))
+            env.edit(|spec| spec["resources"]["limits"]["memory"] = json!(format!("{gib}Gi")))
         }
-        Act::Storage(gib, class) => world.edit(|spec| {
+        Act::Storage(gib, class) => env.edit(|spec| {
             spec["storage"] = json!({ "size": format!("{gib}Gi"), "storageClassName": class });
         }),
-        Act::Request(ordinal, request) => world.request(*ordinal, request),
+        Act::Request(ordinal, request) => env.request(*ordinal, request),
         Act::Bloat(ordinal, room) => {
-            if let Some(node) = world.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
+            if let Some(node) = env.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
                 node.footprint.state_file_bytes = 4 << 30;
                 node.capacity.compaction_needs_bytes = if *room { 0 } else { 1 << 30 };
             }
         }
-        Act::Restart => world.restart_operator(),
+        Act::Restart => env.restart_operator(),
         Act::Template(number) => {
-            world.edit(|spec| spec["image"] = json!(format!("registry.example/flower:{number}")));
+            env.edit(|spec| spec["image"] = json!(format!("registry.example/flower:{number}")));
         }
         Act::ScaleByHand(replicas) => {
-            if let Some(mut set) = world.api.get(super::support::world::SET) {
+            if let Some(mut set) = env.api.get(super::support::test_env::SET) {
                 set["spec"]["replicas"] = json!(replicas);
-                world.api.put(super::support::world::SET, set);
+                env.api.put(super::support::test_env::SET, set);
             }
         }
         Act::Write(entries) => {
-            let mut group = world.nodes.0.lock();
+            let mut group = env.nodes.0.lock();
             group.write(*entries);
             group.purged = group.committed.saturating_sub(2_000);
         }
-        Act::Passes(count) => {
+        Act::Reconciliations(count) => {
             for _ in 0..*count {
-                world.pass().await;
-                world.turn();
+                env.reconcile().await;
+                env.turn();
             }
         }
         Act::Pass => {
-            world.pass().await;
+            env.reconcile().await;
         }
         Act::LoseVolume(_) | Act::Break(_) => {}
     }
 }
 
 async fn converges(first: u32, acts: &[Act]) {
-    let mut world = World::sizable(json!({ "replicas": first })).await;
+    let mut env = TestEnv::sizable(json!({ "replicas": first })).await;
     for act in acts {
-        perform(&mut world, act).await;
+        perform(&mut env, act).await;
     }
     // A single member is never replaced.
     let replaces = acts
         .iter()
         .any(|act| matches!(act, Act::Storage(..) | Act::Bloat(_, false)));
-    if replaces && world.object().spec.replicas == 1 {
-        perform(&mut world, &Act::Scale(3)).await;
+    if replaces && env.object().spec.replicas == 1 {
+        perform(&mut env, &Act::Scale(3)).await;
     }
     // Once the faults end, the cluster must converge on the spec.
-    for node in world.nodes.0.lock().nodes.values_mut() {
+    for node in env.nodes.0.lock().nodes.values_mut() {
         node.up = true;
     }
-    world.nodes.0.lock().lose_next_answer = false;
-    world.turn();
-    world.settle().await;
-    world.turn();
-    world.settle().await;
-    let wanted = u32::try_from(world.object().spec.replicas).expect("few");
-    assert_eq!(world.voters(), (0..wanted).collect::<Vec<_>>());
-    let class = world
+    env.nodes.0.lock().lose_next_response = false;
+    env.turn();
+    env.settle().await;
+    env.turn();
+    env.settle().await;
+    let wanted = u32::try_from(env.object().spec.replicas).expect("few");
+    assert_eq!(env.voters(), (0..wanted).collect::<Vec<_>>());
+    let class = env
         .object()
         .spec
         .storage
         .storage_class_name
         .unwrap_or_default();
     assert!(
-        world
-            .volumes()
-            .iter()
-            .all(|volume| volume.ends_with(&class)),
+        env.volumes().iter().all(|volume| volume.ends_with(&class)),
         "{:?}",
-        world.volumes()
+        env.volumes()
     );
-    assert!(world.is("Ready"), "{:#?}", world.status());
+    assert!(env.is("Ready"), "{:#?}", env.status());
 }
 
 /// The last two reconciliations remove the second voter and restart the first, without a step of
 /// the fake cluster in between.
 #[tokio::test(start_paused = true)]
 async fn a_removal_survives_an_immediate_restart_of_the_last_voter() {
-    use Act::{LoseVolume, Pass, Passes, Scale, Template};
+    use Act::{LoseVolume, Pass, Reconciliations, Scale, Template};
     let acts = [
         Scale(5),
-        Passes(3),
-        Passes(2),
+        Reconciliations(3),
+        Reconciliations(2),
         Template(1),
-        Passes(1),
-        Passes(4),
+        Reconciliations(1),
+        Reconciliations(4),
         Pass,
         Scale(1),
-        Passes(2),
-        Passes(2),
+        Reconciliations(2),
+        Reconciliations(2),
         Pass,
         Pass,
         LoseVolume(1),

@@ -61,9 +61,9 @@ async fn a_removal_is_blocked_by_the_free_space_of_the_groups_that_stay() {
     fleet.create("b", 2, GIB);
     set_free(&fleet, 0, 2);
     set_free(&fleet, 1, 3);
-    fleet.world.edit(|spec| spec["groups"] = json!(2));
+    fleet.env.edit(|spec| spec["groups"] = json!(2));
     fleet.run(30).await;
-    fleet.world.assert_holds(
+    fleet.env.assert_holds(
         "RemovalBlocked: cannot remove group 2: with partition 'b' (1.0 GiB), group 0 would run out of space",
     );
     assert_eq!(fleet.calls(), [""; 0]);
@@ -71,14 +71,14 @@ async fn a_removal_is_blocked_by_the_free_space_of_the_groups_that_stay() {
     set_free(&fleet, 1, 5);
     fleet.catalog.lock().refuses_moves = true;
     fleet.run(50).await;
-    fleet.world.assert_holds("RemovalBlocked");
-    fleet.world.assert_holds("not enough disk space");
+    fleet.env.assert_holds("RemovalBlocked");
+    fleet.env.assert_holds("not enough disk space");
     assert_eq!(fleet.calls(), ["move a"]);
 
     fleet.catalog.lock().refuses_moves = false;
     fleet.run(120).await;
     let groups = ["a", "b"].map(|name| fleet.partition(name).unwrap().group);
-    assert_eq!((groups, fleet.world.status().groups.len()), ([1, 1], 2));
+    assert_eq!((groups, fleet.env.status().groups.len()), ([1, 1], 2));
 }
 
 #[tokio::test(start_paused = true)]
@@ -104,7 +104,7 @@ async fn autoscaling_removes_no_group_whose_partitions_do_not_fit() {
     let mut fleet = Fleet::operated(2, json!({})).await;
     fleet.create("a", 1, GIB);
     set_free(&fleet, 0, 2);
-    fleet.world.edit(|live| {
+    fleet.env.edit(|live| {
         for field in ["rebalancing", "autoscaling"] {
             live[field] = spec[field].clone();
         }
@@ -114,5 +114,5 @@ async fn autoscaling_removes_no_group_whose_partitions_do_not_fit() {
     set_free(&fleet, 0, 3);
     fleet.run(200).await;
     assert_eq!(fleet.calls(), ["move a"]);
-    assert_eq!(fleet.world.status().groups.len(), 1);
+    assert_eq!(fleet.env.status().groups.len(), 1);
 }

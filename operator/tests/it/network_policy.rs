@@ -2,14 +2,14 @@
 
 use serde_json::json;
 
-use super::support::world::World;
+use super::support::test_env::TestEnv;
 
 const POLICY: &str = "networking.k8s.io/v1/namespaces/shop/networkpolicies/orders";
 
 #[tokio::test(start_paused = true)]
 async fn an_empty_list_admits_nobody_and_the_policy_follows_the_spec() {
-    let mut world = World::formed(json!({ "networkPolicy": { "clients": [] } })).await;
-    let policy = world.api.get(POLICY).expect("the policy");
+    let mut env = TestEnv::formed(json!({ "networkPolicy": { "clients": [] } })).await;
+    let policy = env.api.get(POLICY).expect("the policy");
     let rules = policy["spec"]["ingress"].as_array().expect("rules");
     assert_eq!(rules.len(), 2);
     assert!(
@@ -17,17 +17,16 @@ async fn an_empty_list_admits_nobody_and_the_policy_follows_the_spec() {
             .iter()
             .all(|rule| rule["from"][0]["podSelector"]["matchLabels"].is_object())
     );
-    world.edit(|spec| spec["networkPolicy"] = json!(null));
-    world.settle().await;
-    assert_eq!(world.api.get(POLICY), None);
+    env.edit(|spec| spec["networkPolicy"] = json!(null));
+    env.settle().await;
+    assert_eq!(env.api.get(POLICY), None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_users_policy_of_the_same_name_is_left_alone() {
-    let mut world = World::new(json!({}));
-    world
-        .api
+    let mut env = TestEnv::new(json!({}));
+    env.api
         .put(POLICY, json!({ "metadata": { "name": "orders" } }));
-    world.settle().await;
-    assert!(world.is("Ready") && world.api.get(POLICY).is_some());
+    env.settle().await;
+    assert!(env.is("Ready") && env.api.get(POLICY).is_some());
 }

@@ -10,7 +10,7 @@ use super::{
 /// The series of a family for one kind.
 fn series(fleet: &Fleet, family: &str, kind: &str) -> Vec<String> {
     let prefix = format!(r#"flower_operator_{family}{{flower_cluster="orders",kind="{kind}","#);
-    let text = fleet.world.ctx.metrics.text();
+    let text = fleet.env.ctx.metrics.text();
     let lines = text.lines().filter_map(|line| line.strip_prefix(&prefix));
     lines
         .map(|rest| rest.replace(r#"namespace="shop","#, "").replace('"', ""))
@@ -50,7 +50,7 @@ async fn stalled_tenants_are_all_counted_and_ten_are_named_until_they_are_delete
     stalled.iter().for_each(|name| fleet.delete(name));
     fleet.delete("acme");
     wait(30).await;
-    assert!(!fleet.world.ctx.metrics.text().contains("FlowerPartition\""));
+    assert!(!fleet.env.ctx.metrics.text().contains("FlowerPartition\""));
 }
 
 #[tokio::test(start_paused = true)]
@@ -63,7 +63,7 @@ async fn a_failed_restore_is_named_until_it_is_deleted() {
         named[0].starts_with("name=oops,") && named[0].contains("state=Stalled"),
         "{named:?}"
     );
-    fleet.world.delete(restores::KEY);
+    fleet.env.delete(restores::KEY);
     wait(1).await;
-    assert!(!fleet.world.ctx.metrics.text().contains("FlowerRestore\""));
+    assert!(!fleet.env.ctx.metrics.text().contains("FlowerRestore\""));
 }

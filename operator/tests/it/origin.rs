@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::support::{
     IMAGE, flower_cluster,
-    world::{SET, World},
+    test_env::{SET, TestEnv},
 };
 
 fn store() -> Value {
@@ -51,31 +51,31 @@ fn generations() -> Vec<Archive> {
     ]
 }
 
-fn world(spec: Value, archives: Option<Vec<Archive>>) -> World {
-    let world = World::new(spec);
-    world.nodes.0.lock().archives = archives;
-    world.nodes.0.lock().job.phase = Phase::Completed;
-    world
+fn setup(spec: Value, archives: Option<Vec<Archive>>) -> TestEnv {
+    let env = TestEnv::new(spec);
+    env.nodes.0.lock().archives = archives;
+    env.nodes.0.lock().job.phase = Phase::Completed;
+    env
 }
 
-fn template(world: &World) -> Value {
-    world.api.get(SET).expect("the StatefulSet")["spec"]["template"].take()
+fn template(env: &TestEnv) -> Value {
+    env.api.get(SET).expect("the StatefulSet")["spec"]["template"].take()
 }
 
-fn events(world: &World, reason: &str) -> String {
-    let state = world.api.0.lock();
+fn events(env: &TestEnv, reason: &str) -> String {
+    let state = env.api.0.lock();
     let matching = state.objects.values().filter(|one| one["reason"] == reason);
     matching.map(|one| one["note"].to_string()).collect()
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_manifest_installs_and_recovers_the_newest_generation() {
-    let mut installed = world(automatic(), Some(Vec::new()));
+    let mut installed = setup(automatic(), Some(Vec::new()));
     installed.settle().await;
     assert!(installed.is("Ready") && installed.calls("restore").is_empty());
     assert_eq!(installed.status().restore, None);
 
-    let mut recovered = world(automatic(), Some(generations()));
+    let mut recovered = setup(automatic(), Some(generations()));
     for _ in 0..20 {
         recovered.restart_operator();
         recovered.run(1).await;
@@ -88,7 +88,7 @@ async fn one_manifest_installs_and_recovers_the_newest_generation() {
     let note = "from cluster third to revision 116, committed at 1970-01-01T00:00:05.000Z";
     assert!(events(&recovered, "Restored").contains(note));
 
-    let plain = World::formed(json!({ "backup": { "store": store() } })).await;
+    let plain = TestEnv::formed(json!({ "backup": { "store": store() } })).await;
     assert_eq!(template(&recovered), template(&plain));
 }
 
@@ -122,15 +122,15 @@ async fn doubt_about_the_source_holds_until_it_is_resolved() {
             "had 2 groups",
         ),
     ] {
-        let mut world = world(automatic(), archives);
-        world.run(10).await;
-        world.assert_holds(reason);
-        world.assert_holds(says);
-        assert!(world.published(reason) && !world.is("Available"));
-        assert_eq!(world.calls(""), [""; 0], "{says}");
-        world.nodes.0.lock().archives = Some(generations());
-        world.settle().await;
-        assert_eq!(world.status().restore.unwrap().source.unwrap().0, "third");
+        let mut env = setup(automatic(), archives);
+        env.run(10).await;
+        env.assert_holds(reason);
+        env.assert_holds(says);
+        assert!(env.published(reason) && !env.is("Available"));
+        assert_eq!(env.calls(""), [""; 0], "{says}");
+        env.nodes.0.lock().archives = Some(generations());
+        env.settle().await;
+        assert_eq!(env.status().restore.unwrap().source.unwrap().0, "third");
     }
 }
 
@@ -140,16 +140,16 @@ async fn all_groups_restore_the_source_that_group_0_chose() {
         groups: 2,
         ..archive("first", None)
     };
-    let mut world = world(automatic(), Some(vec![two]));
-    world.add_group();
-    world.run(10).await;
-    assert!(!world.is("Available"), "group 1 is still restoring");
-    world.nodes.0.lock().archives = None;
-    world.others[0].nodes.0.lock().job.phase = Phase::Completed;
-    world.settle().await;
-    let source = world.others[0].nodes.0.lock().backup.restored_from.clone();
+    let mut env = setup(automatic(), Some(vec![two]));
+    env.add_group();
+    env.run(10).await;
+    assert!(!env.is("Available"), "group 1 is still restoring");
+    env.nodes.0.lock().archives = None;
+    env.others[0].nodes.0.lock().job.phase = Phase::Completed;
+    env.settle().await;
+    let source = env.others[0].nodes.0.lock().backup.restored_from.clone();
     assert_eq!(source.unwrap().cluster.0, "first");
-    assert_eq!(world.status().restore.unwrap().groups.len(), 2);
+    assert_eq!(env.status().restore.unwrap().groups.len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -167,17 +167,17 @@ async fn without_it_ignored_and_superseded_archives_cause_warnings() {
         ),
         (restore("third"), Some(generations()), None),
     ] {
-        let mut world = world(spec, archives);
-        world.settle().await;
-        assert!(world.is("Ready"));
-        let warnings = world.status().restore.unwrap_or_default().warnings;
+        let mut env = setup(spec, archives);
+        env.settle().await;
+        assert!(env.is("Ready"));
+        let warnings = env.status().restore.unwrap_or_default().warnings;
         assert_eq!(
             warnings.len(),
             usize::from(warning.is_some()),
             "{warnings:?}"
         );
         if let Some(text) = warning {
-            assert!(warnings[0].contains(text) && events(&world, "RestoreWarning").contains(text));
+            assert!(warnings[0].contains(text) && events(&env, "RestoreWarning").contains(text));
         }
     }
 }
@@ -191,29 +191,29 @@ fn it_excludes_an_explicit_restore() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_group_is_restored_on_request_and_told_the_addresses() {
-    let mut world = world(
+async fn a_lost_group_is_restored_on_request_and_gets_the_addresses() {
+    let mut env = setup(
         json!({ "replicas": 1, "backup": { "store": store() } }),
         None,
     );
-    world.add_group();
-    world.settle().await;
+    env.add_group();
+    env.settle().await;
     let pod = "v1/namespaces/shop/pods/orders-g1-0";
-    world.delete("v1/namespaces/shop/persistentvolumeclaims/data-orders-g1-0");
-    world.delete(pod);
-    world.turn();
-    let lost = world.others[0].nodes.clone();
+    env.delete("v1/namespaces/shop/persistentvolumeclaims/data-orders-g1-0");
+    env.delete(pod);
+    env.turn();
+    let lost = env.others[0].nodes.clone();
     lost.0.lock().partitioning.groups.clear();
     lost.0.lock().job.phase = Phase::Completed;
-    world.run(5).await;
-    world.assert_holds("kubectl annotate pod orders-g1-0 flowerdb.dev/restore=true");
-    assert!(world.others[0].calls("restore").is_empty());
+    env.run(5).await;
+    env.assert_holds("kubectl annotate pod orders-g1-0 flowerdb.dev/restore=true");
+    assert!(env.others[0].calls("restore").is_empty());
 
-    world.change(pod, |pod| {
+    env.change(pod, |pod| {
         pod["metadata"]["annotations"]["flowerdb.dev/restore"] = json!("true")
     });
-    world.settle().await;
-    assert!(world.is("Ready"));
-    assert_eq!(world.others[0].calls("restore").len(), 1);
+    env.settle().await;
+    assert!(env.is("Ready"));
+    assert_eq!(env.others[0].calls("restore").len(), 1);
     assert_eq!(lost.0.lock().partitioning.groups.len(), 2);
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::support::{
     apiserver::NEVER,
     tenants::{Fleet, key, wait},
-    world::{ROOT, World},
+    test_env::{ROOT, TestEnv},
 };
 
 const READY: &str = "Active AsDesired";
@@ -138,11 +138,11 @@ async fn bad_input_gets_a_condition_and_changes_nothing() {
 async fn a_partition_waits_for_a_group_that_is_being_added() {
     for spec in [json!({ "group": 1 }), json!({})] {
         let mut fleet = Fleet::with_groups(1).await;
-        fleet.world.add_group();
+        fleet.env.add_group();
         fleet.declare("acme", spec);
         wait(2).await;
         assert_eq!(fleet.summary("acme"), "Pending WaitingForGroups");
-        fleet.world.settle().await;
+        fleet.env.settle().await;
         wait(2).await;
         assert_eq!(fleet.summary("acme"), READY);
     }
@@ -177,18 +177,18 @@ async fn a_paused_or_hibernated_cluster_defers_changes_and_deletions() {
         ("hibernated", "Unavailable Hibernated"),
     ] {
         let fleet = with_acme().await;
-        fleet.world.edit(|spec| spec[field] = json!(true));
+        fleet.env.edit(|spec| spec[field] = json!(true));
         fleet.edit("acme", "group", json!(1));
         wait(3).await;
         assert_eq!(fleet.summary("acme"), summary);
         fleet.delete("acme");
-        fleet.world.api.take_log();
+        fleet.env.api.take_log();
         wait(120).await;
         assert!(fleet.summary("acme").starts_with("Deleting"));
-        assert_eq!(fleet.world.api.take_log().len(), 1, "one status write");
+        assert_eq!(fleet.env.api.take_log().len(), 1, "one status write");
         assert!(fleet.is_held("acme") && fleet.calls().is_empty());
 
-        fleet.world.edit(|spec| spec[field] = json!(false));
+        fleet.env.edit(|spec| spec[field] = json!(false));
         wait(3).await;
         assert!(!fleet.is_held("acme"));
         assert_eq!(fleet.calls(), ["delete acme"]);
@@ -199,21 +199,21 @@ async fn a_paused_or_hibernated_cluster_defers_changes_and_deletions() {
 #[tokio::test(start_paused = true)]
 async fn a_deletion_ends_without_the_data_when_the_cluster_or_the_policy_goes() {
     let changes: [fn(&Fleet); 4] = [
-        |fleet| fleet.world.delete(ROOT),
+        |fleet| fleet.env.delete(ROOT),
         |fleet| {
             let time = json!("2026-01-03T00:00:00Z");
-            let world = &fleet.world;
-            world.edit_all(|all| all["metadata"]["deletionTimestamp"] = time);
+            let env = &fleet.env;
+            env.edit_all(|all| all["metadata"]["deletionTimestamp"] = time);
         },
         |fleet| {
-            let world = &fleet.world;
-            world.edit_all(|all| all["status"]["clusterId"] = json!("a replacement"));
+            let env = &fleet.env;
+            env.edit_all(|all| all["status"]["clusterId"] = json!("a replacement"));
         },
         |fleet| fleet.edit("acme", "deletionPolicy", json!("Retain")),
     ];
     for change in changes {
         let fleet = with_acme().await;
-        fleet.world.edit(|spec| spec["hibernated"] = json!(true));
+        fleet.env.edit(|spec| spec["hibernated"] = json!(true));
         fleet.delete("acme");
         wait(3).await;
         assert!(fleet.is_held("acme"));
@@ -243,7 +243,7 @@ async fn data_is_deleted_only_if_the_live_objects_agree_with_the_cache() {
         let fleet = with_acme().await;
         fleet.delete("acme");
         // This bypasses the watches.
-        change(&mut fleet.world.api.0.lock().objects);
+        change(&mut fleet.env.api.0.lock().objects);
         wait(30).await;
         assert_eq!(fleet.calls(), [""; 0]);
     }
@@ -252,8 +252,8 @@ async fn data_is_deleted_only_if_the_live_objects_agree_with_the_cache() {
 #[tokio::test(start_paused = true)]
 async fn only_a_lasting_outage_is_reported_and_nothing_is_created_meanwhile() {
     let whole: fn(&Fleet, bool) = |fleet, down| {
-        for world in [&fleet.world, &fleet.world.others[0]] {
-            let mut group = world.nodes.0.lock();
+        for env in [&fleet.env, &fleet.env.others[0]] {
+            let mut group = env.nodes.0.lock();
             group.nodes.values_mut().for_each(|node| node.up = !down);
         }
     };
@@ -296,8 +296,8 @@ async fn a_refused_call_is_reported_and_retried_less_and_less_often() {
 #[tokio::test(start_paused = true)]
 async fn an_address_that_passes_to_another_cluster_is_not_used() {
     let fleet = with_acme().await;
-    for world in [&fleet.world, &fleet.world.others[0]] {
-        for node in world.nodes.0.lock().nodes.values_mut() {
+    for env in [&fleet.env, &fleet.env.others[0]] {
+        for node in env.nodes.0.lock().nodes.values_mut() {
             node.cluster = Some(flower_api::ids::ClusterId("another".to_owned()));
         }
     }
@@ -317,7 +317,7 @@ async fn a_successor_finishes_after_a_kill_at_any_step() {
         let spec = json!({ "group": 0, "quota": { "watches": 5 }, "deletionPolicy": "Delete" });
         for stage in 0..3 {
             let hang = write.map(|method| (key("acme"), method.to_owned(), NEVER));
-            fleet.world.api.0.lock().failures.extend(hang);
+            fleet.env.api.0.lock().failures.extend(hang);
             match stage {
                 0 => fleet.declare("acme", spec.clone()),
                 1 => fleet.edit("acme", "group", json!(1)),
@@ -325,7 +325,7 @@ async fn a_successor_finishes_after_a_kill_at_any_step() {
             }
             wait(3).await;
             fleet.kill();
-            fleet.world.api.0.lock().failures.clear();
+            fleet.env.api.0.lock().failures.clear();
             fleet.restart().await;
             wait(3).await;
             let found = fleet.partition("acme");
@@ -348,19 +348,19 @@ async fn ten_thousand_partitions_at_rest_cause_no_api_request() {
         let name = format!("tenant-{number}");
         object["metadata"]["name"] = json!(name);
         object["metadata"]["uid"] = json!(name);
-        let mut api = fleet.world.api.0.lock();
+        let mut api = fleet.env.api.0.lock();
         api.objects.insert(key(&name), object.clone());
         fleet.create(&name, 0, 4_000 + number % 100);
     }
-    fleet.world.api.take_log();
+    fleet.env.api.take_log();
     fleet.restart().await;
     wait(5).await;
-    let start = fleet.world.api.take_log();
+    let start = fleet.env.api.take_log();
     let reads = ["GET", "WATCH"];
     assert!(start.iter().all(|seen| reads.contains(&&*seen.method)));
     fleet.catalog.lock().lists = 0;
     wait(40).await;
-    assert_eq!(fleet.world.api.take_log(), []);
+    assert_eq!(fleet.env.api.take_log(), []);
     assert_eq!(fleet.catalog.lock().lists, 2);
 
     fleet.edit("tenant-9999", "group", json!(1));
@@ -388,10 +388,10 @@ async fn a_missing_crd_is_logged_once_and_used_when_it_appears() {
     let writer = log.clone();
     let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone());
     let _guard = tracing::subscriber::set_default(subscriber.finish());
-    let world = World::formed(json!({ "replicas": 1 })).await;
+    let env = TestEnv::formed(json!({ "replicas": 1 })).await;
     let missing = ("flowerpartitions".to_owned(), "GET".to_owned(), 404);
-    world.api.0.lock().failures.extend(vec![missing; 5]);
-    let fleet = Fleet::start(world).await;
+    env.api.0.lock().failures.extend(vec![missing; 5]);
+    let fleet = Fleet::start(env).await;
     fleet.declare("acme", json!({}));
     wait(110).await;
     assert_eq!(fleet.summary("acme"), READY);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use flower_api::{
     ids::{ClusterId, Revision},
     report::{
-        BuildInfo, ConfigVersion, DeploymentInfo, ImageProgress, Lifecycle, Role, StoredOwner,
+        BuildInfo, ConfigVersion, DeploymentInfo, Lifecycle, Role, SnapshotProgress, StoredOwner,
     },
 };
 use flower_operator::{
@@ -288,7 +288,7 @@ fn growing() {
             "an image is on its way",
             case(grown(&[1, 2]), |c| {
                 for ordinal in [1, 2] {
-                    c.lag(ordinal).image = Some(ImageProgress {
+                    c.lag(ordinal).image = Some(SnapshotProgress {
                         sent_bytes: 5,
                         total_bytes: 10,
                     });

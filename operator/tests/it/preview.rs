@@ -7,7 +7,7 @@ use flower_operator::controller::preview::{
 use flower_operator::crd::restore::FlowerRestore;
 use serde_json::{Value, json};
 
-use super::support::{flower_cluster, world::World};
+use super::support::{flower_cluster, test_env::TestEnv};
 
 fn kinds(effects: Vec<preview::Effect>) -> Vec<EffectKind> {
     effects.into_iter().map(|effect| effect.kind).collect()
@@ -29,25 +29,25 @@ async fn pods_are_replaced_only_if_that_was_predicted() {
         ("hibernated", json!(true), vec![Disruption]),
         ("auth", json!({ "secretName": "other" }), vec![Refused]),
     ] {
-        let mut world = World::sizable(json!({})).await;
+        let mut env = TestEnv::sizable(json!({})).await;
         let min_memory_bytes = Some(252 << 20);
         let resources = Some(flower_api::capacity::Resources {
             min_memory_bytes,
             ..Default::default()
         });
-        (0..3).for_each(|at| world.node(at, |node| node.resources = resources));
-        let (live, pods) = (world.object(), world.uids("pods"));
-        world.edit(|spec| spec[field] = value.clone());
-        let predicted = kinds(preview::cluster(Some(&live), &world.object()));
+        (0..3).for_each(|at| env.node(at, |node| node.resources = resources));
+        let (live, pods) = (env.object(), env.uids("pods"));
+        env.edit(|spec| spec[field] = value.clone());
+        let predicted = kinds(preview::cluster(Some(&live), &env.object()));
         assert_eq!(predicted, expected, "{field}: {value}");
         if expected == [Refused] {
-            world.run(2).await;
+            env.run(2).await;
         } else {
-            world.settle().await;
+            env.settle().await;
         }
-        assert_eq!(world.is("Accepted"), expected != [Refused], "{value}");
+        assert_eq!(env.is("Accepted"), expected != [Refused], "{value}");
         let replaced = matches!(expected[..], [Restart | Move | Disruption]);
-        assert_eq!(world.uids("pods") != pods, replaced, "{field}: {value}");
+        assert_eq!(env.uids("pods") != pods, replaced, "{field}: {value}");
     }
 }
 
@@ -141,34 +141,34 @@ fn a_restore_and_its_undo_put_data_at_risk() {
 #[tokio::test(start_paused = true)]
 async fn the_live_objects_show_what_is_still_pending() {
     let spec = json!({ "maintenance": { "requireApproval": true }, "rollout": { "image": {} } });
-    let mut world = World::sizable(spec).await;
-    let messages = |world: &World| {
-        let children = Vec::from_iter(world.api.0.lock().objects.values().cloned());
-        let (object, now) = (world.object(), (world.ctx.now)());
+    let mut env = TestEnv::sizable(spec).await;
+    let messages = |env: &TestEnv| {
+        let children = Vec::from_iter(env.api.0.lock().objects.values().cloned());
+        let (object, now) = (env.object(), (env.ctx.now)());
         let effects = preview::observed_cluster(Some(&object), &object, Some(&children), now);
         Vec::from_iter(effects.into_iter().map(|effect| effect.message))
     };
-    assert_eq!(messages(&world), [""; 0]);
-    world.edit(|spec| spec["image"] = json!("b"));
-    world.run(3).await;
+    assert_eq!(messages(&env), [""; 0]);
+    env.edit(|spec| spec["image"] = json!("b"));
+    env.run(3).await;
     let expected = [
         "restarts 3 pods, one at a time in each group, the leader last",
         "checks image b in group 0 first",
         "the restarts wait for approval",
     ];
-    assert_eq!(messages(&world), expected);
-    world.edit(|spec| {
+    assert_eq!(messages(&env), expected);
+    env.edit(|spec| {
         spec["image"].take();
         spec["storage"] = json!({ "size": "20Gi", "storageClassName": "absent" });
     });
-    assert!(messages(&world)[0].contains("the StorageClass does not exist"));
+    assert!(messages(&env)[0].contains("the StorageClass does not exist"));
 }
 
 #[tokio::test]
 async fn a_partition_that_names_a_group_blocks_its_removal() {
     let object = |groups: u32| {
-        let world = World::new(json!({ "groups": groups }));
-        world.object()
+        let env = TestEnv::new(json!({ "groups": groups }));
+        env.object()
     };
     for (cluster, group, is_refused) in [
         ("orders", 1, true),

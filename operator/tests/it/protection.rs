@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::support::{
     policy::Change,
     tenants::{Fleet, wait},
-    world::{ROOT, World},
+    test_env::{ROOT, TestEnv},
 };
 
 #[test]
@@ -39,31 +39,31 @@ fn the_policy_refuses_only_the_deletion_of_a_protected_object_and_the_probe() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_is_reported_as_protected_only_while_the_policy_is_in_force() {
-    let mut world = World::formed(json!({})).await;
-    let pods = world.uids("pods");
-    world.edit(|spec| spec["deletionProtection"] = json!(true));
+    let mut env = TestEnv::formed(json!({})).await;
+    let pods = env.uids("pods");
+    env.edit(|spec| spec["deletionProtection"] = json!(true));
     for (paused, installed, expected) in [
         (false, false, "False NotEnforced: nothing enforces"),
         (false, true, "True Enforced"),
         (true, false, "False NotEnforced"),
         (false, true, "True Enforced"),
     ] {
-        world.edit(|spec| spec["paused"] = json!(paused));
-        world.api.0.lock().deletion_policy = installed;
-        world.run(2).await;
-        let reported = world.condition("DeletionProtected");
+        env.edit(|spec| spec["paused"] = json!(paused));
+        env.api.0.lock().deletion_policy = installed;
+        env.run(2).await;
+        let reported = env.condition("DeletionProtected");
         assert!(reported.starts_with(expected), "{reported}");
     }
-    assert!(world.api.get(ROOT).unwrap()["metadata"]["annotations"].is_null());
-    world.edit(|spec| spec["deletionProtection"] = json!(false));
-    world.settle().await;
-    let conditions = world.status().conditions;
+    assert!(env.api.get(ROOT).unwrap()["metadata"]["annotations"].is_null());
+    env.edit(|spec| spec["deletionProtection"] = json!(false));
+    env.settle().await;
+    let conditions = env.status().conditions;
     assert!(
         conditions
             .iter()
             .all(|one| one.type_ != "DeletionProtected")
     );
-    assert_eq!(world.uids("pods"), pods);
+    assert_eq!(env.uids("pods"), pods);
 }
 
 #[tokio::test(start_paused = true)]
@@ -83,11 +83,11 @@ async fn all_protected_tenants_follow_the_policy() {
         (true, "Enforced"),
         (false, "NotEnforced"),
     ] {
-        fleet.world.api.0.lock().deletion_policy = installed;
+        fleet.env.api.0.lock().deletion_policy = installed;
         wait(150).await;
         let reasons = ["acme", "bolt", "cork"].map(reason);
         assert_eq!(json!(reasons), json!([expected, expected, null]));
         let series = r#"flower_operator_objects_unprotected{flower_cluster="orders",kind="FlowerPartition",namespace="shop"} 2"#;
-        assert_eq!(fleet.world.ctx.metrics.text().contains(series), !installed);
+        assert_eq!(fleet.env.ctx.metrics.text().contains(series), !installed);
     }
 }

@@ -10,7 +10,7 @@ async fn uneven(rebalancing: Value) -> Fleet {
     for (name, size) in [("_", 0), ("a", 4), ("b", 3), ("c", 2), ("d", 1)] {
         fleet.create(name, 0, size << 30);
     }
-    fleet.world.edit_all(|all| {
+    fleet.env.edit_all(|all| {
         all["spec"]["rebalancing"] = rebalancing;
         all["status"]["storage"] = json!("100Gi");
     });
@@ -38,9 +38,9 @@ async fn moves_take_turns_spare_named_groups_and_state_their_reason() {
     wait(600).await;
     assert_eq!(fleet.calls(), ["move b", "move c"]);
     assert_eq!(fleet.object("b")["status"]["group"], 1);
-    fleet.world.api.take_log();
+    fleet.env.api.take_log();
     wait(600).await;
-    let requests = fleet.world.api.take_log();
+    let requests = fleet.env.api.take_log();
     assert!(requests.iter().all(|seen| seen.method == "WATCH"));
 }
 
@@ -74,22 +74,22 @@ async fn lasting_load_moves_a_partition_and_a_spike_does_not() {
 #[tokio::test(start_paused = true)]
 async fn nothing_moves_unless_it_is_enabled_due_and_safe() {
     fn window(start: &str) -> Value {
-        // The world's clock stands at 08:00 on a Friday.
+        // The fake clock stands at 08:00 on a Friday.
         let window = json!({ "start": start, "end": "09:00", "days": ["Friday"] });
         json!({ "cooldownSeconds": 60, "window": window })
     }
     let obstacles: [fn(&Fleet, bool); 6] = [
         |fleet, on| {
             let value = if on { Value::Null } else { window("07:00") };
-            fleet.world.edit(|spec| spec["rebalancing"] = value);
+            fleet.env.edit(|spec| spec["rebalancing"] = value);
         },
         |fleet, on| {
             let value = window(if on { "08:30" } else { "07:00" });
-            fleet.world.edit(|spec| spec["rebalancing"] = value);
+            fleet.env.edit(|spec| spec["rebalancing"] = value);
         },
-        |fleet, on| fleet.world.edit(|spec| spec["paused"] = json!(on)),
+        |fleet, on| fleet.env.edit(|spec| spec["paused"] = json!(on)),
         |fleet, on| {
-            fleet.world.edit_all(|all| {
+            fleet.env.edit_all(|all| {
                 let ready = &mut all["status"]["conditions"][0];
                 assert_eq!(ready["type"], "Ready");
                 ready["status"] = json!(if on { "False" } else { "True" });
@@ -118,7 +118,7 @@ async fn a_partition_whose_move_was_undone_makes_way_for_another() {
     // An outage does not make the operator forget the attempt.
     for hibernated in [true, false] {
         fleet
-            .world
+            .env
             .edit(|spec| spec["hibernated"] = json!(hibernated));
         wait(5).await;
     }

@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 
 use super::support::{
     sizing::LONG_AGO,
-    world::{SET, World, pod},
+    test_env::{SET, TestEnv, pod},
 };
 
-fn limit(world: &World, limits: Value) {
-    world.edit(|spec| spec["resources"] = json!({ "limits": limits }));
+fn limit(env: &TestEnv, limits: Value) {
+    env.edit(|spec| spec["resources"] = json!({ "limits": limits }));
 }
 
 fn resources(pod: &mut Value) -> &mut Value {
@@ -17,11 +17,11 @@ fn resources(pod: &mut Value) -> &mut Value {
 }
 
 /// Settles, checks that the pods match the template, and says which of them were restarted.
-async fn restarted(world: &mut World, before: &[Value]) -> Vec<bool> {
-    world.settle().await;
-    let template = &mut world.api.get(SET).unwrap()["spec"]["template"];
+async fn restarted(env: &mut TestEnv, before: &[Value]) -> Vec<bool> {
+    env.settle().await;
+    let template = &mut env.api.get(SET).unwrap()["spec"]["template"];
     for ordinal in 0..3 {
-        let mut pod = world.api.get(&pod(ordinal)).unwrap();
+        let mut pod = env.api.get(&pod(ordinal)).unwrap();
         assert_eq!(resources(&mut pod)["limits"], resources(template)["limits"]);
         // An older operator restarts any pod with another hash.
         assert_eq!(
@@ -29,8 +29,7 @@ async fn restarted(world: &mut World, before: &[Value]) -> Vec<bool> {
             template["metadata"]["annotations"]
         );
     }
-    world
-        .uids("pods")
+    env.uids("pods")
         .iter()
         .map(|uid| !before.contains(uid))
         .collect()
@@ -45,77 +44,72 @@ async fn only_supported_changes_are_made_in_place() {
         (json!({ "memory": "400Mi" }), false, false, true),
         (json!({ "memory": "1Gi", "cpu": 2 }), false, false, true),
     ] {
-        let mut world = World::sizable(json!({})).await;
-        world.nodes.0.lock().reports_capacity = !old_nodes;
-        let before = world.uids("pods");
-        limit(&world, limits.clone());
+        let mut env = TestEnv::sizable(json!({})).await;
+        env.nodes.0.lock().reports_capacity = !old_nodes;
+        let before = env.uids("pods");
+        limit(&env, limits.clone());
         if new_image {
-            world.edit(|spec| spec["image"] = json!("flower:2"));
+            env.edit(|spec| spec["image"] = json!("flower:2"));
         }
-        assert_eq!(
-            restarted(&mut world, &before).await,
-            [restart; 3],
-            "{limits}"
-        );
-        assert_eq!(world.published("PodResized"), !restart);
+        assert_eq!(restarted(&mut env, &before).await, [restart; 3], "{limits}");
+        assert_eq!(env.published("PodResized"), !restart);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn refused_infeasible_and_long_deferred_resizes_restart_the_pod() {
-    let mut world = World::sizable(json!({})).await;
-    let before = world.uids("pods");
-    world.resizes_stall = true;
-    world
-        .api
+    let mut env = TestEnv::sizable(json!({})).await;
+    let before = env.uids("pods");
+    env.resizes_stall = true;
+    env.api
         .0
         .lock()
         .failures
         .push_back(("-0/resize".into(), "PATCH".into(), 422));
-    limit(&world, json!({ "memory": "1Gi" }));
-    world.run(2).await;
+    limit(&env, json!({ "memory": "1Gi" }));
+    env.run(2).await;
     for (ordinal, reason) in [(1, "Infeasible"), (2, "Deferred")] {
         let condition = json!({ "type": "PodResizePending", "status": "True", "reason": reason });
-        world.change(&pod(ordinal), |pod| {
+        env.change(&pod(ordinal), |pod| {
             pod["status"]["conditions"] = json!([condition])
         });
     }
-    world.run(10).await;
-    world.assert_holds("Resizing: pod orders-g0-2");
-    world.change(&pod(2), |pod| {
+    env.run(10).await;
+    env.assert_holds("Resizing: pod orders-g0-2");
+    env.change(&pod(2), |pod| {
         let annotation = &mut pod["metadata"]["annotations"]["flowerdb.dev/resize"];
         let (hash, _) = annotation.as_str().unwrap().split_once(' ').unwrap();
         *annotation = json!(format!("{hash} {LONG_AGO}"));
     });
-    assert_eq!(restarted(&mut world, &before).await, [true; 3]);
+    assert_eq!(restarted(&mut env, &before).await, [true; 3]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_pending_resize_is_withdrawn_when_the_spec_is_reverted() {
-    let mut world = World::sizable(json!({})).await;
-    let before = world.uids("pods");
-    world.resizes_stall = true;
-    limit(&world, json!({ "memory": "1Gi" }));
-    world.run(3).await;
-    limit(&world, json!({ "memory": "512Mi" }));
-    assert_eq!(restarted(&mut world, &before).await, [false; 3]);
+    let mut env = TestEnv::sizable(json!({})).await;
+    let before = env.uids("pods");
+    env.resizes_stall = true;
+    limit(&env, json!({ "memory": "1Gi" }));
+    env.run(3).await;
+    limit(&env, json!({ "memory": "512Mi" }));
+    assert_eq!(restarted(&mut env, &before).await, [false; 3]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_new_worker_count_restarts_a_pod_unless_someone_else_resized_it() {
-    let mut world = World::sizable(json!({})).await;
-    let before = world.uids("pods");
-    world.change(&pod(2), |pod| {
+    let mut env = TestEnv::sizable(json!({})).await;
+    let before = env.uids("pods");
+    env.change(&pod(2), |pod| {
         resources(pod)["limits"]["memory"] = json!("4Gi")
     });
     for ordinal in [1, 2] {
-        world.node(ordinal, |node| node.capacity.target_workers = 8);
+        env.node(ordinal, |node| node.capacity.target_workers = 8);
     }
-    world.settle().await;
-    assert_eq!(world.node(1, |node| node.capacity.workers), 8);
-    assert_eq!(world.uids("pods")[2], before[2]);
+    env.settle().await;
+    assert_eq!(env.node(1, |node| node.capacity.workers), 8);
+    assert_eq!(env.uids("pods")[2], before[2]);
     assert_eq!(
-        resources(&mut world.api.get(&pod(2)).unwrap())["limits"]["memory"],
+        resources(&mut env.api.get(&pod(2)).unwrap())["limits"]["memory"],
         "4Gi"
     );
 }
@@ -123,23 +117,23 @@ async fn a_new_worker_count_restarts_a_pod_unless_someone_else_resized_it() {
 #[tokio::test(start_paused = true)]
 async fn memory_is_lowered_in_place_once_the_node_has_freed_it() {
     for (memory, restart) in [("300Mi", false), ("256Mi", true)] {
-        let mut world = World::sizable(json!({})).await;
+        let mut env = TestEnv::sizable(json!({})).await;
         let resources = Resources {
             min_memory_bytes: Some(260 << 20),
             ..Resources::default()
         };
         for ordinal in 0..3 {
-            world.node(ordinal, |node| {
+            env.node(ordinal, |node| {
                 (node.resources, node.busy_resizes) = (Some(resources), 2)
             });
         }
-        let before = world.uids("pods");
-        limit(&world, json!({ "memory": memory }));
-        world.run(1).await;
-        let mut first = world.api.get(&pod(0)).unwrap();
+        let before = env.uids("pods");
+        limit(&env, json!({ "memory": memory }));
+        env.run(1).await;
+        let mut first = env.api.get(&pod(0)).unwrap();
         assert_eq!(self::resources(&mut first)["limits"]["memory"], "512Mi");
-        world.run(3).await;
-        assert_eq!(restarted(&mut world, &before).await, [restart; 3]);
-        assert_eq!(world.calls("lower 300").is_empty(), restart);
+        env.run(3).await;
+        assert_eq!(restarted(&mut env, &before).await, [restart; 3]);
+        assert_eq!(env.calls("lower 300").is_empty(), restart);
     }
 }

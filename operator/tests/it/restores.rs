@@ -21,7 +21,7 @@ fn declare_as(fleet: &Fleet, name: &str, changes: Value) {
         "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerRestore",
         "metadata": { "name": name, "namespace": "shop" }, "spec": spec,
     });
-    fleet.world.api.put(&KEY.replace("oops", name), object);
+    fleet.env.api.put(&KEY.replace("oops", name), object);
 }
 
 pub async fn with_tenant() -> Fleet {
@@ -33,13 +33,13 @@ pub async fn with_tenant() -> Fleet {
 /// The phase, and the reason of `Ready`, a little later.
 async fn summary(fleet: &Fleet) -> String {
     wait(30).await;
-    let status = fleet.world.api.get(KEY).unwrap()["status"].take();
+    let status = fleet.env.api.get(KEY).unwrap()["status"].take();
     format!("{} {}", status["phase"], status["conditions"][0]["reason"]).replace('"', "")
 }
 
 fn set(fleet: &Fleet, field: &str) {
     fleet
-        .world
+        .env
         .change(KEY, |object| object["spec"][field] = json!(true));
 }
 
@@ -48,7 +48,7 @@ async fn a_restore_runs_once_however_often_it_is_applied() {
     let mut fleet = with_tenant().await;
     for (undo, expected) in [(false, "Completed AsDesired"), (true, "Undone AsDesired")] {
         for _ in 0..2 {
-            fleet.world.delete(KEY);
+            fleet.env.delete(KEY);
             declare(&fleet, json!({ "undo": undo }));
             for _ in 0..3 {
                 wait(1).await;
@@ -58,11 +58,11 @@ async fn a_restore_runs_once_however_often_it_is_applied() {
         }
     }
     assert_eq!(fleet.calls(), ["restore acme", "undo acme"]);
-    fleet.world.api.take_log();
+    fleet.env.api.take_log();
     wait(600).await;
     assert!(
         fleet
-            .world
+            .env
             .api
             .take_log()
             .iter()
@@ -105,10 +105,10 @@ async fn bad_input_changes_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_restore_waits_for_a_paused_cluster() {
     let fleet = with_tenant().await;
-    fleet.world.edit(|spec| spec["paused"] = json!(true));
+    fleet.env.edit(|spec| spec["paused"] = json!(true));
     declare(&fleet, json!({}));
     assert_eq!(summary(&fleet).await, "Pending Paused");
-    fleet.world.edit(|spec| spec["paused"] = json!(false));
+    fleet.env.edit(|spec| spec["paused"] = json!(false));
     assert_eq!(summary(&fleet).await, "Completed AsDesired");
 }
 
@@ -123,7 +123,7 @@ async fn a_failed_or_cancelled_restore_does_not_run_when_it_is_applied_again() {
         declare(&fleet, json!({ "undo": undo }));
         assert_eq!(summary(&fleet).await, expected);
         fleet.catalog.lock().operations.store_is_down = false;
-        fleet.world.delete(KEY);
+        fleet.env.delete(KEY);
         declare(&fleet, json!({}));
         assert_eq!(summary(&fleet).await, "Failed RestoreFailed");
         assert_eq!(fleet.calls(), [""; 0]);
@@ -139,7 +139,7 @@ async fn the_restores_of_a_partition_run_in_order_and_only_the_last_offers_an_un
     }
     wait(120).await;
     let statuses = names.map(|name| {
-        let status = fleet.world.api.get(&KEY.replace("oops", name)).unwrap()["status"].take();
+        let status = fleet.env.api.get(&KEY.replace("oops", name)).unwrap()["status"].take();
         format!("{} {}", status["phase"], status["undoable"]).replace('"', "")
     });
     assert_eq!(
@@ -163,7 +163,7 @@ async fn a_restore_ends_with_the_outcome_of_the_switch_to_the_cluster_s_applicat
         operations.warnings.push(warning.to_owned());
     }
     assert_eq!(summary(&fleet).await, "Completed AsDesired");
-    let status = fleet.world.api.get(KEY).unwrap()["status"].take();
+    let status = fleet.env.api.get(KEY).unwrap()["status"].take();
     assert_eq!(status["warnings"], json!([warning]));
 }
 
@@ -182,7 +182,7 @@ async fn a_change_that_the_watch_has_not_delivered_keeps_the_data_from_being_exc
         declare(&fleet, json!({}));
         assert_eq!(summary(&fleet).await, "Preparing Restoring");
         {
-            let objects = &mut fleet.world.api.0.lock().objects;
+            let objects = &mut fleet.env.api.0.lock().objects;
             match change {
                 Some(change) => change(objects.get_mut(KEY).unwrap()),
                 None => drop(objects.remove(KEY)),

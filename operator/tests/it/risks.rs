@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
-use super::support::world::{World, address, claim, pod};
+use super::support::test_env::{TestEnv, address, claim, pod};
 
 #[tokio::test(start_paused = true)]
 async fn a_full_volume_degrades_and_refused_writes_are_not_ready() {
-    let world = World::formed(json!({})).await;
-    assert_eq!(world.leader(), Some(0));
+    let env = TestEnv::formed(json!({})).await;
+    assert_eq!(env.leader(), Some(0));
     for (full, ready) in [
         (&[1][..], true),
         (&[0], false),
@@ -15,8 +15,7 @@ async fn a_full_volume_degrades_and_refused_writes_are_not_ready() {
         (&[], true),
     ] {
         for ordinal in 0..3 {
-            world
-                .nodes
+            env.nodes
                 .0
                 .lock()
                 .nodes
@@ -28,17 +27,17 @@ async fn a_full_volume_degrades_and_refused_writes_are_not_ready() {
                 1 << 29
             };
         }
-        world.pass().await;
+        env.reconcile().await;
         assert_eq!(
-            (world.is("Ready"), world.is("Available")),
+            (env.is("Ready"), env.is("Available")),
             (ready, ready),
             "{full:?}"
         );
         assert_eq!(
-            world.condition("Degraded").starts_with("True StorageFull"),
+            env.condition("Degraded").starts_with("True StorageFull"),
             !full.is_empty()
         );
-        assert!(!world.condition("StorageAtRisk").contains("delete rows"));
+        assert!(!env.condition("StorageAtRisk").contains("delete rows"));
     }
 }
 
@@ -51,22 +50,19 @@ async fn a_node_that_holds_the_quorum_is_a_risk() {
         ("aabbc", "False QuorumSafe"),
         ("a", "False SingleReplica"),
     ] {
-        let world = World::formed(json!({ "replicas": hosts.len() })).await;
+        let env = TestEnv::formed(json!({ "replicas": hosts.len() })).await;
         for (ordinal, host) in (0..).zip(hosts.chars()) {
-            world.change(&pod(ordinal), |pod| pod["spec"]["nodeName"] = json!(host));
+            env.change(&pod(ordinal), |pod| pod["spec"]["nodeName"] = json!(host));
         }
-        world.pass().await;
-        assert!(
-            world.condition("QuorumAtRisk").starts_with(reason),
-            "{hosts}"
-        );
-        assert!(world.is("Ready"));
+        env.reconcile().await;
+        assert!(env.condition("QuorumAtRisk").starts_with(reason), "{hosts}");
+        assert!(env.is("Ready"));
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn each_oom_kill_counts_once_across_operator_restarts() {
-    let mut world = World::formed(json!({})).await;
+    let mut env = TestEnv::formed(json!({})).await;
     for (ordinal, reason, second, total) in [
         (0, "Error", 1, 0),
         (0, "OOMKilled", 2, 1),
@@ -74,34 +70,37 @@ async fn each_oom_kill_counts_once_across_operator_restarts() {
         (0, "OOMKilled", 3, 3),
     ] {
         let at = format!("2026-01-03T00:00:0{second}Z");
-        world.change(&pod(ordinal), |pod| { pod["status"]["containerStatuses"][0]["lastState"] = json!({ "terminated": { "reason": reason, "exitCode": 137, "finishedAt": at } }); });
-        world.pass().await;
-        world.restart_operator();
-        world.pass().await;
+        env.change(&pod(ordinal), |pod| {
+            pod["status"]["containerStatuses"][0]["lastState"] =
+                json!({ "terminated": { "reason": reason, "exitCode": 137, "finishedAt": at } });
+        });
+        env.reconcile().await;
+        env.restart_operator();
+        env.reconcile().await;
         let series =
             format!(r#"oom_kills_total{{flower_cluster="orders",namespace="shop"}} {total}"#);
-        assert!(world.ctx.metrics.text().contains(&series), "{series}");
+        assert!(env.ctx.metrics.text().contains(&series), "{series}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_pod_on_a_dead_node_is_not_ready() {
-    let world = World::formed(json!({})).await;
-    world.change(&pod(2), |pod| {
+    let env = TestEnv::formed(json!({})).await;
+    env.change(&pod(2), |pod| {
         pod["status"]["conditions"] = json!([{ "type": "Ready", "status": "False" }])
     });
-    world.pass().await;
-    assert_eq!(world.status().ready_replicas, 2);
+    env.reconcile().await;
+    assert_eq!(env.status().ready_replicas, 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn storage_is_the_smallest_actual_capacity() {
-    let world = World::formed(json!({})).await;
+    let env = TestEnv::formed(json!({})).await;
     for (ordinal, size) in (0..).zip(["1Gi", "900Mi", "20Gi"]) {
-        world.change(&claim(ordinal), |claim| {
+        env.change(&claim(ordinal), |claim| {
             claim["status"]["capacity"] = json!({ "storage": size })
         });
     }
-    world.pass().await;
-    assert_eq!(world.status().storage.as_deref(), Some("900Mi"));
+    env.reconcile().await;
+    assert_eq!(env.status().storage.as_deref(), Some("900Mi"));
 }

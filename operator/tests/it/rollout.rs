@@ -10,7 +10,7 @@ use super::{
     plan::{case, check},
     support::{
         case::Case,
-        world::{SET, World, address},
+        test_env::{SET, TestEnv, address},
     },
 };
 
@@ -160,24 +160,24 @@ fn a_deleted_claim_is_kept_while_the_group_needs_its_vote() {
 
 #[tokio::test(start_paused = true)]
 async fn a_deleted_claim_of_the_only_member_is_replaced_once_others_have_a_copy() {
-    let mut world = World::new(json!({ "replicas": 1 }));
-    world.settle().await;
-    let member = |world: &World| world.nodes.0.lock().nodes[&address(0)].member;
-    let first = member(&world);
+    let mut env = TestEnv::new(json!({ "replicas": 1 }));
+    env.settle().await;
+    let member = |env: &TestEnv| env.nodes.0.lock().nodes[&address(0)].member;
+    let first = member(&env);
     let claim = "v1/namespaces/shop/persistentvolumeclaims/data-orders-g0-0";
-    let mut going = world.api.get(claim).expect("the claim");
+    let mut going = env.api.get(claim).expect("the claim");
     going["metadata"]["deletionTimestamp"] = json!("2026-01-02T03:04:07Z");
-    world.api.put(claim, going);
+    env.api.put(claim, going);
     for _ in 0..5 {
-        world.pass().await;
-        world.turn();
+        env.reconcile().await;
+        env.turn();
     }
-    assert_eq!(member(&world), first, "its volume is still there");
-    assert!(world.is("Available") && !world.is("Ready"));
-    world.edit(|spec| spec["replicas"] = json!(3));
-    world.settle().await;
-    assert_eq!(world.voters(), [0, 1, 2]);
-    assert_ne!(member(&world), first, "its volume is another one");
+    assert_eq!(member(&env), first, "its volume is still there");
+    assert!(env.is("Available") && !env.is("Ready"));
+    env.edit(|spec| spec["replicas"] = json!(3));
+    env.settle().await;
+    assert_eq!(env.voters(), [0, 1, 2]);
+    assert_ne!(member(&env), first, "its volume is another one");
 }
 
 #[test]
@@ -233,8 +233,8 @@ fn unready_pods_do_not_block_each_others_restart() {
     ]);
 }
 
-fn condition(world: &World, type_: &str) -> (String, String) {
-    let status = world.status();
+fn condition(env: &TestEnv, type_: &str) -> (String, String) {
+    let status = env.status();
     let found = status.conditions.iter().find(|one| one.type_ == type_);
     let found = found.unwrap_or_else(|| panic!("no {type_}: {status:#?}"));
     (found.reason.clone(), found.message.clone())
@@ -243,27 +243,27 @@ fn condition(world: &World, type_: &str) -> (String, String) {
 #[tokio::test(start_paused = true)]
 async fn a_deferred_deployment_blocks_nothing_else() {
     let from = json!({ "configMapKeyRef": { "name": "app", "key": "app.js" } });
-    let mut world = World::new(json!({ "app": { "bundle": from } }));
+    let mut env = TestEnv::new(json!({ "app": { "bundle": from } }));
     // A deferral lasts a few polls on the real clock, and must not end by itself.
-    let ctx = Arc::get_mut(&mut world.ctx).expect("the one owner");
+    let ctx = Arc::get_mut(&mut env.ctx).expect("the one owner");
     ctx.settings.poll = Duration::from_secs(86_400);
-    world.settle().await;
-    world.bundle("export const a = 1;");
-    world.nodes.0.lock().importing = true;
-    world.edit(|spec| {
+    env.settle().await;
+    env.bundle("export const a = 1;");
+    env.nodes.0.lock().importing = true;
+    env.edit(|spec| {
         spec["replicas"] = json!(1);
         spec["resources"] = json!({ "limits": { "memory": "3Gi" } });
     });
     for _ in 0..40 {
-        world.pass().await;
-        world.turn();
-        let (reason, message) = condition(&world, "AppDeployed");
+        env.reconcile().await;
+        env.turn();
+        let (reason, message) = condition(&env, "AppDeployed");
         assert_ne!(reason, "BundleRefused", "{message}");
     }
-    assert_eq!(world.voters(), [0], "it shrinks: {:#?}", world.status());
-    let pod = world.api.get("v1/namespaces/shop/pods/orders-g0-0");
+    assert_eq!(env.voters(), [0], "it shrinks: {:#?}", env.status());
+    let pod = env.api.get("v1/namespaces/shop/pods/orders-g0-0");
     let hash = |object: &Value, at: &str| object.pointer(at).cloned().expect("a hash");
-    let set = world.api.get(super::support::world::SET).expect("it");
+    let set = env.api.get(super::support::test_env::SET).expect("it");
     assert_eq!(
         hash(
             &pod.expect("it"),
@@ -275,26 +275,26 @@ async fn a_deferred_deployment_blocks_nothing_else() {
         ),
         "the pod has the new limit"
     );
-    let plan = world.status().plan.expect("a plan");
+    let plan = env.status().plan.expect("a plan");
     assert_eq!(plan.hold.as_deref(), Some("NodeRefused"), "{plan:?}");
-    let (reason, message) = condition(&world, "AppDeployed");
+    let (reason, message) = condition(&env, "AppDeployed");
     assert_eq!(reason, "Deploying");
     assert!(message.contains("import"), "{message}");
-    assert!(!world.is("Ready"));
+    assert!(!env.is("Ready"));
 
-    world.nodes.0.lock().importing = false;
+    env.nodes.0.lock().importing = false;
     // It is retried a few polls later, which take no time here.
-    let ctx = Arc::get_mut(&mut world.ctx).expect("the one owner");
+    let ctx = Arc::get_mut(&mut env.ctx).expect("the one owner");
     ctx.settings.poll = Duration::ZERO;
-    world.settle().await;
-    assert!(world.is("AppDeployed") && world.is("Ready"));
+    env.settle().await;
+    assert!(env.is("AppDeployed") && env.is("Ready"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_template_of_the_first_release_is_kept_until_the_spec_changes_it() {
-    let mut world = World::formed(json!({})).await;
-    let template = |world: &World| world.api.get(SET).unwrap()["spec"]["template"].clone();
-    world.change(SET, |set| {
+    let mut env = TestEnv::formed(json!({})).await;
+    let template = |env: &TestEnv| env.api.get(SET).unwrap()["spec"]["template"].clone();
+    env.change(SET, |set| {
         set["metadata"]["annotations"] = json!({});
         let annotations = &mut set["spec"]["template"]["metadata"]["annotations"];
         annotations
@@ -302,19 +302,19 @@ async fn a_template_of_the_first_release_is_kept_until_the_spec_changes_it() {
             .unwrap()
             .remove("flowerdb.dev/template-value-hash");
     });
-    let pods = world.uids("pods");
-    world.settle().await;
-    let kept = template(&world);
+    let pods = env.uids("pods");
+    env.settle().await;
+    let kept = template(&env);
     assert_eq!(
         kept["metadata"]["annotations"].as_object().unwrap().len(),
         1
     );
     assert!(kept["spec"]["topologySpreadConstraints"].is_null());
-    assert_eq!(world.uids("pods"), pods);
-    world.api.take_log();
-    world.pass().await;
-    assert!(world.api.take_log().iter().all(|seen| seen.method == "GET"));
-    world.edit(|spec| spec["image"] = json!("registry.example/flower:2"));
-    world.settle().await;
-    assert!(template(&world)["spec"]["topologySpreadConstraints"].is_array());
+    assert_eq!(env.uids("pods"), pods);
+    env.api.take_log();
+    env.reconcile().await;
+    assert!(env.api.take_log().iter().all(|seen| seen.method == "GET"));
+    env.edit(|spec| spec["image"] = json!("registry.example/flower:2"));
+    env.settle().await;
+    assert!(template(&env)["spec"]["topologySpreadConstraints"].is_array());
 }

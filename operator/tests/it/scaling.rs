@@ -2,15 +2,15 @@
 
 use serde_json::{Value, json};
 
-use super::support::{tenants::Fleet, world::World};
+use super::support::{tenants::Fleet, test_env::TestEnv};
 
 const GIB: u64 = 1 << 30;
 
 fn groups(fleet: &Fleet) -> [usize; 3] {
-    let registered = fleet.world.nodes.0.lock().partitioning.groups.len();
+    let registered = fleet.env.nodes.0.lock().partitioning.groups.len();
     [
-        fleet.world.status().groups.len(),
-        fleet.world.uids("statefulsets").len(),
+        fleet.env.status().groups.len(),
+        fleet.env.uids("statefulsets").len(),
         registered.max(1),
     ]
 }
@@ -26,41 +26,32 @@ async fn surplus_groups_are_emptied_and_removed_even_without_the_status() {
             Fleet::operated(3, json!({ "volumeClaims": { "whenDeleted": policy } })).await;
         fleet.create("a", 1, GIB);
         fleet.create("b", 2, 2 * GIB);
-        let pod = fleet.world.uids("pods").remove(0);
-        fleet.world.edit(|spec| spec["groups"] = json!(1));
+        let pod = fleet.env.uids("pods").remove(0);
+        fleet.env.edit(|spec| spec["groups"] = json!(1));
         for _ in 0..30 {
             if loses_status
                 && fleet.calls().is_empty()
-                && fleet.world.status().groups.len() == 3
+                && fleet.env.status().groups.len() == 3
                 && fleet.notes("IdentityAdopted").is_empty()
             {
-                fleet
-                    .world
-                    .edit_all(|object| object["status"] = Value::Null);
+                fleet.env.edit_all(|object| object["status"] = Value::Null);
             }
             fleet.restart().await;
             fleet.run(2).await;
         }
         assert_eq!(fleet.calls(), ["move b", "move a"]);
         assert_eq!(
-            (groups(&fleet), fleet.world.uids("pods")),
+            (groups(&fleet), fleet.env.uids("pods")),
             ([1; 3], vec![pod])
         );
         assert_eq!(
-            fleet.world.uids("persistentvolumeclaims").len(),
+            fleet.env.uids("persistentvolumeclaims").len(),
             claims,
             "{policy}"
         );
-        assert_eq!(fleet.world.uids("poddisruptionbudgets").len(), 1);
-        assert!(fleet.world.is("Ready") && fleet.notes("GroupRemoved").len() == 2);
-        assert!(
-            !fleet
-                .world
-                .ctx
-                .metrics
-                .text()
-                .contains(r#"flower_group="1""#)
-        );
+        assert_eq!(fleet.env.uids("poddisruptionbudgets").len(), 1);
+        assert!(fleet.env.is("Ready") && fleet.notes("GroupRemoved").len() == 2);
+        assert!(!fleet.env.ctx.metrics.text().contains(r#"flower_group="1""#));
     }
 }
 
@@ -71,22 +62,22 @@ async fn a_removal_that_cannot_finish_says_why_moves_nothing_and_can_be_called_o
     fleet.create("small", 1, 1);
     fleet.create("large", 1, 3 * GIB);
     fleet.declare("small", json!({ "group": 1 }));
-    fleet.world.edit(|spec| spec["groups"] = json!(1));
+    fleet.env.edit(|spec| spec["groups"] = json!(1));
     fleet.run(30).await;
     fleet
-        .world
+        .env
         .assert_holds("RemovalBlocked: cannot remove group 1: FlowerPartition small names group 1");
     fleet.edit("small", "group", Value::Null);
     fleet.run(30).await;
     fleet
-        .world
+        .env
         .assert_holds("with partition 'large' (3.0 GiB), the emptiest group would store 6.0 GiB");
-    assert!(fleet.world.is("Stalled") && fleet.world.is("Available") && fleet.calls().is_empty());
-    assert!(fleet.world.others[0].nodes.0.lock().partitioning.closed);
+    assert!(fleet.env.is("Stalled") && fleet.env.is("Available") && fleet.calls().is_empty());
+    assert!(fleet.env.others[0].nodes.0.lock().partitioning.closed);
 
-    fleet.world.edit(|spec| spec["groups"] = json!(2));
+    fleet.env.edit(|spec| spec["groups"] = json!(2));
     fleet.run(10).await;
-    assert!(fleet.world.is("Ready") && !fleet.world.others[0].nodes.0.lock().partitioning.closed);
+    assert!(fleet.env.is("Ready") && !fleet.env.others[0].nodes.0.lock().partitioning.closed);
 }
 
 #[tokio::test(start_paused = true)]
@@ -94,9 +85,9 @@ async fn an_outdated_status_deletes_no_group_that_is_in_use() {
     let mut fleet =
         Fleet::operated(2, json!({ "volumeClaims": { "whenDeleted": "Delete" } })).await;
     fleet.create("a", 1, 1);
-    let claims = fleet.world.uids("persistentvolumeclaims");
+    let claims = fleet.env.uids("persistentvolumeclaims");
     for is_registered in [true, false] {
-        fleet.world.edit_all(|object| {
+        fleet.env.edit_all(|object| {
             object["status"]["groups"]
                 .as_array_mut()
                 .unwrap()
@@ -104,11 +95,11 @@ async fn an_outdated_status_deletes_no_group_that_is_in_use() {
             object["status"]["scaling"] = json!({ "removedGroups": [1] });
         });
         if !is_registered {
-            fleet.world.nodes.0.lock().partitioning.groups.truncate(1);
+            fleet.env.nodes.0.lock().partitioning.groups.truncate(1);
         }
         fleet.run(20).await;
         assert_eq!(
-            (groups(&fleet), &fleet.world.uids("persistentvolumeclaims")),
+            (groups(&fleet), &fleet.env.uids("persistentvolumeclaims")),
             ([2; 3], &claims)
         );
     }
@@ -118,9 +109,9 @@ async fn an_outdated_status_deletes_no_group_that_is_in_use() {
 async fn an_older_release_keeps_its_registered_groups() {
     let mut fleet = Fleet::operated(2, json!({})).await;
     fleet.catalog.lock().released = true;
-    fleet.world.edit(|spec| spec["groups"] = json!(1));
+    fleet.env.edit(|spec| spec["groups"] = json!(1));
     fleet.run(20).await;
-    fleet.world.assert_holds("UpgradeRequired");
+    fleet.env.assert_holds("UpgradeRequired");
     assert_eq!(groups(&fleet), [2; 3]);
 }
 
@@ -131,9 +122,9 @@ async fn groups_follow_lasting_usage_within_their_bounds() {
         json!({ "rebalancing": { "cooldownSeconds": 60 }, "autoscaling": { "groups": policy } });
     let mut fleet = Fleet::operated(1, spec).await;
     // Prepares the nodes of a second group.
-    fleet.world.add_group();
-    fleet.world.edit(|spec| spec["groups"] = json!(1));
-    let generation = fleet.world.object().metadata.generation;
+    fleet.env.add_group();
+    fleet.env.edit(|spec| spec["groups"] = json!(1));
+    let generation = fleet.env.object().metadata.generation;
     // One tenant cannot use a second group, and a spike does not last.
     fleet.create("a", 0, 3 * GIB);
     fleet.run(200).await;
@@ -165,39 +156,39 @@ async fn groups_follow_lasting_usage_within_their_bounds() {
         "changing the number of groups from 2 to 1, because the partitions only store 768 MiB (target: 2.0 GiB per group) and use 0.00 CPU cores (target: 1.00 per group)",
     ];
     assert_eq!(fleet.notes("Autoscaled"), expected);
-    assert_eq!(fleet.world.object().metadata.generation, generation);
+    assert_eq!(fleet.env.object().metadata.generation, generation);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_memory_limit_follows_the_recommendation_once_per_cooldown() {
-    let limit = |world: &World| {
-        let pod = world.api.get(&super::support::world::pod(0)).unwrap();
+    let limit = |env: &TestEnv| {
+        let pod = env.api.get(&super::support::test_env::pod(0)).unwrap();
         pod["spec"]["containers"][0]["resources"].clone()
     };
     let memory = |size| json!({ "limits": { "memory": size }, "requests": { "memory": size } });
-    let mut world =
-        World::sizable(json!({ "autoscaling": { "memory": { "min": "256Mi", "max": "2Gi" } } }))
+    let mut env =
+        TestEnv::sizable(json!({ "autoscaling": { "memory": { "min": "256Mi", "max": "2Gi" } } }))
             .await;
-    let (pods, generation) = (world.uids("pods"), world.object().metadata.generation);
+    let (pods, generation) = (env.uids("pods"), env.object().metadata.generation);
     for (advice, expected) in [(GIB, "1Gi"), (4 * GIB, "1Gi")] {
-        world.node(1, |node| {
+        env.node(1, |node| {
             node.capacity.recommended_memory_bytes = Some(advice)
         });
-        world.settle().await;
-        assert_eq!(limit(&world), memory(expected));
+        env.settle().await;
+        assert_eq!(limit(&env), memory(expected));
     }
-    world.edit_all(|object| {
+    env.edit_all(|object| {
         object["status"]["scaling"]["memorySince"] = json!("2020-01-01T00:00:00Z")
     });
-    world.settle().await;
-    assert_eq!((limit(&world), world.uids("pods")), (memory("2Gi"), pods));
-    assert!(world.published("Autoscaled") && world.object().metadata.generation == generation);
-    world.edit(|spec| spec["autoscaling"]["memory"]["max"] = json!("1Gi"));
-    world.settle().await;
-    assert_eq!(limit(&world), memory("1Gi"));
-    world.edit(|spec| spec["autoscaling"] = Value::Null);
-    world.settle().await;
-    assert_eq!(limit(&world), memory("512Mi"));
+    env.settle().await;
+    assert_eq!((limit(&env), env.uids("pods")), (memory("2Gi"), pods));
+    assert!(env.published("Autoscaled") && env.object().metadata.generation == generation);
+    env.edit(|spec| spec["autoscaling"]["memory"]["max"] = json!("1Gi"));
+    env.settle().await;
+    assert_eq!(limit(&env), memory("1Gi"));
+    env.edit(|spec| spec["autoscaling"] = Value::Null);
+    env.settle().await;
+    assert_eq!(limit(&env), memory("512Mi"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -216,9 +207,9 @@ async fn contradictory_bounds_are_refused() {
             "min is too low",
         ),
     ] {
-        let world = World::new(json!({ "autoscaling": autoscaling }));
-        world.pass().await;
-        let accepted = world.condition("Accepted");
+        let env = TestEnv::new(json!({ "autoscaling": autoscaling }));
+        env.reconcile().await;
+        let accepted = env.condition("Accepted");
         assert!(
             accepted.starts_with("False AutoscalingInvalid") && accepted.contains(why),
             "{accepted}"

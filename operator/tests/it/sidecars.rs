@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::support::{
     IMAGE, flower_cluster,
-    world::{SET, World, pod},
+    test_env::{SET, TestEnv, pod},
 };
 
 /// A `spec.pod` with one sidecar that has these fields.
@@ -33,14 +33,14 @@ fn assert_refused(pod: &Value, reason: &str, text: &str) {
     assert!(refusal.message.contains(text), "{}", refusal.message);
 }
 
-fn template(world: &World) -> Value {
-    world.api.get(SET).unwrap()["spec"]["template"]["spec"].take()
+fn template(env: &TestEnv) -> Value {
+    env.api.get(SET).unwrap()["spec"]["template"]["spec"].take()
 }
 
 #[tokio::test(start_paused = true)]
 async fn containers_and_volumes_are_added_by_one_rolling_restart() {
-    let mut world = World::formed(json!({})).await;
-    let before = world.uids("pods");
+    let mut env = TestEnv::formed(json!({})).await;
+    let before = env.uids("pods");
     let mut given = mounted("shared", "/mnt/shared");
     given["initContainers"] = json!([{ "name": "setup", "image": "setup:1" }]);
     given["sidecars"] = sidecar(json!({
@@ -49,11 +49,11 @@ async fn containers_and_volumes_are_added_by_one_rolling_restart() {
     }))["sidecars"]
         .take();
     given["stopDelaySeconds"] = json!(30);
-    world.edit(|spec| spec["pod"] = given);
-    world.settle().await;
-    let restarted = world.uids("pods");
+    env.edit(|spec| spec["pod"] = given);
+    env.settle().await;
+    let restarted = env.uids("pods");
     assert!(restarted.iter().all(|uid| !before.contains(uid)));
-    let pod = template(&world);
+    let pod = template(&env);
     let (setup, agent) = (&pod["initContainers"][0], &pod["initContainers"][1]);
     assert!(setup["name"] == "setup" && setup["restartPolicy"].is_null());
     assert_eq!(agent["restartPolicy"], "Always");
@@ -62,11 +62,11 @@ async fn containers_and_volumes_are_added_by_one_rolling_restart() {
     let database = pod["containers"].to_string();
     assert!(database.contains("/mnt/shared"));
     assert!(database.contains(r#"{"name":"FLOWER_STOP_GRACE_MS","value":"30000"}"#));
-    assert!(world.is("SidecarsHealthy"));
+    assert!(env.is("SidecarsHealthy"));
 
-    world.edit(|spec| spec["pod"]["sidecars"][0]["resources"]["limits"]["memory"] = json!("512Mi"));
-    world.settle().await;
-    assert_eq!(world.uids("pods"), restarted);
+    env.edit(|spec| spec["pod"]["sidecars"][0]["resources"]["limits"]["memory"] = json!("512Mi"));
+    env.settle().await;
+    assert_eq!(env.uids("pods"), restarted);
 }
 
 #[test]
@@ -177,26 +177,26 @@ async fn no_member_is_stopped_while_a_container_or_volume_lacks_its_source() {
         (volume("projected", projected), "configmaps"),
         (claim, "persistentvolumeclaims"),
     ] {
-        let mut world = World::formed(json!({})).await;
-        let before = world.uids("pods");
-        world.edit(|spec| spec["pod"] = given);
-        world.run(6).await;
-        world.assert_holds("ReferenceMissing");
-        world.assert_holds("typo (spec.pod.");
+        let mut env = TestEnv::formed(json!({})).await;
+        let before = env.uids("pods");
+        env.edit(|spec| spec["pod"] = given);
+        env.run(6).await;
+        env.assert_holds("ReferenceMissing");
+        env.assert_holds("typo (spec.pod.");
         let key = format!("v1/namespaces/shop/{resource}/typo");
         let mut object = json!({ "metadata": { "name": "typo" } });
         if resource == "persistentvolumeclaims" {
             object["status"] = json!({ "phase": "Bound" });
             object["spec"] = json!({ "accessModes": ["ReadWriteOnce"] });
-            world.api.put(&key, object.clone());
-            world.run(6).await;
-            world.assert_holds("needs the access mode ReadWriteMany");
+            env.api.put(&key, object.clone());
+            env.run(6).await;
+            env.assert_holds("needs the access mode ReadWriteMany");
             object["spec"] = json!({ "accessModes": ["ReadWriteMany"] });
         }
-        assert_eq!(world.uids("pods"), before);
-        world.api.put(&key, object);
-        world.settle().await;
-        assert!(world.uids("pods").iter().all(|uid| !before.contains(uid)));
+        assert_eq!(env.uids("pods"), before);
+        env.api.put(&key, object);
+        env.settle().await;
+        assert!(env.uids("pods").iter().all(|uid| !before.contains(uid)));
     }
 }
 
@@ -205,36 +205,35 @@ async fn a_resize_restarts_the_pod_only_if_the_qos_class_of_the_whole_pod_change
     let guaranteed = json!({ "limits": { "cpu": 1, "memory": "512Mi" } });
     for (resources, restart) in [(json!({}), false), (guaranteed.clone(), true)] {
         let pod = sidecar(json!({ "resources": resources }));
-        let mut world = World::sizable(json!({ "resources": guaranteed, "pod": pod })).await;
-        let before = world.uids("pods");
-        world.edit(|spec| spec["resources"]["requests"] = json!({ "cpu": "500m" }));
-        world.settle().await;
-        assert_eq!(world.uids("pods") != before, restart);
-        assert_eq!(world.published("PodResized"), !restart);
+        let mut env = TestEnv::sizable(json!({ "resources": guaranteed, "pod": pod })).await;
+        let before = env.uids("pods");
+        env.edit(|spec| spec["resources"]["requests"] = json!({ "cpu": "500m" }));
+        env.settle().await;
+        assert_eq!(env.uids("pods") != before, restart);
+        assert_eq!(env.published("PodResized"), !restart);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_failing_sidecar_is_named() {
-    let world = World::formed(json!({ "pod": sidecar(json!({})) })).await;
-    world.change(&pod(1), |pod| {
+    let env = TestEnv::formed(json!({ "pod": sidecar(json!({})) })).await;
+    env.change(&pod(1), |pod| {
         pod["status"]["initContainerStatuses"] = json!([{
             "name": "agent", "ready": false, "restartCount": 4, "image": "", "imageID": "",
             "state": { "waiting": { "reason": "CrashLoopBackOff" } },
         }]);
     });
-    world.pass().await;
-    let reported = world.condition("SidecarsHealthy");
+    env.reconcile().await;
+    let reported = env.condition("SidecarsHealthy");
     let expected = "False ContainerFailing: container agent of pod orders-g0-1 is waiting with CrashLoopBackOff";
     assert!(reported.starts_with(expected), "{reported}");
-    world.change(&pod(1), |pod| {
+    env.change(&pod(1), |pod| {
         pod["status"]["initContainerStatuses"][0]["state"] =
             json!({ "terminated": { "exitCode": 0 } });
     });
-    world.pass().await;
+    env.reconcile().await;
     assert!(
-        world
-            .condition("SidecarsHealthy")
+        env.condition("SidecarsHealthy")
             .contains("has exited with code 0")
     );
 }

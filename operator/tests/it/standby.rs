@@ -10,18 +10,18 @@ use flower_api::{
 use flower_operator::crd::standby::StandbyPhase;
 use serde_json::{Value, json};
 
-use super::{backup::respond, support::world::World};
+use super::{backup::respond, support::test_env::TestEnv};
 
-fn groups(world: &World) -> impl Iterator<Item = &World> {
-    std::iter::once(world).chain(&world.others)
+fn groups(env: &TestEnv) -> impl Iterator<Item = &TestEnv> {
+    std::iter::once(env).chain(&env.others)
 }
 
-fn change(group: &World, change: impl FnOnce(&mut FollowerStatus)) {
+fn change(group: &TestEnv, change: impl FnOnce(&mut FollowerStatus)) {
     change(group.nodes.0.lock().backup.follower.get_or_insert_default());
 }
 
-fn catch_up(world: &World, source_groups: u32) {
-    for (group, number) in groups(world).zip(0..) {
+fn catch_up(env: &TestEnv, source_groups: u32) {
+    for (group, number) in groups(env).zip(0..) {
         respond(group, Phase::Completed);
         change(group, |follower| {
             *follower = FollowerStatus {
@@ -36,7 +36,7 @@ fn catch_up(world: &World, source_groups: u32) {
     }
 }
 
-fn stop_at(group: &World, index: u64) {
+fn stop_at(group: &TestEnv, index: u64) {
     let cut = Cut {
         promotion: None,
         positions: vec![(0, 5), (0, index)],
@@ -44,73 +44,69 @@ fn stop_at(group: &World, index: u64) {
     change(group, |follower| follower.cut = Some(cut));
 }
 
-fn set_mode(world: &World, mode: &str) {
-    world.edit(|spec| spec["restore"]["standby"] = json!(mode));
+fn set_mode(env: &TestEnv, mode: &str) {
+    env.edit(|spec| spec["restore"]["standby"] = json!(mode));
 }
 
-fn promotion(world: &World) -> Option<PromotionKind> {
-    world.nodes.0.lock().promotion
+fn promotion(env: &TestEnv) -> Option<PromotionKind> {
+    env.nodes.0.lock().promotion
 }
 
-fn has(world: &World, type_: &str) -> bool {
-    world
-        .status()
-        .conditions
-        .iter()
-        .any(|one| one.type_ == type_)
+fn has(env: &TestEnv, type_: &str) -> bool {
+    env.status().conditions.iter().any(|one| one.type_ == type_)
 }
 
-fn is_empty(world: &World) -> bool {
-    groups(world).all(|group| group.calls("bootstrap").is_empty())
+fn is_empty(env: &TestEnv) -> bool {
+    groups(env).all(|group| group.calls("bootstrap").is_empty())
 }
 
-async fn following() -> World {
+async fn following() -> TestEnv {
     let store = json!({ "url": "s3://bucket/shop", "secretName": "s3" });
-    let mut world = World::new(json!({
+    let mut env = TestEnv::new(json!({
         "restore": { "store": store, "standby": "Follow" },
         "backup": { "store": store },
         "app": { "bundle": { "configMapKeyRef": { "name": "app", "key": "app.js" } } },
         "rollout": { "image": {} },
     }));
-    world.add_group();
-    world.run(6).await;
-    world.assert_holds("Restoring");
-    assert!(!world.is("Ready") && world.is("Reconciling"));
-    catch_up(&world, 2);
-    world.run(2).await;
-    world
+    env.add_group();
+    env.run(6).await;
+    env.assert_holds("Restoring");
+    assert!(!env.is("Ready") && env.is("Reconciling"));
+    catch_up(&env, 2);
+    env.run(2).await;
+    env
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_following_standby_is_healthy_and_stays_empty() {
-    let mut world = following().await;
+    let mut env = following().await;
     assert!(
-        world.condition("Ready").starts_with("True Following"),
+        env.condition("Ready").starts_with("True Following"),
         "{}",
-        world.condition("Ready")
+        env.condition("Ready")
     );
-    assert!(world.is("Following") && !world.is("Available") && !world.is("Progressing"));
+    assert!(env.is("Following") && !env.is("Available") && !env.is("Progressing"));
     for type_ in ["Reconciling", "Stalled", "AppDeployed", "Archiving"] {
-        assert!(!has(&world, type_), "{type_}");
+        assert!(!has(&env, type_), "{type_}");
     }
-    let before = world.status();
+    let before = env.status();
     let second = &json!(before.standby)["groups"][1];
     assert_eq!(
         (&second["revision"], &second["lagSeconds"]),
         (&json!(11), &json!(2))
     );
-    change(&world, |follower| follower.revision = Some(Revision(99)));
-    world.run(2).await;
-    assert_eq!(world.status(), before, "progress alone writes no status");
+    change(&env, |follower| follower.revision = Some(Revision(99)));
+    env.run(2).await;
+    assert_eq!(env.status(), before, "progress alone writes no status");
 
-    world.edit(|spec| spec["image"] = json!("flower:next"));
-    world.run(15).await;
-    assert!(groups(&world).all(|group| group.image(0).as_deref() == Some("flower:next")));
+    env.edit(|spec| spec["image"] = json!("flower:next"));
+    env.run(15).await;
+    assert!(groups(&env).all(|group| group.image(0).as_deref() == Some("flower:next")));
 
-    world.edit(|spec| spec["restore"] = Value::Null);
-    world.run(15).await;
-    world.assert_holds("standby was removed");
-    assert!(world.is("Stalled") && is_empty(&world));
+    env.edit(|spec| spec["restore"] = Value::Null);
+    env.run(15).await;
+    env.assert_holds("standby was removed");
+    assert!(env.is("Stalled") && is_empty(&env));
 }
 
 #[tokio::test(start_paused = true)]
@@ -120,15 +116,15 @@ async fn the_source_is_not_stopped_for_a_standby_that_cannot_take_over() {
         ("ForcePromote", false, None),
         ("ForcePromote", true, Some(PromotionKind::Forced)),
     ] {
-        let mut world = following().await;
-        change(&world.others[0], |follower| {
+        let mut env = following().await;
+        change(&env.others[0], |follower| {
             (follower.error, follower.forceable) = (Some("a problem".into()), forceable);
         });
-        set_mode(&world, mode);
-        world.run(4).await;
-        assert_eq!(promotion(&world), expected, "{mode}");
+        set_mode(&env, mode);
+        env.run(4).await;
+        assert_eq!(promotion(&env), expected, "{mode}");
         assert_eq!(
-            world.condition("Stalled"),
+            env.condition("Stalled"),
             "True StandbyFailed: group 1: a problem"
         );
     }
@@ -136,87 +132,86 @@ async fn the_source_is_not_stopped_for_a_standby_that_cannot_take_over() {
 
 #[tokio::test(start_paused = true)]
 async fn the_number_of_groups_can_follow_the_source_in_both_directions() {
-    let mut world = following().await;
-    set_mode(&world, "ForcePromote");
-    catch_up(&world, 3);
-    world.run(3).await;
-    world.assert_holds("set spec.groups to 3");
-    assert_eq!(promotion(&world), None);
+    let mut env = following().await;
+    set_mode(&env, "ForcePromote");
+    catch_up(&env, 3);
+    env.run(3).await;
+    env.assert_holds("set spec.groups to 3");
+    assert_eq!(promotion(&env), None);
 
-    set_mode(&world, "Follow");
-    world.add_group();
-    catch_up(&world, 3);
-    world.run(6).await;
-    assert!(world.is("Following"));
-    catch_up(&world, 2);
-    world.edit(|spec| spec["groups"] = json!(2));
-    world.run(10).await;
-    assert!(world.is("Following"), "{}", world.condition("Following"));
+    set_mode(&env, "Follow");
+    env.add_group();
+    catch_up(&env, 3);
+    env.run(6).await;
+    assert!(env.is("Following"));
+    catch_up(&env, 2);
+    env.edit(|spec| spec["groups"] = json!(2));
+    env.run(10).await;
+    assert!(env.is("Following"), "{}", env.condition("Following"));
     assert_eq!(
-        (world.status().group_count, world.status().restored_groups),
+        (env.status().group_count, env.status().restored_groups),
         (2, 2)
     );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_promotion_can_be_cancelled_until_all_groups_agree_and_survives_restarts() {
-    let mut world = following().await;
-    world.bundle("export {}");
-    set_mode(&world, "Promote");
-    stop_at(&world, 6);
-    stop_at(&world.others[0], 7);
-    world.run(4).await;
-    world.assert_holds("Promoting");
-    assert_eq!(promotion(&world), Some(PromotionKind::Planned));
-    set_mode(&world, "Follow");
-    world.run(1).await;
-    assert!(promotion(&world).is_none() && world.is("Ready") && is_empty(&world));
+    let mut env = following().await;
+    env.bundle("export {}");
+    set_mode(&env, "Promote");
+    stop_at(&env, 6);
+    stop_at(&env.others[0], 7);
+    env.run(4).await;
+    env.assert_holds("Promoting");
+    assert_eq!(promotion(&env), Some(PromotionKind::Planned));
+    set_mode(&env, "Follow");
+    env.run(1).await;
+    assert!(promotion(&env).is_none() && env.is("Ready") && is_empty(&env));
 
-    set_mode(&world, "Promote");
-    world.edit(|spec| spec["image"] = json!("flower:next"));
-    stop_at(&world, 7);
+    set_mode(&env, "Promote");
+    env.edit(|spec| spec["image"] = json!("flower:next"));
+    stop_at(&env, 7);
     for _ in 0..80 {
-        world.restart_operator();
-        world.run(1).await;
-        if is_empty(&world) {
+        env.restart_operator();
+        env.run(1).await;
+        if is_empty(&env) {
             assert_ne!(
-                world.image(0).as_deref(),
+                env.image(0).as_deref(),
                 Some("flower:next"),
                 "the follower was restarted"
             );
         }
-        if world
+        if env
             .status()
             .standby
             .is_some_and(|one| one.phase == StandbyPhase::Promoted)
         {
             // A restarted follower may get further.
-            change(&world.others[0], |follower| {
+            change(&env.others[0], |follower| {
                 follower.revision = Some(Revision(99))
             });
         }
     }
-    assert_eq!(world.calls("install"), ["install Revision(Revision(10))"]);
+    assert_eq!(env.calls("install"), ["install Revision(Revision(10))"]);
     assert_eq!(
-        world.others[0].calls("install"),
+        env.others[0].calls("install"),
         ["install Revision(Revision(11))"]
     );
-    assert!(world.is("Available") && !has(&world, "Following") && world.published("Promoted"));
+    assert!(env.is("Available") && !has(&env, "Following") && env.published("Promoted"));
 
-    set_mode(&world, "Follow");
-    world.run(2).await;
-    world.assert_holds("has data of its own");
+    set_mode(&env, "Follow");
+    env.run(2).await;
+    env.assert_holds("has data of its own");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_superseded_source_is_not_available() {
-    let mut world = World::formed(json!({})).await;
-    world.nodes.0.lock().backup.superseded_by = Some(ClusterId("west".into()));
-    world.run(1).await;
+    let mut env = TestEnv::formed(json!({})).await;
+    env.nodes.0.lock().backup.superseded_by = Some(ClusterId("west".into()));
+    env.run(1).await;
     assert!(
-        world
-            .condition("Available")
+        env.condition("Available")
             .starts_with("False Superseded: the standby cluster west")
     );
-    assert!(world.is("Stalled") && !world.is("Ready"));
+    assert!(env.is("Stalled") && !env.is("Ready"));
 }

@@ -9,7 +9,7 @@ pub mod operations;
 pub mod policy;
 pub mod sizing;
 pub mod tenants;
-pub mod world;
+pub mod test_env;
 
 use flower_operator::{
     controller::validate::{ValidatedCluster, validate},

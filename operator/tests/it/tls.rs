@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use flower_api::tls::{Mode, TlsStatus};
 use flower_operator::{
-    controller::{observed::PodView, pass::End},
+    controller::{observed::PodView, reconciliation::End},
     crd::security::TlsMode,
     pki::{
         Identity, Pair, Pki,
@@ -17,7 +17,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
-use super::support::world::{World, pod};
+use super::support::test_env::{TestEnv, pod};
 
 const SECRET: &str = "v1/namespaces/shop/secrets/orders-pki";
 const NAMES: [&str; 2] = ["orders.shop.svc", "*.orders-g0-peers.shop.svc"];
@@ -27,7 +27,7 @@ const POLICY: Policy = Policy {
     rotation: None,
 };
 
-/// Days from the world's clock.
+/// Days from the fake clock.
 fn day(days: i64) -> Timestamp {
     Timestamp::constant(1_800_000_000, 0) + SignedDuration::from_hours(24 * days)
 }
@@ -41,14 +41,14 @@ fn issue(names: &[&str], at: Timestamp) -> Identity {
 }
 
 struct Pods {
-    world: World,
+    env: TestEnv,
     loaded: BTreeMap<u32, Option<Pki>>,
 }
 
 impl Pods {
     async fn start(spec: Value) -> Self {
         let mut pods = Self {
-            world: World::new(spec),
+            env: TestEnv::new(spec),
             loaded: BTreeMap::new(),
         };
         pods.settle().await;
@@ -56,37 +56,37 @@ impl Pods {
     }
 
     fn pki(&self) -> Pki {
-        Pki::read(&serde_json::from_value(self.world.api.get(SECRET).unwrap()).unwrap()).unwrap()
+        Pki::read(&serde_json::from_value(self.env.api.get(SECRET).unwrap()).unwrap()).unwrap()
     }
 
     fn mode(&self) -> Option<TlsMode> {
-        Some(self.world.status().tls?.mode)
+        Some(self.env.status().tls?.mode)
     }
 
     async fn change(&mut self, tls: Value) {
-        self.world.edit(|spec| spec["tls"] = tls);
+        self.env.edit(|spec| spec["tls"] = tls);
         self.settle().await;
     }
 
     async fn settle(&mut self) {
         for round in 0..200 {
-            self.world.restart_operator();
-            if self.world.pass().await == End::Settled {
+            self.env.restart_operator();
+            if self.env.reconcile().await == End::Settled {
                 return;
             }
-            self.world.turn();
+            self.env.turn();
             (0..3).for_each(|ordinal| self.load(ordinal, round % 5 == ordinal));
             self.assert_connected();
         }
-        panic!("not settled: {:#?}", self.world.status());
+        panic!("not settled: {:#?}", self.env.status());
     }
 
     /// A pod loads the files when it starts and when the kubelet refreshes them.
     fn load(&mut self, ordinal: u32, refreshed: bool) {
-        let object = serde_json::from_value(self.world.api.get(&pod(ordinal)).unwrap()).unwrap();
+        let object = serde_json::from_value(self.env.api.get(&pod(ordinal)).unwrap()).unwrap();
         if !PodView::of(&object).tls {
             self.loaded.insert(ordinal, None);
-        } else if refreshed || self.world.node(ordinal, |node| node.tls.is_none()) {
+        } else if refreshed || self.env.node(ordinal, |node| node.tls.is_none()) {
             let (mode, certificate_sha256, ca_sha256) = self.pki().fingerprint();
             let status = TlsStatus {
                 mode,
@@ -97,7 +97,7 @@ impl Pods {
                 handshake_failures: 0,
                 error: None,
             };
-            self.world.node(ordinal, |node| node.tls = Some(status));
+            self.env.node(ordinal, |node| node.tls = Some(status));
             self.loaded.insert(ordinal, Some(self.pki()));
         }
     }
@@ -127,7 +127,7 @@ impl Pods {
             "tls.key": bytes(&identity.leaf.key),
             "ca.crt": bytes(&identity.ca_bundle),
         });
-        self.world.api.put(
+        self.env.api.put(
             "v1/namespaces/shop/secrets/mine",
             json!({ "metadata": { "name": "mine" }, "data": data }),
         );
@@ -137,15 +137,15 @@ impl Pods {
 #[tokio::test(start_paused = true)]
 async fn tls_is_switched_on_and_off_in_compatible_stages() {
     let mut pods = Pods::start(json!({})).await;
-    let template = |pods: &Pods| pods.world.api.get(&pod(0)).unwrap()["spec"].take();
+    let template = |pods: &Pods| pods.env.api.get(&pod(0)).unwrap()["spec"].take();
     let plain = template(&pods);
     for _ in 0..2 {
         pods.change(json!({ "allowPlaintextClients": true })).await;
         assert_eq!(pods.mode(), Some(TlsMode::Require));
-        let uids = pods.world.uids("pods");
+        let uids = pods.env.uids("pods");
         pods.change(json!({})).await;
         assert_eq!(
-            (pods.mode(), pods.world.uids("pods")),
+            (pods.mode(), pods.env.uids("pods")),
             (Some(TlsMode::RequireAll), uids)
         );
         pods.change(Value::Null).await;
@@ -157,29 +157,28 @@ async fn tls_is_switched_on_and_off_in_compatible_stages() {
 async fn tls_stays_on_until_its_removal_is_approved() {
     let mut pods =
         Pods::start(json!({ "tls": {}, "maintenance": { "requireApproval": true } })).await;
-    let template = pods.world.template();
-    pods.world.edit(|spec| spec["tls"] = Value::Null);
-    pods.world.run(8).await;
-    pods.world.assert_holds("WaitingForMaintenance");
+    let template = pods.env.template();
+    pods.env.edit(|spec| spec["tls"] = Value::Null);
+    pods.env.run(8).await;
+    pods.env.assert_holds("WaitingForMaintenance");
     assert_eq!(pods.pki().mode, TlsMode::RequireAll);
-    assert_eq!(pods.world.template(), template);
-    pods.world.approve();
+    assert_eq!(pods.env.template(), template);
+    pods.env.approve();
     pods.settle().await;
-    assert!(pods.mode().is_none() && pods.world.status().maintenance.is_none());
+    assert!(pods.mode().is_none() && pods.env.status().maintenance.is_none());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_new_cluster_never_starts_in_plaintext() {
-    let mut world = World::new(json!({ "tls": {} }));
-    world.run(1).await;
-    assert_eq!(world.status().tls.unwrap().mode, TlsMode::RequireAll);
-    let mut world = World::new(json!({ "tls": { "secretName": "mine" } }));
-    world.unschedulable = vec![0, 1, 2];
-    world.run(3).await;
-    world.assert_holds("Secret mine cannot be used for TLS: it does not exist");
+    let mut env = TestEnv::new(json!({ "tls": {} }));
+    env.run(1).await;
+    assert_eq!(env.status().tls.unwrap().mode, TlsMode::RequireAll);
+    let mut env = TestEnv::new(json!({ "tls": { "secretName": "mine" } }));
+    env.unschedulable = vec![0, 1, 2];
+    env.run(3).await;
+    env.assert_holds("Secret mine cannot be used for TLS: it does not exist");
     assert!(
-        world
-            .api
+        env.api
             .get(&pod(0))
             .unwrap()
             .to_string()
@@ -190,26 +189,26 @@ async fn a_new_cluster_never_starts_in_plaintext() {
 #[tokio::test(start_paused = true)]
 async fn a_new_ca_is_published_before_it_is_used() {
     let mut pods = Pods::start(json!({ "tls": {} })).await;
-    let (old, uids) = (pods.pki().identity, pods.world.uids("pods"));
-    pods.world.edit_all(|object| {
+    let (old, uids) = (pods.pki().identity, pods.env.uids("pods"));
+    pods.env.edit_all(|object| {
         object["metadata"]["annotations"] = json!({ "flowerdb.dev/rotate-ca": "1" })
     });
     pods.settle().await;
     assert_eq!(pods.pki().identity.leaf, old.leaf);
-    let published = pods.world.status().tls.unwrap().ca_bundle;
+    let published = pods.env.status().tls.unwrap().ca_bundle;
     pods.change(json!({ "caOverlap": "0s" })).await;
     let new = pods.pki().identity;
     verify::chain(&new.leaf, &published, day(0)).unwrap();
     assert!(verify::chain(&old.leaf, &new.ca_bundle, day(0)).is_err());
-    assert_eq!(pods.world.uids("pods"), uids);
+    assert_eq!(pods.env.uids("pods"), uids);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_new_group_gets_its_names_while_a_pod_is_down() {
     let mut pods = Pods::start(json!({ "tls": {} })).await;
-    pods.world.node(2, |node| node.up = false);
-    pods.world.add_group();
-    pods.world.pass().await;
+    pods.env.node(2, |node| node.up = false);
+    pods.env.add_group();
+    pods.env.reconcile().await;
     let name = "orders-g1-0.orders-g1-peers.shop.svc".to_owned();
     verify::identity(&pods.pki().identity, &[name], day(0)).unwrap();
 }
@@ -233,9 +232,9 @@ async fn a_provided_secret_is_checked_and_its_ca_can_change_at_once() {
         (Identity::default(), "no PEM certificate"),
     ] {
         pods.provide(&bad);
-        pods.world.pass().await;
-        pods.world.assert_holds(says);
-        assert!(pods.world.is("Available") && pods.pki().identity == good);
+        pods.env.reconcile().await;
+        pods.env.assert_holds(says);
+        assert!(pods.env.is("Available") && pods.pki().identity == good);
     }
 }
 

@@ -15,20 +15,20 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::support::world::World;
+use super::support::test_env::TestEnv;
 
 #[tokio::test(start_paused = true)]
 async fn probes_are_answered_despite_many_unfinished_requests() {
     // A blocking task stops the paused clock, so that no connection times out before the probe.
     let (resume, stopped) = mpsc::channel::<()>();
     tokio::task::spawn_blocking(move || stopped.recv());
-    let world = World::new(json!({}));
+    let env = TestEnv::new(json!({}));
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("its address");
     let stop = CancellationToken::new();
     let serving = tokio::spawn(web::serve(
         listener,
-        Arc::clone(&world.ctx),
+        Arc::clone(&env.ctx),
         Arc::new(Health::default()),
         stop.clone(),
     ));
@@ -43,10 +43,10 @@ async fn probes_are_answered_despite_many_unfinished_requests() {
         crowd.push(begin("GET /healthz HTTP/1.1\r\nhost: ").await);
     }
     let mut probe = begin("GET /healthz HTTP/1.1\r\nhost: operator\r\n\r\n").await;
-    let mut answer = String::new();
-    let read = probe.read_to_string(&mut answer).await;
+    let mut response = String::new();
+    let read = probe.read_to_string(&mut response).await;
     read.expect("an answer");
-    assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
+    assert!(response.starts_with("HTTP/1.1 200 OK"), "{response}");
     drop(resume);
     let minute = Duration::from_secs(60);
     sleep(minute).await;

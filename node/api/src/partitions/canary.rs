@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    admin::Fence,
+    admin::Preconditions,
     ids::PartitionId,
     report::{BuildInfo, FailedBuildInfo},
 };
@@ -17,7 +17,7 @@ pub const MAX_CANARIES: usize = 32;
 #[serde(deny_unknown_fields)]
 pub struct StartCanaries {
     /// Precondition.
-    pub fence: Fence,
+    pub fence: Preconditions,
     /// The partitions.
     pub partitions: Vec<String>,
     /// One ES module.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::admin::Fence;
+use crate::admin::Preconditions;
 
 /// Closes the groups numbered `groups` and above to new partitions, opens the others, and
 /// unregisters the highest closed groups that are empty. Idempotent; the response is a [`Shrunk`].
@@ -10,7 +10,7 @@ use crate::admin::Fence;
 #[serde(deny_unknown_fields)]
 pub struct Shrink {
     /// Precondition.
-    pub fence: Fence,
+    pub fence: Preconditions,
     /// The number of groups to keep; at least 1.
     pub groups: u32,
 }

@@ -7,7 +7,7 @@ use flower_api::{
         kept::{KeptSnapshot, PinSnapshot, ReleaseSnapshot, parse_period},
         path,
     },
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_server::backup::catalog::format_time;
 
@@ -63,7 +63,7 @@ pub(super) async fn pin(args: PinArgs, output: Output) -> Result<(), Failure> {
 pub(super) async fn release(args: ReleaseArgs, output: Output) -> Result<(), Failure> {
     let (client, at) = args.at.client()?;
     let call = ReleaseSnapshot { name: args.name };
-    let request = AdminRequest::with(&at, path::RELEASE, Patience::Change, &call)?;
+    let request = AdminRequest::with(&at, path::RELEASE, TimeoutClass::Change, &call)?;
     let snapshot: KeptSnapshot = client.exchange(&at, request).await?.decoded(&at)?;
     if output == Output::Json {
         return print::json(&snapshot);

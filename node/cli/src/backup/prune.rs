@@ -39,7 +39,7 @@ pub(super) struct PruneArgs {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Outcome {
+struct PruneReport {
     dry_run: bool,
     clusters: Vec<Pruned>,
 }
@@ -58,10 +58,10 @@ pub(super) async fn run(args: &PruneArgs, output: Output) -> Result<(), Failure>
         );
         prune(&root, only.as_ref(), rules, RealClock::new().wall_ms()).await
     };
-    let clusters = progress::showing("Pruning", work).await;
+    let clusters = progress::with_spinner("Pruning", work).await;
     let clusters = clusters.map_err(|error| Failure::here(format!("{error:#}")))?;
     if output == Output::Json {
-        return print::json(&Outcome { dry_run, clusters });
+        return print::json(&PruneReport { dry_run, clusters });
     }
     let verb = if dry_run { "would delete" } else { "deleted" };
     for one in clusters {

@@ -11,8 +11,8 @@ use flower_api::{
 };
 use serde::Serialize;
 
-use super::{POLL_INTERVAL, RETRY_TIMEOUT, may_pass};
-use crate::{Failure, Output, admin_client::AdminClient, print, progress::showing};
+use super::{POLL_INTERVAL, RETRY_TIMEOUT, is_transient};
+use crate::{Failure, Output, admin_client::AdminClient, print, progress::with_spinner};
 
 type Node = (AdminClient, Endpoint);
 
@@ -47,7 +47,7 @@ pub(super) async fn switch(
     partial: bool,
     output: Output,
 ) -> Result<(), Failure> {
-    let state = showing("querying the node", deployments(node)).await?;
+    let state = with_spinner("querying the node", deployments(node)).await?;
     let (hash, done) = match (state.pending, state.failed) {
         _ if switch.rollback => (state.previous, "Rolled back to"),
         (Some(_), _) if switch.abort => (state.active, "Aborted; the active bundle is still"),
@@ -93,7 +93,7 @@ async fn post(
     path: &'static str,
     body: &impl Serialize,
 ) -> Result<Deployed, AdminError> {
-    showing("deploying", super::post(client, at, path, body)).await
+    with_spinner("deploying", super::post(client, at, path, body)).await
 }
 
 async fn deployments((client, at): &Node) -> Result<Deployments, AdminError> {
@@ -105,18 +105,20 @@ async fn deployments((client, at): &Node) -> Result<Deployments, AdminError> {
 
 /// Waits until the bundle is active, or staged and ready, in every partition.
 async fn wait(node: &Node, hash: &str) -> Result<(), Failure> {
-    let (mut answered, mut pause) = (Instant::now(), Duration::from_millis(25));
+    let (mut last_response, mut pause) = (Instant::now(), Duration::from_millis(25));
     loop {
         tokio::time::sleep(pause).await;
         pause = POLL_INTERVAL.min(pause * 2);
         let state = match deployments(node).await {
-            Err(error) if may_pass(&error) && answered.elapsed() < RETRY_TIMEOUT => continue,
+            Err(error) if is_transient(&error) && last_response.elapsed() < RETRY_TIMEOUT => {
+                continue;
+            }
             state => state?,
         };
-        answered = Instant::now();
+        last_response = Instant::now();
         match progress(state, hash).map_err(Failure::refused)? {
             None => return Ok(()),
-            Some(line) if pause == POLL_INTERVAL => print::complain(line),
+            Some(line) if pause == POLL_INTERVAL => print::error_line(line),
             Some(_) => {}
         }
     }

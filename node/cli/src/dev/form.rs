@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use flower_api::{
     ClusterId,
-    admin::{AddLearner, AdminApi, Bootstrap, Endpoint, Fence, OfMember},
+    admin::{AddLearner, AdminApi, Bootstrap, Endpoint, OfMember, Preconditions},
     ids::GroupId,
     partitions::{GroupAddresses, NodeAddress, SetGroups},
     report::{Lifecycle, Report, Role},
@@ -112,7 +112,7 @@ async fn advance(client: &AdminClient, group: &[Node], cluster: &ClusterId) -> R
         .all(|report| report.identity.lifecycle == Lifecycle::Uninitialized)
     {
         let call = Bootstrap {
-            fence: bundle::manual_fence(),
+            fence: bundle::no_preconditions(),
             cluster: cluster.clone(),
             group: GroupId(group[0].group.into()),
             member: members[0],
@@ -127,9 +127,9 @@ async fn advance(client: &AdminClient, group: &[Node], cluster: &ClusterId) -> R
         .configuration
         .as_ref()
         .context("the leader has no configuration")?;
-    let fence = Fence {
+    let fence = Preconditions {
         configuration: Some(configuration.version),
-        ..bundle::manual_fence()
+        ..bundle::no_preconditions()
     };
     let lost = configuration
         .members
@@ -168,7 +168,7 @@ async fn register(client: &AdminClient, groups: &[&[Node]]) -> Result<()> {
         nodes: nodes.iter().map(node).collect(),
     };
     let call = SetGroups {
-        fence: bundle::manual_fence(),
+        fence: bundle::no_preconditions(),
         groups: groups.iter().map(group).collect(),
     };
     let (at, _) = leader(groups[0], &reports(client, groups[0]).await?)?;

@@ -127,7 +127,7 @@ impl Reporter {
         if self.json {
             print::line(json!({ "event": "failed", "message": why }));
         } else {
-            print::complain(why);
+            print::error_line(why);
         }
     }
 

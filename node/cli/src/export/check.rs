@@ -9,7 +9,7 @@ const LINE_BYTES: usize = 64 << 20;
 
 /// A verified, complete export.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Whole {
+pub(crate) struct VerifiedExport {
     pub header: Header,
     pub end: End,
     pub bytes: u64,
@@ -136,7 +136,7 @@ impl Check {
     ///
     /// # Errors
     /// If the export is truncated.
-    pub fn finish(mut self) -> Result<Whole, String> {
+    pub fn finish(mut self) -> Result<VerifiedExport, String> {
         let cut = format!(
             "the file is truncated: no end record after {} lines",
             self.lines
@@ -148,7 +148,7 @@ impl Check {
             self.whole_line(&last)?;
         }
         let (header, end) = self.header.zip(self.end).ok_or(cut)?;
-        Ok(Whole {
+        Ok(VerifiedExport {
             header,
             end,
             bytes: self.bytes,
@@ -199,7 +199,7 @@ mod tests {
         )
     }
 
-    fn check(text: &str, piece: usize) -> Result<Whole, String> {
+    fn check(text: &str, piece: usize) -> Result<VerifiedExport, String> {
         let mut check = Check::default();
         for piece in text.as_bytes().chunks(piece) {
             check.take(piece)?;

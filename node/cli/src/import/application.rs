@@ -8,7 +8,7 @@ use flower_api::{
     admin::{AdminError, Endpoint},
     migrations::{GAPS_PATH, Gaps},
     partitions::{PartitionList, path},
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 
 use super::PAUSE;
@@ -94,7 +94,7 @@ pub(super) async fn unordered_migrations(client: &AdminClient, at: &Endpoint) ->
 /// `None` from an older release.
 async fn gaps(client: &AdminClient, at: &Endpoint) -> Option<Gaps> {
     let request = AdminRequest {
-        patience: Patience::Long,
+        patience: TimeoutClass::Long,
         ..AdminRequest::get(GAPS_PATH)
     };
     client.exchange(at, request).await.ok()?.decoded(at).ok()
@@ -102,7 +102,7 @@ async fn gaps(client: &AdminClient, at: &Endpoint) -> Option<Gaps> {
 
 async fn list(client: &AdminClient, at: &Endpoint) -> Result<PartitionList, AdminError> {
     let request = AdminRequest {
-        patience: Patience::Long,
+        patience: TimeoutClass::Long,
         ..AdminRequest::get(path::PARTITIONS)
     };
     client.exchange(at, request).await?.decoded(at)

@@ -5,7 +5,7 @@ use std::path::Path;
 use flower_api::{
     admin::Endpoint,
     migrations::{DRY_RUN_PATH, DryRun, DryRunPage, Sample},
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_engine::partition::Partition;
 use serde::Serialize;
@@ -98,7 +98,7 @@ pub(super) async fn run(
             Vec::new(),
         );
         loop {
-            let request = AdminRequest::with(at, DRY_RUN_PATH, Patience::Long, &call)?;
+            let request = AdminRequest::with(at, DRY_RUN_PATH, TimeoutClass::Long, &call)?;
             let mut page: DryRunPage = client.exchange(at, request).await?.decoded(at)?;
             call.from = page.next.take();
             pages.push(page);

@@ -12,14 +12,14 @@ use serde_json::{Map, Value, json};
 const MAX_SAFE_INTEGER: i64 = (1 << 53) - 1;
 
 /// The parts of the document that do not come from the manifest.
-pub(super) struct About<'a> {
+pub(super) struct DocumentInfo<'a> {
     pub title: &'a str,
     pub version: &'a str,
     pub server: &'a str,
     pub partition: &'a str,
 }
 
-pub(super) fn generate(manifest: &Manifest, about: &About) -> Value {
+pub(super) fn generate(manifest: &Manifest, about: &DocumentInfo) -> Value {
     let mut paths: Map<String, Value> = manifest
         .functions
         .iter()
@@ -260,7 +260,7 @@ mod tests {
             };
             manifest.actions.insert(name.into(), action);
         }
-        let about = About {
+        let about = DocumentInfo {
             title: "",
             version: "",
             server: "",

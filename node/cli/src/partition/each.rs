@@ -3,7 +3,7 @@
 use flower_api::{
     admin::Endpoint,
     partitions::{PartitionList, path},
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
     wire::code,
 };
 use flower_engine::partition::Partition;
@@ -17,7 +17,7 @@ const CONCURRENCY: usize = 8;
 pub(crate) async fn all(client: &AdminClient, at: &Endpoint) -> Result<Vec<Partition>, Failure> {
     let client = client.clone().in_partition(None);
     let request = AdminRequest {
-        patience: Patience::Long,
+        patience: TimeoutClass::Long,
         ..AdminRequest::get(path::PARTITIONS)
     };
     let list: PartitionList = client.exchange(at, request).await?.decoded(at)?;

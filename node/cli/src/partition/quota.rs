@@ -9,13 +9,13 @@ use flower_api::{
     partitions::{
         PartitionState, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, Usage, code, path,
     },
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
     wire::Problem,
 };
 use flower_engine::partition::Partition;
 use serde::Serialize;
 
-use crate::{Failure, Output, admin_client::AdminClient, print, progress::showing};
+use crate::{Failure, Output, admin_client::AdminClient, print, progress::with_spinner};
 
 const UNLIMITED: &str = "unlimited";
 
@@ -83,7 +83,7 @@ impl QuotaArgs {
 }
 
 #[derive(Serialize)]
-struct Outcome {
+struct QuotaReport {
     name: PartitionId,
     changed: bool,
     quota: Quota,
@@ -97,7 +97,7 @@ pub(super) async fn quota(
     output: Output,
 ) -> Result<(), Failure> {
     let tenant = find(super::tenants(client, at).await?, &args.name)?;
-    let mut outcome = Outcome {
+    let mut outcome = QuotaReport {
         name: tenant.partition.name,
         changed: false,
         quota: tenant.quota.unwrap_or_default(),
@@ -150,8 +150,8 @@ async fn set(
     path: &'static str,
     call: &impl Serialize,
 ) -> Result<bool, AdminError> {
-    let request = AdminRequest::with(at, path, Patience::Long, call)?;
-    let response = showing("waiting for the cluster", client.exchange(at, request));
+    let request = AdminRequest::with(at, path, TimeoutClass::Long, call)?;
+    let response = with_spinner("waiting for the cluster", client.exchange(at, request));
     Ok(response.await?.decoded::<QuotaSet>(at)?.changed)
 }
 

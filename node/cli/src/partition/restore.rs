@@ -11,7 +11,7 @@ use flower_api::{
         ArchiveSearch, OfRestore, PartitionRestore, RestorePartition, RestorePartitionFrom,
         RestorePhase, RestoreReport, path,
     },
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_server::backup::catalog::format_time;
 use serde::Serialize;
@@ -130,7 +130,7 @@ pub(super) async fn restore(
     };
     let summary = summary(&args, &result).map_err(Failure::here)?;
     for warning in result.warnings.iter().filter(|_| result.changed) {
-        print::complain(format_args!("warning: {warning}"));
+        print::error_line(format_args!("warning: {warning}"));
     }
     match output {
         Output::Json => print::json(&result)?,
@@ -179,10 +179,10 @@ async fn wait(
     call: &impl Serialize,
 ) -> Result<PartitionRestore, AdminError> {
     let bar = progress::bytes("Restoring", 0);
-    let (mut answered, mut changed) = (Instant::now(), false);
+    let (mut last_response, mut changed) = (Instant::now(), false);
     let mut was_switching = false;
     loop {
-        let request = AdminRequest::with(at, path, Patience::Long, call)?;
+        let request = AdminRequest::with(at, path, TimeoutClass::Long, call)?;
         match client
             .exchange(at, request)
             .await?
@@ -192,7 +192,7 @@ async fn wait(
                 restore: state,
                 switching,
             }) => {
-                answered = Instant::now();
+                last_response = Instant::now();
                 changed |= state.changed;
                 match state.phase {
                     RestorePhase::Preparing => {
@@ -203,7 +203,7 @@ async fn wait(
                     _ if switching => {
                         if !std::mem::replace(&mut was_switching, true) {
                             bar.finish_and_clear();
-                            print::complain(
+                            print::error_line(
                                 "the partition serves, and is switching to the cluster's application",
                             );
                         }
@@ -211,7 +211,8 @@ async fn wait(
                     _ => return Ok(PartitionRestore { changed, ..state }),
                 }
             }
-            Err(AdminError::Refused(why)) if why.retryable && answered.elapsed() < BUSY_LIMIT => {}
+            Err(AdminError::Refused(why))
+                if why.retryable && last_response.elapsed() < BUSY_LIMIT => {}
             Err(error) => return Err(error),
         }
         tokio::time::sleep(POLL).await;

@@ -30,7 +30,7 @@ use crate::{
     Failure, Output,
     export::{
         self,
-        check::{Check, Whole},
+        check::{Check, VerifiedExport},
     },
     print, progress,
     serve::Signals,
@@ -41,12 +41,12 @@ const PAGE_BYTES: usize = 64 << 10;
 /// An export that has been written but not yet given its name.
 struct Written {
     file: export::Target,
-    whole: Whole,
+    whole: VerifiedExport,
     restored: Restored,
 }
 
 #[derive(Serialize)]
-struct Outcome<'a> {
+struct ExportReport<'a> {
     #[serde(flatten)]
     summary: export::Summary<'a>,
     partition: &'a str,
@@ -71,7 +71,7 @@ pub(super) async fn run(args: &RestoreArgs, file: &Path, output: Output) -> Resu
     warn(&written.restored);
     let summary = export::Summary::new(file, &written.whole);
     if output == Output::Json {
-        return print::json(&Outcome {
+        return print::json(&ExportReport {
             summary,
             partition: partition.name(),
             restored: &written.restored,
@@ -163,7 +163,7 @@ impl Scratch {
     ) -> Result<Self> {
         let clock = RealClock::new();
         let plan = Plan::new(root, source.clone(), group, args.target(), &clock);
-        let mut plan = progress::showing("Reading the archive", plan).await?;
+        let mut plan = progress::with_spinner("Reading the archive", plan).await?;
         let beside = file.parent().filter(|dir| !dir.as_os_str().is_empty());
         let parent = args.data.as_deref().or(beside).unwrap_or(Path::new("."));
         let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);

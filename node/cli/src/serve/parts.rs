@@ -11,7 +11,7 @@ use std::{
 };
 
 use flower_server::{
-    config::{Given, ServeSettings, storage_checksums, storage_format},
+    config::{RawSettings, ServeSettings, storage_checksums, storage_format},
     consensus::{ConsensusSettings, node::NodeSettings},
     env::{Env, Fatal, tls::Tls},
     info,
@@ -62,7 +62,7 @@ async fn open_disk(data: &Path, lock_timeout: Duration) -> io::Result<RealDisk> 
 /// When the directory cannot be used, or the system gives no randomness.
 pub(crate) async fn parts(
     prepared: Prepared,
-    given: &Given,
+    given: &RawSettings,
     lock_timeout: Duration,
 ) -> Result<Parts, Fatal> {
     let Prepared {

@@ -8,7 +8,7 @@ use flower_api::{
 use serde_json::{Map, Value};
 
 use super::{Remote, cell, remote::PageRequest};
-use crate::{Failure, Output, PartitionTarget, print, progress::showing};
+use crate::{Failure, Output, PartitionTarget, print, progress::with_spinner};
 
 /// Longer values are shortened in the text output.
 const CELL_CHARS: usize = 60;
@@ -42,7 +42,7 @@ pub(crate) async fn data(args: DataArgs, output: Output) -> Result<(), Failure> 
         size: args.limit,
         desc: args.desc,
     };
-    let page = showing("reading rows", remote.page(&mut request, args.read)).await?;
+    let page = with_spinner("reading rows", remote.page(&mut request, args.read)).await?;
     if output == Output::Json {
         return print::json(&page);
     }

@@ -57,7 +57,7 @@ impl Import<'_> {
             Origin::new(remote.partition(), table).check(path)?;
         }
         if output == Output::Text {
-            source.notes().iter().for_each(print::complain);
+            source.notes().iter().for_each(print::error_line);
         }
         let mut report = Report::default();
         if !self.write.dry_run {

@@ -1,9 +1,9 @@
 //! Reads the rows of a CSV, TSV or JSON file as values of a table's declared types.
 
+mod ambiguities;
 mod columns;
 mod convert;
 mod delimited;
-mod doubts;
 mod input;
 mod json;
 mod layout;
@@ -21,7 +21,7 @@ use indicatif::ProgressBar;
 use serde_json::Value;
 
 use crate::print;
-use convert::{Converter, Evidence, Seen};
+use convert::{Convention, Converter, Evidence};
 use input::Input;
 use layout::Layout;
 pub use options::Options;
@@ -183,12 +183,13 @@ impl<'a> Source<'a> {
         survey.by_ref().for_each(drop);
         let evidence = survey.converter.found;
         notes.extend(survey.short.notes());
-        notes.extend(survey.converter.doubts.notes(evidence));
+        notes.extend(survey.converter.ambiguities.notes(evidence));
         notes.extend(std::mem::take(&mut survey.reference_warnings).into_values());
         drop(survey);
         notes.extend(evidence.notes());
         (source.evidence, source.notes) = (evidence, notes);
-        let settled = evidence.decimal == Seen::Nothing && evidence.date_order == Seen::Nothing;
+        let settled =
+            evidence.decimal == Convention::Nothing && evidence.date_order == Convention::Nothing;
         Ok((source, settled.then_some(inspected)))
     }
 
@@ -297,7 +298,7 @@ impl Rows<'_> {
                     }
                     if value.is_ok() && options.includes(record.line) {
                         self.converter
-                            .doubts
+                            .ambiguities
                             .row(&record, layout.delimiter, options);
                         self.short.check(&record, layout.columns.width());
                     }

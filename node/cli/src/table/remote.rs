@@ -18,7 +18,7 @@ use crate::{
     Failure, PartitionTarget,
     admin_client::unreachable,
     client::{Api, BufferedResponse},
-    progress::showing,
+    progress::with_spinner,
 };
 
 /// The time limit of one attempt; the node's own deadline is shorter.
@@ -106,8 +106,8 @@ impl Remote {
     pub async fn deployment(&self) -> Result<ActiveDeployment, Failure> {
         let path = scoped(&self.partition, path::DEPLOYMENT);
         let request = self.send(&path, &[], None, REACH);
-        let answer = showing("querying the node", request).await?;
-        self.decode::<Option<_>>(&answer)?.ok_or_else(|| {
+        let response = with_spinner("querying the node", request).await?;
+        self.decode::<Option<_>>(&response)?.ok_or_else(|| {
             Failure::refused("no application is deployed; deploy one with `flower deploy`")
         })
     }
@@ -142,7 +142,7 @@ impl Remote {
                 {
                     request.size /= 2;
                 }
-                answer => return self.decode(&answer?),
+                response => return self.decode(&response?),
             }
         }
     }
@@ -152,11 +152,13 @@ impl Remote {
         let body = Some(insertion);
         let path = self.call_path("m/__tables.write");
         let headers = [(header::IDEMPOTENCY_KEY, key.to_owned())];
-        let answer = self.send(&path, &headers, body, self.timeout).await?;
-        let revision = answer.header(header::REVISION).and_then(|r| r.parse().ok());
+        let response = self.send(&path, &headers, body, self.timeout).await?;
+        let revision = response
+            .header(header::REVISION)
+            .and_then(|r| r.parse().ok());
         Ok(Inserted {
             revision: revision.ok_or_else(|| self.garbled("the revision header is missing"))?,
-            ids: self.decode(&answer)?,
+            ids: self.decode(&response)?,
         })
     }
 
@@ -166,10 +168,10 @@ impl Remote {
         loop {
             match self.send(&path, &[], None, self.timeout).await {
                 Err(error) if error_code(&error) == code::UNKNOWN_RECEIPT => return Ok(None),
-                Ok(answer) if answer.status == StatusCode::ACCEPTED => {
+                Ok(response) if response.status == StatusCode::ACCEPTED => {
                     tokio::time::sleep(PAUSE).await;
                 }
-                answer => return self.decode(&answer?).map(Some),
+                response => return self.decode(&response?).map(Some),
             }
         }
     }
@@ -193,10 +195,10 @@ impl Remote {
                 .api
                 .send(method.clone(), path, headers, body.clone(), ATTEMPT);
             let error = match attempt.await {
-                Ok(answer) if answer.status.is_success() => return Ok(answer),
-                Ok(answer) => AdminResponse {
-                    status: answer.status.as_u16(),
-                    body: answer.body.into(),
+                Ok(response) if response.status.is_success() => return Ok(response),
+                Ok(response) => AdminResponse {
+                    status: response.status.as_u16(),
+                    body: response.body.into(),
                 }
                 .refusal(&self.at),
                 Err(why) => unreachable(&self.at, why),
@@ -216,8 +218,8 @@ impl Remote {
         }
     }
 
-    fn decode<T: DeserializeOwned>(&self, answer: &BufferedResponse) -> Result<T, AdminError> {
-        serde_json::from_slice(&answer.body).map_err(|e| self.garbled(e))
+    fn decode<T: DeserializeOwned>(&self, response: &BufferedResponse) -> Result<T, AdminError> {
+        serde_json::from_slice(&response.body).map_err(|e| self.garbled(e))
     }
 
     fn garbled(&self, why: impl ToString) -> AdminError {

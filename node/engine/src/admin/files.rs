@@ -89,14 +89,14 @@ pub fn page(view: &dyn View, after: &[u8]) -> Result<Page, ViewError> {
             _ if after > &prefix[..] => continue,
             _ => &[],
         };
-        let stretch = walk::rows(view, table, from, PAGE_ROWS - page.rows.len())?;
-        for (key, value) in &stretch.found {
+        let chunk = walk::rows(view, table, from, PAGE_ROWS - page.rows.len())?;
+        for (key, value) in &chunk.found {
             let row = file_row(table, key, value);
             let damaged = || ViewError(format!("a row of table {table} is corrupt"));
             page.rows.push(row.ok_or_else(damaged)?);
         }
-        if !stretch.end {
-            page.next = Some(stretch.last.unwrap_or(prefix));
+        if !chunk.end {
+            page.next = Some(chunk.last.unwrap_or(prefix));
             break;
         }
     }
@@ -170,7 +170,7 @@ fn not_in_index(
     for object in objects {
         let mut prefix = index.to_vec();
         codec::push_text(&mut prefix, &object);
-        let entries = walk::stretch(view, Space::Index, &prefix, &[], (1, 1), &|_| true)?;
+        let entries = walk::scan_chunk(view, Space::Index, &prefix, &[], (1, 1), &|_| true)?;
         if entries.found.is_empty() {
             absent.push(object);
         }

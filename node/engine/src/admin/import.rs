@@ -108,13 +108,18 @@ impl Mark {
     }
 
     /// The progress to report to the client.
-    pub fn told(&self, finished: bool) -> Imported {
+    pub fn progress(&self, finished: bool) -> Imported {
         Imported {
             written: self.written,
             built: self.built,
             all_built: self.all_built,
             finished,
         }
+    }
+
+    #[doc(hidden)]
+    pub fn told(&self, finished: bool) -> Imported {
+        self.progress(finished)
     }
 }
 

@@ -21,10 +21,13 @@ mod source;
 mod state;
 mod trial;
 
+#[doc(hidden)]
+pub use self::{LintReport as Found, run as look};
+
 /// The findings for a bundle.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Found {
+pub struct LintReport {
     /// Derived values that would evaluate to errors.
     pub misuses: Vec<Misuse>,
     /// Undeclared tables and indexes that functions read.
@@ -81,7 +84,7 @@ pub fn derived_texts(
 ///
 /// # Errors
 /// If the bundle does not load under these limits.
-pub fn look(source: &str, manifest: &Manifest, limits: &Limits) -> Result<Found, BundleError> {
+pub fn run(source: &str, manifest: &Manifest, limits: &Limits) -> Result<LintReport, BundleError> {
     let deployment = crate::Deployment::fresh(source, manifest.clone());
     let isolate = Isolate::new(deployment.into(), limits)?;
     let source = &Source::new(source);
@@ -120,7 +123,7 @@ pub fn look(source: &str, manifest: &Manifest, limits: &Limits) -> Result<Found,
     }
     let mut whole_tables = whole_tables(source, code, manifest);
     whole_tables.retain(|(at, _)| !seen.contains(at));
-    Ok(Found {
+    Ok(LintReport {
         misuses,
         missing: missing::find(source, code, &functions, manifest),
         whole_tables: whole_tables.into_iter().map(|(_, place)| place).collect(),
@@ -321,7 +324,7 @@ mod tests {
     use super::*;
     use crate::js;
 
-    fn found(body: &str) -> Found {
+    fn found(body: &str) -> LintReport {
         let source = format!(
             "import {{ derived, mutation, query, t, table }} from '@flower/sdk';
             const a = table('a', {{ n: t.int(0, 9), now: t.int() }}, {{ indexes: {{ byN: ['n'] }} }});
@@ -331,7 +334,7 @@ mod tests {
         );
         let limits = Limits::default();
         let manifest = js::inspect(&source, &limits, &js::Deadline::never()).unwrap();
-        look(&source, &manifest, &limits).unwrap()
+        run(&source, &manifest, &limits).unwrap()
     }
 
     /// The line and message of each misuse in a derived function.

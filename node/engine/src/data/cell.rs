@@ -253,7 +253,7 @@ pub(crate) fn partition() -> Vec<u8> {
 
 /// The result of an evaluation, as JSON: a value or an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Outcome {
+pub(crate) struct CellOutcome {
     pub failed: bool,
     pub json: String,
 }
@@ -276,7 +276,7 @@ pub(crate) struct Failed {
     pub data: Option<Value>,
 }
 
-impl Outcome {
+impl CellOutcome {
     pub fn value(json: &str) -> Self {
         Self {
             failed: false,
@@ -339,7 +339,7 @@ pub(crate) struct Cell {
     pub height: u8,
     /// Its dependencies in read order, encoded by [`super::target`].
     pub deps: Vec<Bytes>,
-    pub outcome: Outcome,
+    pub outcome: CellOutcome,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -381,7 +381,7 @@ impl Cell {
             hollow: stored.hollow,
             height: stored.height,
             deps: stored.deps,
-            outcome: Outcome {
+            outcome: CellOutcome {
                 failed: stored.failed,
                 json: stored.json,
             },

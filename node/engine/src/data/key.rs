@@ -84,9 +84,9 @@ pub mod meta {
     pub const ACTIVE: &[u8] = b"active";
     /// JSON of the hashes of the previous bundle and of the one that replaced it.
     pub const PREVIOUS: &[u8] = b"previous";
-    /// JSON of the backfill in progress (`deploy::Build`).
+    /// JSON of the backfill in progress (`deploy::Backfill`).
     pub const BUILD: &[u8] = b"build";
-    /// JSON of the last backfill, if it failed (`deploy::FailedBuild`).
+    /// JSON of the last backfill, if it failed (`deploy::FailedBackfill`).
     pub const BUILD_FAILED: &[u8] = b"build_failed";
     /// The key in [`crate::Space::Data`] at which the sweep of obsolete cells resumes. Absent if
     /// there are none.

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{Build, build::NewIndex, walk};
+use super::{Backfill, backfill::NewIndex, walk};
 use crate::{View, ViewError};
 
 /// The hashes that fit in a table of 8.5 MiB.
@@ -30,12 +30,15 @@ pub struct DuplicateSearch {
 
 impl DuplicateSearch {
     /// A search of the unique indexes that a backfill adds.
-    pub fn new(build: &Build) -> Self {
-        Self::with_capacity(build, HASHES)
+    pub fn new(backfill: &Backfill) -> Self {
+        Self::with_capacity(backfill, HASHES)
     }
 
-    pub(super) fn with_capacity(build: &Build, capacity: usize) -> Self {
-        let unique = build.indexes.iter().filter(|index| index.declared.unique);
+    pub(super) fn with_capacity(backfill: &Backfill, capacity: usize) -> Self {
+        let unique = backfill
+            .indexes
+            .iter()
+            .filter(|index| index.declared.unique);
         Self {
             indexes: unique.cloned().collect(),
             after: Vec::new(),

@@ -80,7 +80,7 @@ pub fn inputs(view: &dyn View, deployment: &Deployment) -> Result<Inputs, ViewEr
     let values = deployment.manifest.derived.iter();
     for (name, _) in values.filter(|(_, value)| value.version.is_some()) {
         let (prefix, all) = (deployment.input_key(name, &[]), (usize::MAX, usize::MAX));
-        let records = walk::stretch(view, Space::Readers, &prefix, &[], all, &|_| true)?;
+        let records = walk::scan_chunk(view, Space::Readers, &prefix, &[], all, &|_| true)?;
         let names = records.found.iter().map(|(key, _)| &key[prefix.len()..]);
         let names = names.map(|input| String::from_utf8_lossy(input).into_owned());
         inputs.insert(name.clone(), names.collect());

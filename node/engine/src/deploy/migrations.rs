@@ -80,7 +80,7 @@ fn names(view: &dyn View) -> Result<Vec<String>, ViewError> {
 /// All progress records, by name.
 pub(crate) fn all(view: &dyn View) -> Result<BTreeMap<String, Progress>, ViewError> {
     let unlimited = (usize::MAX, usize::MAX);
-    let records = walk::stretch(view, Space::Meta, meta::MIGRATION, &[], unlimited, &|_| {
+    let records = walk::scan_chunk(view, Space::Meta, meta::MIGRATION, &[], unlimited, &|_| {
         true
     })?;
     let named = |(key, record): &(Bytes, Bytes)| {

@@ -14,7 +14,7 @@ use flower_api::{
 
 use super::{
     DeployError, Deployment, PlannedDeployment,
-    build::{self, Build, Fitting, NewIndex, Step},
+    backfill::{self, Backfill, BackfillStep, NewIndex, TableCheck},
     diff::{Change, defaults_of, diff, stored_type, with_new_names},
     history, kept, migrations,
     record::{self as stored, Active},
@@ -48,7 +48,7 @@ pub(super) fn plan(
         Some((old, _, _)) => stored::read_bundle(view, old)?,
         None => None,
     };
-    let pending = build::pending(view)?;
+    let pending = backfill::pending(view)?;
     let mut patch = PatchBuilder::new();
     if let Some(before) = &before
         && before.hash == hash
@@ -103,8 +103,8 @@ pub(super) fn plan(
         return Ok(done(patch, hash, planner.changes, true));
     }
     let changes = planner.changes.clone();
-    let build = planner.build(hash.clone(), managed_by, stage, steps)?;
-    patch.put(Space::Meta, meta::BUILD, build.encode());
+    let backfill = planner.backfill(hash.clone(), managed_by, stage, steps)?;
+    patch.put(Space::Meta, meta::BUILD, backfill.encode());
     Ok(PlannedDeployment {
         building: true,
         ..done(patch, hash, changes, true)
@@ -175,7 +175,7 @@ fn may_be_stored(
     value: &Derived,
 ) -> Result<bool, ViewError> {
     let prefix = target::readers_of(deployment.reader_generation(), &target::cells(name));
-    let readers = walk::stretch(view, Space::Readers, &prefix, &[], (1, 1), &|_| true)?;
+    let readers = walk::scan_chunk(view, Space::Readers, &prefix, &[], (1, 1), &|_| true)?;
     Ok(value.materialize != Materialize::Demand || !readers.found.is_empty())
 }
 
@@ -184,7 +184,7 @@ pub(super) fn value_steps(
     before: &Manifest,
     after: &Manifest,
     kept: &BTreeSet<String>,
-) -> Vec<Step> {
+) -> Vec<BackfillStep> {
     let (mut each, mut always) = (Vec::new(), Vec::new());
     for (name, value) in after
         .derived
@@ -195,7 +195,7 @@ pub(super) fn value_steps(
         match (&value.materialize, old) {
             // Include empty tables, which may get rows while others are backfilled.
             (Materialize::Each(table), _) => {
-                let step = Step::Each {
+                let step = BackfillStep::Each {
                     table: table.clone(),
                 };
                 if !each.contains(&step) {
@@ -203,7 +203,7 @@ pub(super) fn value_steps(
                 }
             }
             (Materialize::Always, Some(Materialize::Always)) => {
-                always.push(Step::Always { name: name.clone() });
+                always.push(BackfillStep::Always { name: name.clone() });
             }
             _ => {}
         }
@@ -216,12 +216,12 @@ pub(super) fn value_steps(
 pub(super) fn give_up(
     view: &dyn View,
     patch: &mut PatchBuilder,
-    build: &Build,
+    backfill: &Backfill,
     keep: &str,
 ) -> Result<(), ViewError> {
     patch.delete(Space::Meta, meta::BUILD);
-    if build.hash != keep && history::previous(view)?.as_ref() != Some(&build.hash) {
-        patch.delete(Space::Deploy, build.hash.clone().into_bytes());
+    if backfill.hash != keep && history::previous(view)?.as_ref() != Some(&backfill.hash) {
+        patch.delete(Space::Deploy, backfill.hash.clone().into_bytes());
     }
     patch.put(Space::Meta, meta::SWEEP, &b""[..]);
     Ok(())
@@ -241,7 +241,7 @@ struct Planner<'a> {
     refused: Vec<String>,
     indexes: Vec<NewIndex>,
     /// Tables whose new declaration could invalidate some rows.
-    fitting: Vec<Fitting>,
+    fitting: Vec<TableCheck>,
     /// The subset that has rows which were not validated yet.
     unseen: Vec<String>,
     /// Tables that must be empty, and why.
@@ -369,7 +369,7 @@ impl<'a> Planner<'a> {
                 stored_type(old.and_then(|old| old.field(name)), ty),
             )
         };
-        self.fitting.push(Fitting {
+        self.fitting.push(TableCheck {
             fields: new.fields.iter().map(stored).collect(),
             renamed: new.renamed.clone(),
             table,
@@ -389,15 +389,15 @@ impl<'a> Planner<'a> {
             let found = walk::rows(self.view, &fitting.table, &[], rows)?;
             rows -= found.found.len();
             bytes += found.found.iter().map(|(_, row)| row.len()).sum::<usize>();
-            let mut misfit = None;
+            let mut row_error = None;
             for (key, value) in &found.found {
                 let (id, row) = walk::row(&fitting.table, key, value)?;
-                misfit = fitting.misfit(&id, &row);
-                if misfit.is_some() {
+                row_error = fitting.row_error(&id, &row);
+                if row_error.is_some() {
                     break;
                 }
             }
-            match misfit {
+            match row_error {
                 Some(why) => self.refused.push(why),
                 None if !found.end => self.unseen.push(fitting.table.clone()),
                 None => {}
@@ -452,7 +452,7 @@ impl<'a> Planner<'a> {
     }
 
     /// The steps of the backfill; none if the bundle can become active at once.
-    fn steps(&mut self, staged: bool) -> Result<Vec<Step>, ViewError> {
+    fn steps(&mut self, staged: bool) -> Result<Vec<BackfillStep>, ViewError> {
         let mut steps = Vec::new();
         let mut needed = staged;
         let indexed = self.indexes.iter().map(|index| index.table.clone());
@@ -460,7 +460,7 @@ impl<'a> Planner<'a> {
         for table in tables {
             if self.rows_of(&table)? > 0 {
                 needed = true;
-                steps.push(Step::Indexes { table });
+                steps.push(BackfillStep::Indexes { table });
             }
         }
         let Some(before) = self.before.clone() else {
@@ -468,31 +468,33 @@ impl<'a> Planner<'a> {
         };
         for step in value_steps(&before.manifest, &self.manifest, &self.kept) {
             needed |= match &step {
-                Step::Indexes { table } | Step::Each { table } => self.rows_of(table)? > 0,
-                Step::Always { name } => walk::has_cells(self.view, &before, name)?,
+                BackfillStep::Indexes { table } | BackfillStep::Each { table } => {
+                    self.rows_of(table)? > 0
+                }
+                BackfillStep::Always { name } => walk::has_cells(self.view, &before, name)?,
             };
             steps.push(step);
         }
         Ok(if needed { steps } else { Vec::new() })
     }
 
-    fn build(
+    fn backfill(
         mut self,
         hash: String,
         managed_by: Option<String>,
         stage: Option<StageState>,
-        steps: Vec<Step>,
-    ) -> Result<Build, ViewError> {
+        steps: Vec<BackfillStep>,
+    ) -> Result<Backfill, ViewError> {
         let fitting = self.fitting.iter();
         let fitting = fitting.map(|f| (f.table.clone(), format!("the deployment {}", f.what)));
         self.empty.extend(fitting);
         let mut total = 0;
         for step in &steps {
-            if let Step::Indexes { table } | Step::Each { table } = step {
+            if let BackfillStep::Indexes { table } | BackfillStep::Each { table } = step {
                 total += self.rows_of(table)?;
             }
         }
-        Ok(Build {
+        Ok(Backfill {
             hash,
             since: self.revision,
             managed_by,

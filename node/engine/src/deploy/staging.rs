@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use flower_api::{Revision, manifest::Manifest, staging::StageState};
 
-use super::{Build, DeployError, PlannedDeployment, plan};
+use super::{Backfill, DeployError, PlannedDeployment, plan};
 use crate::{Direction, Space, View, ViewError};
 
 /// Like [`plan_deployment`](super::plan_deployment), but the bundle stays inactive until it is
@@ -33,7 +33,7 @@ pub fn plan_staging(
     )
 }
 
-impl Build {
+impl Backfill {
     /// Whether it is staged and only waits for its activation.
     pub fn is_ready(&self) -> bool {
         self.stage == Some(StageState::Ready) && self.failed.is_none()

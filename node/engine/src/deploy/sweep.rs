@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 
-use super::{Deployment, build, record as stored, unlink, walk};
+use super::{Deployment, backfill, record as stored, unlink, walk};
 use crate::{
     data::{
         cell::{CellId, Generation},
@@ -168,7 +168,7 @@ fn beside_rows(
                 .is_some_and(|(id, of)| !used.values.contains(&(id.name().to_owned(), of)))
     };
     let most = (remaining, walk::AT_ONCE);
-    let found = walk::stretch(view, Space::Data, &[], &after, most, &needless)?;
+    let found = walk::scan_chunk(view, Space::Data, &[], &after, most, &needless)?;
     for (key, _) in found.found {
         patch.delete(Space::Data, key);
     }
@@ -184,7 +184,7 @@ pub(super) fn sweep(view: &dyn View, most: usize) -> Result<Option<Patch>, ViewE
     let Some((hash, _, _)) = stored::read_active(view)? else {
         return Ok(None);
     };
-    let pending = build::pending(view)?.map(|build| build.hash);
+    let pending = backfill::pending(view)?.map(|backfill| backfill.hash);
     let mut deployments = Vec::new();
     for hash in [Some(hash), pending].into_iter().flatten() {
         deployments.extend(stored::read_bundle(view, &hash)?);

@@ -51,14 +51,14 @@ impl Site {
         let planned = self.plan(tables, None).map_err(|e| e.to_string())?;
         self.view.apply(&planned.patch);
         let mut end = if planned.building {
-            PageEnd::Going
+            BatchEnd::Going
         } else {
-            PageEnd::Active
+            BatchEnd::Active
         };
-        while end == PageEnd::Going {
-            end = self.page(1_000);
+        while end == BatchEnd::Going {
+            end = self.batch(1_000);
         }
-        if let PageEnd::Failed(why) = end {
+        if let BatchEnd::Failed(why) = end {
             return Err(why);
         }
         self.sweep();
@@ -67,19 +67,19 @@ impl Site {
     }
 
     /// Runs the next backfill batch.
-    fn page(&mut self, rows: u64) -> PageEnd {
-        self.page_unless(None, rows)
+    fn batch(&mut self, rows: u64) -> BatchEnd {
+        self.batch_unless(None, rows)
     }
 
-    fn page_unless(&mut self, hopeless: Option<Hopeless>, rows: u64) -> PageEnd {
+    fn batch_unless(&mut self, abort: Option<BackfillAbort>, rows: u64) -> BatchEnd {
         self.revision += 1;
         let revision = Revision(self.revision);
         let view: Arc<dyn View> = Arc::new(self.view.clone());
-        let mut evaluate = |_: PageTask| panic!("there are no derived values");
-        let page = page(&view, rows, hopeless, revision, &mut evaluate).unwrap();
-        let page = page.unwrap();
-        self.view.apply(&page.patch);
-        page.end
+        let mut evaluate = |_: BatchTask| panic!("there are no derived values");
+        let batch = run_batch(&view, rows, abort, revision, &mut evaluate).unwrap();
+        let batch = batch.unwrap();
+        self.view.apply(&batch.patch);
+        batch.end
     }
 
     fn sweep(&mut self) {
@@ -239,13 +239,13 @@ fn an_index_over_many_rows_is_built_in_pages_while_they_change() {
         planned.changes
     );
     site.view.apply(&planned.patch);
-    let mut pages = 0;
+    let mut batches = 0;
     loop {
-        pages += 1;
-        match site.page(1_000) {
-            PageEnd::Going => {}
+        batches += 1;
+        match site.batch(1_000) {
+            BatchEnd::Going => {}
             end => {
-                assert_eq!(end, PageEnd::Active);
+                assert_eq!(end, BatchEnd::Active);
                 break;
             }
         }
@@ -254,15 +254,19 @@ fn an_index_over_many_rows_is_built_in_pages_while_they_change() {
             before.hash,
             "the old deployment is still active"
         );
-        let build = pending(&site.view).unwrap().unwrap();
-        assert_eq!(build.done, (pages * 1_000).min(rows));
-        assert!(build.total.abs_diff(rows) < rows / 10, "{}", build.total);
+        let backfill = pending(&site.view).unwrap().unwrap();
+        assert_eq!(backfill.done, (batches * 1_000).min(rows));
+        assert!(
+            backfill.total.abs_diff(rows) < rows / 10,
+            "{}",
+            backfill.total
+        );
         // Insert a row between batches; the mutation indexes it itself.
         site.fill(json!([{"n": 7}]));
     }
-    assert_eq!(pages, 13);
+    assert_eq!(batches, 13);
     let all = site.query("byN");
-    assert_eq!(all.as_array().unwrap().len() as u64, rows + pages - 1);
+    assert_eq!(all.as_array().unwrap().len() as u64, rows + batches - 1);
     assert!(pending(&site.view).unwrap().is_none());
 }
 
@@ -272,7 +276,7 @@ fn a_newer_deployment_replaces_a_backfill() {
     crowd(&mut site, 3_000);
     let first = site.plan(INDEXED, None).unwrap();
     site.view.apply(&first.patch);
-    assert_eq!(site.page(1_000), PageEnd::Going);
+    assert_eq!(site.batch(1_000), BatchEnd::Going);
     // Deploying the same bundle again continues the backfill.
     let again = site.plan(INDEXED, None).unwrap();
     assert!(again.building && again.patch.is_empty());
@@ -290,7 +294,7 @@ fn a_newer_deployment_replaces_a_backfill() {
     site.view.apply(&plain.patch);
     let other = site.plan(INDEXED, None).unwrap();
     site.view.apply(&other.patch);
-    assert_eq!(site.page(10), PageEnd::Going);
+    assert_eq!(site.batch(10), BatchEnd::Going);
     let back = site.plan(PLAIN, None).unwrap();
     assert!(!back.changed && !back.building);
     site.view.apply(&back.patch);
@@ -307,19 +311,22 @@ fn a_stale_failure_does_not_end_a_newer_backfill() {
     crowd(&mut site, 300);
     let first = site.plan(INDEXED, None).unwrap();
     site.view.apply(&first.patch);
-    let hopeless = |site: &Site| Hopeless {
+    let abort = |site: &Site| BackfillAbort {
         since: pending(&site.view).unwrap().unwrap().since,
         why: "a row is too much".into(),
     };
-    let of_first = hopeless(&site);
+    let of_first = abort(&site);
     let twice = "table('things', { n: t.int(0, 9) }, { indexes: { byN: ['n'], more: ['n'] } });";
     let second = site.plan(twice, None).unwrap();
     site.view.apply(&second.patch);
-    assert_eq!(site.page_unless(Some(of_first), 100), PageEnd::Going);
+    assert_eq!(site.batch_unless(Some(of_first), 100), BatchEnd::Going);
     assert_eq!(pending(&site.view).unwrap().unwrap().done, 100);
-    let of_second = hopeless(&site);
+    let of_second = abort(&site);
     let why = of_second.why.clone();
-    assert_eq!(site.page_unless(Some(of_second), 100), PageEnd::Failed(why));
+    assert_eq!(
+        site.batch_unless(Some(of_second), 100),
+        BatchEnd::Failed(why)
+    );
     assert_eq!(failed(&site.view).unwrap().unwrap().hash, second.hash);
 }
 
@@ -330,9 +337,9 @@ fn cancelling_a_backfill_counts_as_the_latest_deployment() {
     site.fill(json!([{"n": 1}]));
     let last = |site: &Site| newest(&site.view).unwrap().unwrap();
     let first = last(&site);
-    let build = site.plan(INDEXED, None).unwrap();
-    assert!(build.building);
-    site.view.apply(&build.patch);
+    let backfill = site.plan(INDEXED, None).unwrap();
+    assert!(backfill.building);
+    site.view.apply(&backfill.patch);
     let begun = last(&site);
     assert!(begun > first);
     let back = site.plan(PLAIN, None).unwrap();
@@ -355,7 +362,7 @@ fn an_unindexable_row_fails_the_backfill_but_not_the_mutation() {
     let planned = site.plan(indexed, None).unwrap();
     site.view.apply(&planned.patch);
     site.fill(long.clone());
-    let PageEnd::Failed(why) = site.page(10) else {
+    let BatchEnd::Failed(why) = site.batch(10) else {
         panic!("it failed")
     };
     assert!(why.contains("index on s of table things"), "{why}");
@@ -515,16 +522,16 @@ fn a_large_table_is_validated_in_batches() {
     assert!(why.contains("must be at most 8, not 9"), "{why}");
     assert_eq!(site.current().source.as_ref(), bundle(PLAIN));
     // An invalid row written behind the backfill's position, and one ahead of it.
-    for pages in [0, 2] {
+    for batches in [0, 2] {
         let mut site = begun();
         let planned = site.plan(stricter, None).unwrap();
         assert!(planned.building);
         site.view.apply(&planned.patch);
-        for _ in 0..pages {
-            assert_eq!(site.page(1_000), PageEnd::Going);
+        for _ in 0..batches {
+            assert_eq!(site.batch(1_000), BatchEnd::Going);
         }
         site.fill(json!([{"n": 9}]));
-        let PageEnd::Failed(why) = site.page(1_000) else {
+        let BatchEnd::Failed(why) = site.batch(1_000) else {
             panic!("it failed")
         };
         assert!(why.contains("must be at most 8, not 9"), "{why}");
@@ -533,7 +540,7 @@ fn a_large_table_is_validated_in_batches() {
 
 /// The table is empty when another's backfill begins, and gets rows during it.
 #[test]
-fn rows_written_during_the_build_of_another_table_must_fit_too() {
+fn rows_written_during_the_backfill_of_another_table_must_fit_too() {
     const OTHER: &str = "export const other = mutation({}, (tx, { n }) => {
         tx.others.delete(tx.others.insert({ n: 9 }));
         tx.others.patch(tx.others.insert({ n: 9 }), { n });
@@ -556,7 +563,7 @@ fn rows_written_during_the_build_of_another_table_must_fit_too() {
         let args = json!({ "n": n }).to_string();
         let done = isolate.mutate("other", &args, view, stamp, &never).unwrap();
         site.view.apply(&done.patch.unwrap().seal());
-        assert_eq!(site.page(10) == PageEnd::Active, fits, "{n}");
+        assert_eq!(site.batch(10) == BatchEnd::Active, fits, "{n}");
     }
 }
 
@@ -682,8 +689,8 @@ fn the_duplicate_search_finds_a_pair_in_any_of_its_passes() {
         );
         let planned = site.plan(&table("byN: { on: ['n'], unique: true }"), None);
         site.view.apply(&planned.unwrap().patch);
-        let build = pending(&site.view).unwrap().unwrap();
-        let (mut search, mut found) = (DuplicateSearch::with_capacity(&build, 200), None);
+        let backfill = pending(&site.view).unwrap().unwrap();
+        let (mut search, mut found) = (DuplicateSearch::with_capacity(&backfill, 200), None);
         while found.is_none() && !search.is_done() {
             found = search.step(&site.view).unwrap();
         }

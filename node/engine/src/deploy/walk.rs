@@ -25,7 +25,7 @@ const VISITED: usize = 16_000;
 pub(super) const AT_ONCE: usize = 4 << 20;
 
 /// A chunk of a prefix scan.
-pub(crate) struct Stretch {
+pub(crate) struct ScanChunk {
     /// The matching records, in order.
     pub found: Vec<(Bytes, Bytes)>,
     /// The last key visited, if any.
@@ -34,7 +34,7 @@ pub(crate) struct Stretch {
     pub end: bool,
 }
 
-impl Stretch {
+impl ScanChunk {
     /// Keeps the first `count` records, and leaves the others to the next batch.
     pub fn truncate(&mut self, count: usize) {
         if count < self.found.len() {
@@ -47,21 +47,21 @@ impl Stretch {
 
 /// Scans the keys with `prefix` after `after`, or from the start if that is empty. Stops after
 /// `most` matching records or `bytes` bytes.
-pub(crate) fn stretch(
+pub(crate) fn scan_chunk(
     view: &dyn View,
     space: Space,
     prefix: &[u8],
     after: &[u8],
     (most, bytes): (usize, usize),
     wanted: &dyn Fn(&[u8]) -> bool,
-) -> Result<Stretch, ViewError> {
+) -> Result<ScanChunk, ViewError> {
     let end = codec::after_prefix(prefix);
     let from = match after {
         [] => Bound::Included(prefix),
         after => Bound::Excluded(after),
     };
     let to = end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-    let mut out = Stretch {
+    let mut out = ScanChunk {
         found: Vec::new(),
         last: None,
         end: true,
@@ -90,10 +90,10 @@ pub(crate) fn rows(
     table: &str,
     after: &[u8],
     most: usize,
-) -> Result<Stretch, ViewError> {
+) -> Result<ScanChunk, ViewError> {
     let prefix = record::table_prefix(table);
     let row = |key: &[u8]| key.ends_with(ROW_TAIL);
-    stretch(view, Space::Data, &prefix, after, (most, AT_ONCE), &row)
+    scan_chunk(view, Space::Data, &prefix, after, (most, AT_ONCE), &row)
 }
 
 /// The next cells of a derived value of `deployment`.
@@ -103,18 +103,18 @@ pub(crate) fn cells(
     name: &str,
     after: &[u8],
     most: usize,
-) -> Result<(Space, Stretch), ViewError> {
+) -> Result<(Space, ScanChunk), ViewError> {
     let of = deployment.generation_of(name);
     let home = deployment.manifest.derived.get(name).and_then(|d| d.home());
     let most = (most, AT_ONCE);
     let Some(table) = home else {
-        let found = stretch(view, Space::Cells, &of.cells(name), after, most, &|_| true)?;
+        let found = scan_chunk(view, Space::Cells, &of.cells(name), after, most, &|_| true)?;
         return Ok((Space::Cells, found));
     };
     let tail = [&b"\0c"[..], of.named(name).as_bytes()].concat();
     let cell = |key: &[u8]| key.ends_with(&tail);
     let prefix = record::table_prefix(table);
-    let found = stretch(view, Space::Data, &prefix, after, most, &cell)?;
+    let found = scan_chunk(view, Space::Data, &prefix, after, most, &cell)?;
     Ok((Space::Data, found))
 }
 

@@ -13,7 +13,7 @@ use crate::{
     },
     problem::truncate,
     txn::{
-        cursor::Wanted,
+        cursor::RangeRequest,
         transaction::{Result, Transaction, damaged},
     },
 };
@@ -76,7 +76,7 @@ impl<'a> Store<'a> {
 
     /// The first `limit` jobs of a range, or fewer if they exceed one chunk of a cursor.
     pub(super) fn range(&mut self, index: &str, range: &Value, limit: u64) -> Result<Vec<Job>> {
-        let cursor = self.tx.open(&Wanted {
+        let cursor = self.tx.open(&RangeRequest {
             table: &self.table,
             index,
             range: &range.to_string(),

@@ -18,6 +18,9 @@ use super::calls;
 pub use super::redactor::Redactor;
 use crate::{CallError, Limits};
 
+#[doc(hidden)]
+pub use ActionStep as Step;
+
 /// The size limit of a variable or a secret.
 pub const MAX_VALUE_BYTES: usize = 16 << 10;
 /// The memory that an event takes besides its text. It matters for the many small ones of a stream.
@@ -71,7 +74,7 @@ pub struct Run {
 
 /// What an action did after an event.
 #[derive(Debug, Default)]
-pub struct Step {
+pub struct ActionStep {
     /// Its new requests to the node. Each is an object with an `id` and an `op`.
     pub requests: Vec<Value>,
     /// The ids of requests that it no longer waits for.

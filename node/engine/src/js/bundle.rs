@@ -29,7 +29,7 @@ const NAME_CHARS: usize = 64;
 const DEPTH: usize = 16;
 
 #[derive(Deserialize)]
-struct Described {
+struct BundleDescription {
     tables: Vec<(String, Table)>,
     derived: Vec<(String, Derived)>,
     functions: Vec<(String, Function)>,
@@ -52,7 +52,7 @@ pub(super) enum Origin {
 
 /// Builds and validates the manifest from the output of `describe`.
 pub(super) fn manifest(described: &str, origin: Origin) -> Result<Manifest, BundleError> {
-    let described: Described = serde_json::from_str(described)
+    let described: BundleDescription = serde_json::from_str(described)
         .map_err(|e| BundleError::one(format!("a declaration is malformed: {e}")))?;
     let mut problems = described.problems;
     if origin == Origin::New {

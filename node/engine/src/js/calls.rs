@@ -12,7 +12,7 @@ use flower_api::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{builtin, engine::Outcome, integers, names};
+use super::{builtin, engine::JsOutcome, integers, names};
 use crate::{
     data::{
         cell::DERIVED_ERROR,
@@ -189,15 +189,15 @@ impl From<CallError> for Failure {
 pub(super) fn result(
     name: &str,
     function: &Function,
-    outcome: Outcome,
+    outcome: JsOutcome,
     bad_cursor: bool,
     limits: &Limits,
 ) -> Result<String, Failure> {
     match outcome {
-        Outcome::Result(json) => checked_result(name, function, json, limits),
-        Outcome::Fault(json) => Err(fault(name, function, &json, limits)),
-        Outcome::Error(json) => Err(error(name, &json, bad_cursor)),
-        Outcome::Broken(why) => Err(broken(name, why)),
+        JsOutcome::Result(json) => checked_result(name, function, json, limits),
+        JsOutcome::Fault(json) => Err(fault(name, function, &json, limits)),
+        JsOutcome::Error(json) => Err(error(name, &json, bad_cursor)),
+        JsOutcome::Broken(why) => Err(broken(name, why)),
     }
 }
 

@@ -64,7 +64,7 @@ type Intrinsics = (
 );
 
 /// The result of an evaluation. Results and exceptions are JSON.
-pub(super) enum Outcome {
+pub(super) enum JsOutcome {
     Result(String),
     Fault(String),
     Error(String),
@@ -267,7 +267,7 @@ impl Engine {
     }
 
     /// Calls a function of the application.
-    pub fn invoke(&self, kind: FunctionKind, name: &str, args: &str, stamp: Stamp) -> Outcome {
+    pub fn invoke(&self, kind: FunctionKind, name: &str, args: &str, stamp: Stamp) -> JsOutcome {
         let kind = match kind {
             FunctionKind::Query => "query",
             FunctionKind::Mutation => "mutation",
@@ -279,7 +279,7 @@ impl Engine {
     }
 
     /// Evaluates the derived values of a backfill batch.
-    pub fn build(&self, stamp: Stamp) -> Outcome {
+    pub fn build(&self, stamp: Stamp) -> JsOutcome {
         self.run(stamp, |ctx| {
             let runtime = self.handles.runtime.clone().restore(ctx)?;
             runtime.get::<_, Function>("build")?.call(())
@@ -314,17 +314,19 @@ impl Engine {
         &self,
         stamp: Stamp,
         call: impl for<'js> FnOnce(&Ctx<'js>) -> Result<String, Error>,
-    ) -> Outcome {
+    ) -> JsOutcome {
         self.meter.stack.begin(&self.context);
         self.context.with(|ctx| {
-            let (answer, unfinished) = self.meter.promises.track(&ctx, || {
+            let (result, unfinished) = self.meter.promises.track(&ctx, || {
                 self.set_stamp(&ctx, stamp)?;
                 call(&ctx)
             });
-            match (answer.map(outcome), unfinished) {
-                (Ok(Outcome::Result(_) | Outcome::Fault(_)), Some(error)) => Outcome::Error(error),
+            match (result.map(outcome), unfinished) {
+                (Ok(JsOutcome::Result(_) | JsOutcome::Fault(_)), Some(error)) => {
+                    JsOutcome::Error(error)
+                }
                 (Ok(outcome), _) => outcome,
-                (Err(error), _) => Outcome::Broken(why(&ctx, &error)),
+                (Err(error), _) => JsOutcome::Broken(why(&ctx, &error)),
             }
         })
     }
@@ -402,14 +404,14 @@ impl Engine {
     }
 }
 
-pub(super) fn outcome(mut answer: String) -> Outcome {
-    if answer.is_empty() {
-        return Outcome::Broken("the JavaScript runtime returned no result".into());
+pub(super) fn outcome(mut result: String) -> JsOutcome {
+    if result.is_empty() {
+        return JsOutcome::Broken("the JavaScript runtime returned no result".into());
     }
-    match answer.remove(0) {
-        'r' => Outcome::Result(answer),
-        'f' => Outcome::Fault(answer),
-        _ => Outcome::Error(answer),
+    match result.remove(0) {
+        'r' => JsOutcome::Result(result),
+        'f' => JsOutcome::Fault(result),
+        _ => JsOutcome::Error(result),
     }
 }
 

@@ -15,8 +15,8 @@ use super::{
 use crate::{
     error::CallError,
     txn::{
-        cursor::{BAD_CURSOR, Wanted},
-        derived::{Ended, Step},
+        cursor::{BAD_CURSOR, RangeRequest},
+        derived::{FunctionResult, HostAction},
         search,
         transaction::{DbError, Transaction},
     },
@@ -197,8 +197,8 @@ fn wanted<'a>(
     range: &'a str,
     descending: bool,
     most: f64,
-) -> Wanted<'a> {
-    Wanted {
+) -> RangeRequest<'a> {
+    RangeRequest {
         table,
         index,
         range,
@@ -280,7 +280,7 @@ fn pages<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Err
             let [text, conditions, cursor, end] =
                 &<[String; 4]>::try_from(texts).unwrap_or_default();
             let (table, index, size) = (&table, &index, limit(size).unwrap_or(0));
-            db.search(&search::Request {
+            db.search(&search::SearchRequest {
                 table,
                 index,
                 text,
@@ -308,14 +308,14 @@ fn pages<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Err
     host.set("page", Function::new(ctx.clone(), page)?)
 }
 
-fn ended(outcome: &str) -> Ended<'_> {
+fn ended(outcome: &str) -> FunctionResult<'_> {
     let body = outcome.get(1..).unwrap_or_default();
     match outcome.as_bytes().first() {
-        Some(b'v') => Ended::Value(body),
-        Some(b'u') => Ended::Undefined,
-        Some(b'g') => Ended::Gas,
-        Some(b's') => Ended::Stack,
-        _ => Ended::Thrown(body),
+        Some(b'v') => FunctionResult::Value(body),
+        Some(b'u') => FunctionResult::Undefined,
+        Some(b'g') => FunctionResult::Gas,
+        Some(b's') => FunctionResult::Stack,
+        _ => FunctionResult::Thrown(body),
     }
 }
 
@@ -332,11 +332,11 @@ fn derived<'js>(
     let cell = move |ctx: Ctx<'js>, derive: Function<'js>, name: String, key: String| {
         let read = |db: &mut Transaction| db.cell(&name, &key);
         let (letter, text) = match evaluated(&ctx, &of, &gauge, &derive, read)? {
-            Step::Value(json) => match frozen(&ctx, &json) {
+            HostAction::Value(json) => match frozen(&ctx, &json) {
                 Some(value) => return Ok(value),
                 None => ('v', json),
             },
-            Step::Throw(json) => ('t', json),
+            HostAction::Throw(json) => ('t', json),
             _ => ('u', String::new()),
         };
         format!("{letter}{text}").into_js(&ctx)
@@ -360,8 +360,8 @@ fn evaluated<'js>(
     slot: &Slot,
     meter: &Meter,
     derive: &Function<'js>,
-    mut ask: impl FnMut(&mut Transaction) -> DbResult<Step>,
-) -> Result<Step, Error> {
+    mut ask: impl FnMut(&mut Transaction) -> DbResult<HostAction>,
+) -> Result<HostAction, Error> {
     loop {
         let (gas, low) = (meter.gas(), meter.stack.is_low());
         let step = with(ctx, slot, |db| {
@@ -370,11 +370,11 @@ fn evaluated<'js>(
             db.low_on_stack(low);
             ask(db)
         })?;
-        let Step::Evaluate(name, key) = step else {
+        let HostAction::Evaluate(name, key) = step else {
             return Ok(step);
         };
         if evaluate(ctx, slot, meter, derive, (name, key))? {
-            return Ok(Step::Unwind);
+            return Ok(HostAction::Unwind);
         }
     }
 }
@@ -393,7 +393,7 @@ fn evaluate<'js>(
             .promises
             .track(ctx, || derive.call::<_, String>((name, Row(key))))
     };
-    let (answer, unfinished) = meter.stack.with_fresh_allowance(ctx, run);
+    let (result, unfinished) = meter.stack.with_fresh_allowance(ctx, run);
     let outcome = if meter.clear_cell_stop() {
         "g".to_owned()
     } else if let Some(stop) = meter.stopped() {
@@ -403,15 +403,15 @@ fn evaluate<'js>(
             running.failure.get_or_insert_with(|| meter.refusal(stop));
         }
         // Propagate QuickJS's own interrupt exception, because scripts cannot catch it.
-        answer?;
+        result?;
         return Err(Exception::throw_internal(
             ctx,
             "the call has already failed",
         ));
     } else {
-        match (answer.unwrap_or_default(), unfinished) {
-            (answer, Some(error)) if answer.starts_with(['v', 'u']) => format!("e{error}"),
-            (answer, _) => answer,
+        match (result.unwrap_or_default(), unfinished) {
+            (result, Some(error)) if result.starts_with(['v', 'u']) => format!("e{error}"),
+            (result, _) => result,
         }
     };
     if ctx.has_exception() {

@@ -15,7 +15,7 @@ use flower_api::{access::Caller, logs::Line, manifest::FunctionKind, wire::code}
 use super::{
     BundleError, Cost, Deadline, Evaluated, Limits, Stamp,
     calls::{self, Failure},
-    engine::{Engine, Outcome},
+    engine::{Engine, JsOutcome},
     globals::Globals,
     host::{Running, Slot},
     meter::Meter,
@@ -26,7 +26,7 @@ use crate::{
         reads::ReadSet,
         view::{PatchBuilder, View},
     },
-    deploy::{self, Build, Deployment, PageTask},
+    deploy::{self, Backfill, BatchTask, Deployment},
     error::CallError,
     problem,
     txn::{
@@ -281,21 +281,21 @@ impl Isolate {
     /// See [`CallError`].
     pub fn build(
         &mut self,
-        task: &PageTask,
+        task: &BatchTask,
         stamp: Stamp,
         deadline: &Deadline,
-    ) -> Result<deploy::Evaluated, CallError> {
+    ) -> Result<deploy::EvaluatedBatch, CallError> {
         self.page(task, &Roots::default(), stamp, deadline)
     }
 
     /// Evaluates a backfill batch with these additional roots.
     fn page(
         &mut self,
-        task: &PageTask,
+        task: &BatchTask,
         roots: &Roots,
         stamp: Stamp,
         deadline: &Deadline,
-    ) -> Result<deploy::Evaluated, CallError> {
+    ) -> Result<deploy::EvaluatedBatch, CallError> {
         self.forget_failure();
         let view = Arc::clone(&task.view);
         let mut transaction = self.begin(view, Caller::Service, stamp, deadline, true)?;
@@ -310,8 +310,8 @@ impl Isolate {
         let running = running.ok_or_else(lost)?;
         self.ended(&running)?;
         match outcome {
-            Outcome::Result(_) => running.transaction.finish_page().ok_or_else(lost),
-            Outcome::Fault(why) | Outcome::Error(why) | Outcome::Broken(why) => {
+            JsOutcome::Result(_) => running.transaction.finish_page().ok_or_else(lost),
+            JsOutcome::Fault(why) | JsOutcome::Error(why) | JsOutcome::Broken(why) => {
                 Err(CallError::Refused(problem::internal(format!(
                     "evaluating derived values failed: {why}"
                 ))))
@@ -324,8 +324,8 @@ impl Isolate {
         &mut self,
         transaction: Transaction,
         deadline: &Deadline,
-        act: impl FnOnce(&Engine) -> Outcome,
-    ) -> (Outcome, Option<Box<Running>>) {
+        act: impl FnOnce(&Engine) -> JsOutcome,
+    ) -> (JsOutcome, Option<Box<Running>>) {
         let limits = transaction.limits;
         *self.slot.borrow_mut() = Some(Box::new(Running {
             transaction,
@@ -345,7 +345,7 @@ impl Isolate {
         self.has_read_caller =
             (running.as_ref()).is_some_and(|call| call.transaction.has_read_caller);
         self.spent |= self.meter.stopped().is_some()
-            || matches!(outcome, Outcome::Broken(_))
+            || matches!(outcome, JsOutcome::Broken(_))
             || self.engine.has_jobs();
         self.free_retained();
         (outcome, running)
@@ -364,8 +364,8 @@ impl Isolate {
         stamp: Stamp,
         deadline: &Deadline,
     ) -> Result<(PatchBuilder, bool), CallError> {
-        let task = PageTask {
-            build: Build::of_running(&self.deployment),
+        let task = BatchTask {
+            build: Backfill::of_running(&self.deployment),
             deployment: Arc::clone(&self.deployment),
             running: Arc::clone(&self.deployment),
             view,
@@ -393,7 +393,7 @@ impl Isolate {
         &self,
         name: &str,
         function: &flower_api::manifest::Function,
-        outcome: Outcome,
+        outcome: JsOutcome,
         running: Box<Running>,
     ) -> Result<(String, PatchBuilder), Failure> {
         self.ended(&running)?;

@@ -52,9 +52,9 @@ impl Stack {
     pub fn with_fresh_allowance<T>(&self, ctx: &Ctx<'_>, act: impl FnOnce() -> T) -> T {
         let before = self.allowed.get();
         self.allow(ctx, self.used() + self.share);
-        let answer = act();
+        let result = act();
         self.allow(ctx, before);
-        answer
+        result
     }
 
     fn allow(&self, ctx: &Ctx<'_>, bytes: usize) {

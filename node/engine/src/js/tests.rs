@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// An application with its data.
-pub(super) struct World {
+pub(super) struct TestDb {
     pub view: MemoryView,
     pub isolate: Isolate,
     pub deployment: Arc<Deployment>,
@@ -38,14 +38,14 @@ pub(super) struct World {
     pub deadline: Deadline,
 }
 
-pub(super) fn world(source: &str) -> World {
-    world_with(source, Limits::default())
+pub(super) fn database(source: &str) -> TestDb {
+    database_with(source, Limits::default())
 }
 
-pub(super) fn world_with(source: &str, limits: Limits) -> World {
+pub(super) fn database_with(source: &str, limits: Limits) -> TestDb {
     let manifest = inspect(source, &limits, &Deadline::never()).unwrap();
     let deployment = Arc::new(Deployment::fresh(source, manifest));
-    World {
+    TestDb {
         view: MemoryView::default(),
         isolate: Isolate::new(Arc::clone(&deployment), &limits).unwrap(),
         deployment,
@@ -56,19 +56,19 @@ pub(super) fn world_with(source: &str, limits: Limits) -> World {
 }
 
 /// An application without tables whose only mutation, `f`, has this body.
-pub(super) fn function(body: &str) -> World {
+pub(super) fn function(body: &str) -> TestDb {
     function_with(body, Limits::default())
 }
 
-pub(super) fn function_with(body: &str, limits: Limits) -> World {
+pub(super) fn function_with(body: &str, limits: Limits) -> TestDb {
     let source = format!(
         "import {{ mutation }} from '@flower/sdk';\n\
          export const f = mutation({{}}, (tx, args) => {{ {body} }});"
     );
-    world_with(&source, limits)
+    database_with(&source, limits)
 }
 
-impl World {
+impl TestDb {
     fn stamp(&self) -> Stamp {
         Stamp {
             now_ms: self.now_ms,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     catalog::{self, List},
-    command::{Step, conflict},
+    command::{Execution, conflict},
     flag::Flag,
 };
 use crate::{CallError, Deployment, Space, View, ViewError, Write, data::partition::Partition};
@@ -56,7 +56,7 @@ pub fn of(group: &dyn View, partition: &Partition) -> Result<Option<String>, Vie
     Ok(mark(group, partition)?.map(|mark| mark.hash))
 }
 
-impl Step<'_> {
+impl Execution<'_> {
     pub fn start_canary(
         &mut self,
         partition: &Partition,

@@ -20,7 +20,7 @@ use crate::{
     DeployError, Deployment, Patch, PatchBuilder, PlannedDeployment, Space, View, ViewError,
     data::{key::meta, partition::Partition},
     deploy::{
-        self, Build, MigrationHistory, layout,
+        self, Backfill, MigrationHistory, layout,
         migrations::{self, declares, is_rename},
     },
     jobs::migration,
@@ -132,12 +132,13 @@ impl CatchUp<'_> {
 
     /// Whether a deployment has a backfill that may yet find a row that does not fit.
     fn validates_rows(&self, planned: &PlannedDeployment) -> Result<bool, ViewError> {
-        let build = match planned.patch.get(Space::Meta, meta::BUILD) {
-            Some(json) => json.and_then(|json| serde_json::from_slice::<Build>(json).ok()),
+        let backfill = match planned.patch.get(Space::Meta, meta::BUILD) {
+            Some(json) => json.and_then(|json| serde_json::from_slice::<Backfill>(json).ok()),
             None => deploy::pending(self.view)?,
         };
-        Ok(build.is_some_and(|build| {
-            !build.fitting.is_empty() || build.indexes.iter().any(|index| index.declared.unique)
+        Ok(backfill.is_some_and(|backfill| {
+            !backfill.fitting.is_empty()
+                || backfill.indexes.iter().any(|index| index.declared.unique)
         }))
     }
 

@@ -18,7 +18,7 @@ use crate::{
     CallError, PatchBuilder, Space, View, ViewError,
     data::{key::meta, partition::Partition},
     deploy::{MigrationHistory, migrations},
-    limits::Drawn,
+    limits::CommandStamp,
 };
 
 /// A command for the sequencer. Groups exchange these as postcard, so only append variants.
@@ -233,16 +233,16 @@ impl Command {
 }
 
 /// A command in progress. Its reads do not see its own writes.
-pub(super) struct Step<'a> {
+pub(super) struct Execution<'a> {
     pub view: &'a dyn View,
-    pub drawn: Drawn,
+    pub assigned: CommandStamp,
     pub patch: PatchBuilder,
 }
 
-impl Step<'_> {
+impl Execution<'_> {
     fn identify(&mut self) -> Result<(), ViewError> {
         if self.view.get(Space::Meta, meta::HISTORY)?.is_none() {
-            let id = self.drawn.seed.to_be_bytes().to_vec();
+            let id = self.assigned.seed.to_be_bytes().to_vec();
             self.patch.put(Space::Meta, meta::HISTORY, id);
         }
         Ok(())
@@ -290,11 +290,11 @@ impl Step<'_> {
 pub fn execute(
     view: &dyn View,
     command: &Command,
-    drawn: Drawn,
+    assigned: CommandStamp,
 ) -> Result<PatchBuilder, CallError> {
-    let mut step = Step {
+    let mut step = Execution {
         view,
-        drawn,
+        assigned,
         patch: PatchBuilder::new(),
     };
     check_named(command)?;
@@ -329,7 +329,7 @@ pub fn execute(
         Command::Identify => step.identify()?,
         Command::Enroll(group, history) => step.enroll(*group, history.as_ref()),
         Command::ResetClock => {
-            let now_ms = drawn.now_ms.to_be_bytes().to_vec();
+            let now_ms = assigned.now_ms.to_be_bytes().to_vec();
             step.patch.put(Space::Meta, meta::STAMP, now_ms);
         }
         Command::CreateMigrated(partition, epoch, above, names) => {

@@ -18,7 +18,7 @@ use crate::{
         key::{Key, join, meta},
         partition::Partition,
     },
-    deploy::{Build, layout},
+    deploy::{Backfill, layout},
     txn::receipt::shards,
 };
 
@@ -199,7 +199,8 @@ impl Partition {
             (Space::Deploy, hash) => List::Users(hash).set(patch, self, exists),
             (Space::Meta, meta::BUILD) => {
                 let ready = value.is_some_and(|json| {
-                    serde_json::from_slice::<Build>(json).is_ok_and(|build| build.is_ready())
+                    serde_json::from_slice::<Backfill>(json)
+                        .is_ok_and(|backfill| backfill.is_ready())
                 });
                 List::Backfilling.set(patch, self, exists && !ready);
                 List::Staged.set(patch, self, ready);

@@ -11,7 +11,7 @@ use flower_api::{
 use super::{
     Change, Floor,
     catalog::{self, List, Reservation, State, Tenancy},
-    command::{Step, conflict},
+    command::{Execution, conflict},
     flag::Flag,
     removal, restore,
 };
@@ -21,7 +21,7 @@ use crate::{
     txn::receipt::trimmed_ms,
 };
 
-impl Step<'_> {
+impl Execution<'_> {
     pub fn reserve(&mut self, partition: &Partition, new: &Reservation) -> Result<(), CallError> {
         let config = self.config()?;
         if removal::has_shrunk(self.view)? && new.group.0 as usize >= config.groups.len().max(1) {
@@ -143,8 +143,8 @@ impl Step<'_> {
     fn floor(&self, batches: u64) -> Result<Floor, ViewError> {
         Ok(Floor {
             batches,
-            revision: self.drawn.revision,
-            stamp_ms: self.drawn.now_ms,
+            revision: self.assigned.revision,
+            stamp_ms: self.assigned.now_ms,
             trimmed_ms: trimmed_ms(self.view)?,
             rollout: self.config()?.rollout,
         })
@@ -208,7 +208,7 @@ impl Step<'_> {
             List::Outdated.set(patch, partition, true);
         }
         List::Leaving.set(patch, partition, state.destination().is_some());
-        let revision = self.drawn.revision;
+        let revision = self.assigned.revision;
         List::Tenancies.put(
             patch,
             partition,

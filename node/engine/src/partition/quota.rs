@@ -7,7 +7,7 @@ use std::{ops::Bound, sync::Arc};
 use flower_api::{PartitionId, partitions::Quota};
 use serde::{Deserialize, Serialize};
 
-use super::{catalog, command::Step, owner_of};
+use super::{catalog, command::Execution, owner_of};
 use crate::{
     CallError, Patch, Space, View, ViewError, Write,
     data::{
@@ -62,7 +62,7 @@ pub fn of(group: &dyn View, name: &str) -> Result<Quota, ViewError> {
     })
 }
 
-impl Step<'_> {
+impl Execution<'_> {
     pub fn set_quota(&mut self, partition: &Partition, record: Record) -> Result<(), CallError> {
         if let Some(problem) = partition.refusal(self.view)? {
             return Err(CallError::Refused(*problem));

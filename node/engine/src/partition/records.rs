@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flower_api::{features::FeatureLevel, plain};
 use serde::{Deserialize, Serialize};
 
-use super::{canary, catalog::List, command::Step, owner_of, quota, restore};
+use super::{canary, catalog::List, command::Execution, owner_of, quota, restore};
 use crate::{
     Direction, Space, View, ViewError, Write,
     data::{
@@ -196,7 +196,7 @@ pub(super) fn row_feature_level(key: &[u8], value: &[u8]) -> FeatureLevel {
     }
 }
 
-impl Step<'_> {
+impl Execution<'_> {
     pub fn receive(&mut self, partition: &Partition, batch: &Records) -> Result<(), ViewError> {
         for (hash, bundle) in &batch.bundles {
             layout::share(self.view, hash, bundle, &mut self.patch)?;

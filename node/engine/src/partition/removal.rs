@@ -7,7 +7,7 @@ use flower_api::{GroupId, partitions::code, wire::Problem};
 
 use super::{
     catalog::{self, List, Reservation, State, Tenancy},
-    command::Step,
+    command::Execution,
     lifecycle::busy,
 };
 use crate::{CallError, Space, View, ViewError, data::partition::Partition};
@@ -61,7 +61,7 @@ pub fn closed() -> Problem {
     Problem::new(409, code::GROUP_CLOSED, "Group closed", detail)
 }
 
-impl Step<'_> {
+impl Execution<'_> {
     pub fn set_closed(&mut self, closed: bool) -> Result<(), ViewError> {
         match (is_closed(self.view)?, closed) {
             (false, true) => self.patch.put(Space::Meta, CLOSED, catalog::encode(&())),

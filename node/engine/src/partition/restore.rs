@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     catalog::State,
-    command::{Step, conflict},
+    command::{Execution, conflict},
     flag::Flag,
     lifecycle::busy,
 };
@@ -27,6 +27,9 @@ pub use overdue::{OverdueJob, overdue_jobs};
 pub use rollbacks::Rollbacks;
 pub use swap::Batch;
 pub(super) use swap::spare_feature_level;
+
+#[doc(hidden)]
+pub use PastRestore as Past;
 
 /// The key of the [`Record`] in a partition's metadata.
 pub(super) const KEY: &[u8] = crate::data::key::meta::RESTORE;
@@ -64,7 +67,7 @@ pub enum Change {
 #[serde(rename_all = "camelCase", default)]
 pub struct Record {
     /// The restores that have run, oldest first.
-    pub history: Vec<Past>,
+    pub history: Vec<PastRestore>,
     /// The ids of the cancelled restores, oldest first.
     cancelled: Vec<String>,
     /// The copy for a restore that has not run yet.
@@ -78,7 +81,7 @@ pub struct Record {
 
 /// A restore that has run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Past {
+pub struct PastRestore {
     /// Its id.
     pub id: String,
     /// The text of [`Change::Begin`].
@@ -129,7 +132,7 @@ impl Record {
     }
 
     /// The restore with this id, if it has run.
-    pub fn past(&self, id: &str) -> Option<&Past> {
+    pub fn past(&self, id: &str) -> Option<&PastRestore> {
         self.history.iter().find(|past| past.id == id)
     }
 
@@ -171,7 +174,7 @@ pub fn unknown(partition: &Partition, id: Option<&str>) -> Problem {
     Problem::new(404, code::UNKNOWN_RESTORE, "No such restore", detail)
 }
 
-impl Step<'_> {
+impl Execution<'_> {
     pub fn restore(
         &mut self,
         partition: &Partition,
@@ -211,7 +214,7 @@ impl Step<'_> {
             (_, None) => self.prepare(&mut record, partition, id, change)?,
         };
         if swaps {
-            record.note_exchange(self.drawn.revision);
+            record.note_exchange(self.assigned.revision);
         }
         if record != old {
             self.save(partition, &record);
@@ -239,7 +242,7 @@ impl Step<'_> {
                 sealed: false,
                 bytes: 0,
                 warnings: Vec::new(),
-                slot: self.drawn.revision.0,
+                slot: self.assigned.revision.0,
                 batches: 0,
                 revision: None,
             });
@@ -261,7 +264,7 @@ impl Step<'_> {
                 spare.warnings.clone_from(warnings);
             }
             Change::Swap if spare.sealed => {
-                let past = Past {
+                let past = PastRestore {
                     id: id.to_owned(),
                     source: spare.source.clone(),
                     undone: false,

@@ -10,13 +10,13 @@ use flower_api::{ClusterId, Revision, partitions::GroupAddresses};
 use super::{
     catalog::{self, Config, List, Tenancy},
     catch_up::CatchUp,
-    command::{Step, conflict},
+    command::{Execution, conflict},
     flag::Flag,
 };
 use crate::{
     CallError, DeployError, Deployment, Direction, Patch, PatchBuilder, Space, View, ViewError,
     data::{key::meta, partition::Partition},
-    deploy::{self, FailedBuild, layout},
+    deploy::{self, FailedBackfill, layout},
 };
 
 /// Bundle bytes that one step may parse. Mutations wait while it runs.
@@ -52,8 +52,11 @@ pub fn bundles_in_use(
     for partition in partitions {
         let view = partition.within(group);
         let active = deploy::active(&view)?.map(|(hash, ..)| hash);
-        let pending = deploy::pending(&view)?.filter(|build| build.stage.is_none());
-        for hash in active.into_iter().chain(pending.map(|build| build.hash)) {
+        let pending = deploy::pending(&view)?.filter(|backfill| backfill.stage.is_none());
+        for hash in active
+            .into_iter()
+            .chain(pending.map(|backfill| backfill.hash))
+        {
             bundles.entry(hash).or_insert_with(|| partition.clone());
         }
     }
@@ -63,8 +66,10 @@ pub fn bundles_in_use(
 /// The bundle that partitions should stage. They keep it while `_` is activating it.
 fn staged(view: &dyn View, config: &Config) -> Result<Option<String>, ViewError> {
     Ok(deploy::pending(view)?
-        .filter(|build| build.stage.is_some() || config.staged.as_ref() == Some(&build.hash))
-        .map(|build| build.hash))
+        .filter(|backfill| {
+            backfill.stage.is_some() || config.staged.as_ref() == Some(&backfill.hash)
+        })
+        .map(|backfill| backfill.hash))
 }
 
 /// The records of the cluster's bundles, for [`Command::Configure`](super::Command::Configure).
@@ -90,7 +95,7 @@ pub(super) fn record_failure(
     revision: Revision,
     why: String,
 ) {
-    let failed = FailedBuild {
+    let failed = FailedBackfill {
         hash: hash.to_owned(),
         since: revision,
         revision,
@@ -100,7 +105,7 @@ pub(super) fn record_failure(
     patch.put(Space::Meta, meta::BUILD_FAILED, json);
 }
 
-impl Step<'_> {
+impl Execution<'_> {
     pub fn config(&self) -> Result<Config, ViewError> {
         Ok(catalog::config(self.view)?.unwrap_or_default())
     }
@@ -124,7 +129,7 @@ impl Step<'_> {
     /// Stores `config` with the bundle of `_` as the next version, if anything has changed.
     pub fn roll_out(&mut self, mut config: Config, again: bool) -> Result<(), ViewError> {
         // The clock keeps versions increasing after a recovery that lost entries.
-        let version = (config.version + 1).max(self.drawn.now_ms);
+        let version = (config.version + 1).max(self.assigned.now_ms);
         let mut bundles = Vec::new();
         if let Some((hash, ..)) = deploy::active(self.view)?
             && (again || is_outdated(self.view, &config)?)
@@ -278,7 +283,7 @@ impl Step<'_> {
             view: &view,
             active: &active,
             target,
-            revision: self.drawn.revision,
+            revision: self.assigned.revision,
         };
         let patch = catch_up.advance()?.seal();
         self.add(partition, &patch).map(|()| true)
@@ -290,7 +295,7 @@ impl Step<'_> {
         target: &Deployment,
         staged: Option<&Deployment>,
     ) -> Result<(), ViewError> {
-        let (view, revision) = (partition.within(self.view), self.drawn.revision);
+        let (view, revision) = (partition.within(self.view), self.assigned.revision);
         // The end of an import marks the partition as outdated again.
         if view.get(Space::Meta, meta::IMPORTING)?.is_some() {
             return Ok(());

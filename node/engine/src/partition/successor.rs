@@ -8,7 +8,7 @@ use flower_api::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{catalog, command::Step};
+use super::{catalog, command::Execution};
 use crate::{Space, View, ViewError};
 
 /// The standby that takes the place of this group's cluster.
@@ -53,7 +53,7 @@ impl Successor {
     }
 }
 
-impl Step<'_> {
+impl Execution<'_> {
     pub fn set_successor(&mut self, successor: Option<&Successor>) {
         match successor {
             Some(one) => self

@@ -13,7 +13,7 @@ use crate::{
     Direction, PatchBuilder, Space, View,
     admin::export,
     data::view::MemoryView,
-    limits::Drawn,
+    limits::CommandStamp,
     txn::receipt::{self, Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
 };
 
@@ -109,13 +109,13 @@ pub(super) fn run(group: &mut MemoryView, command: &Command) -> bool {
 }
 
 pub(super) fn run_at(group: &mut MemoryView, command: &Command, revision: u64) -> bool {
-    let drawn = Drawn {
+    let assigned = CommandStamp {
         revision: Revision(revision),
         now_ms: 9,
         wall_ms: 9,
         seed: 0,
     };
-    execute(group, command, drawn)
+    execute(group, command, assigned)
         .map(|patch| group.apply(&patch.seal()))
         .is_ok()
 }

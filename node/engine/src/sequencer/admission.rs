@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flower_api::Revision;
 
 use super::{
-    Command, Drawn, Effect, JobId, Now, Refusal, Sequencer, Ticket,
+    Command, CommandStamp, Effect, JobId, Now, Refusal, Sequencer, Ticket,
     batch::{Batch, mix, overloaded, timed_out},
     preparing::is_mutation,
 };
@@ -15,7 +15,7 @@ impl Sequencer {
     pub(super) fn arrived(
         &mut self,
         ticket: Ticket,
-        work: Command,
+        command: Command,
         deadline_ms: u64,
         now: Now,
         out: &mut Vec<Effect>,
@@ -29,8 +29,8 @@ impl Sequencer {
             out.push(refuse(Refusal::Problem(Box::new(timed_out(false)))));
             return;
         }
-        let key = work.key();
-        if let (Some((key, fingerprint)), Command::Mutate(call)) = (&key, &work)
+        let key = command.key();
+        if let (Some((key, fingerprint)), Command::Mutate(call)) = (&key, &command)
             && let Some((job, theirs)) = self.keys.get(key)
         {
             if theirs != fingerprint {
@@ -47,7 +47,7 @@ impl Sequencer {
         }
         // Only clients are limited, so that administration works under overload.
         if key.is_some()
-            && let Some(queued) = self.queue.exhausted(&work, self.settings.queue)
+            && let Some(queued) = self.queue.exhausted(&command, self.settings.queue)
         {
             out.push(refuse(Refusal::Problem(Box::new(overloaded(queued)))));
             return;
@@ -58,7 +58,7 @@ impl Sequencer {
             self.keys.insert(key, (job, fingerprint));
         }
         self.waiting.join(job, ticket, deadline_ms);
-        self.queue.push(job, Arc::new(work));
+        self.queue.push(job, Arc::new(command));
     }
 
     pub(super) fn admit(&mut self, now: Now, out: &mut Vec<Effect>) {
@@ -67,50 +67,50 @@ impl Sequencer {
         if self.filling.len() > 1 || self.filling.iter().any(full) {
             return;
         }
-        while let Some((job, work, drawn)) = self.next_command(now) {
+        while let Some((job, command, assigned)) = self.next_command(now) {
             let overlay = self.overlay();
-            self.preparing.begin(job, work.clone(), drawn);
+            self.preparing.begin(job, command.clone(), assigned);
             out.push(Effect::Prepare {
                 job,
-                work,
-                drawn,
+                work: command,
+                drawn: assigned,
                 overlay,
             });
         }
     }
 
     /// Takes the next command that may start, and assigns its revision, timestamp and seed.
-    fn next_command(&mut self, now: Now) -> Option<(JobId, Arc<Command>, Drawn)> {
+    fn next_command(&mut self, now: Now) -> Option<(JobId, Arc<Command>, CommandStamp)> {
         let leading = self.leading.as_mut()?;
         let trim = leading.trim_at_ms <= now.mono_ms;
         let alone = trim || self.queue.front().is_some_and(|w| !is_mutation(w));
         if !self.preparing.has_room() || (alone && !self.preparing.is_empty()) {
             return None;
         }
-        let (job, work) = if trim {
+        let (job, command) = if trim {
             leading.trim_at_ms = u64::MAX;
-            let work = Command::Trim {
+            let command = Command::Trim {
                 cutoff_ms: now.wall_ms,
                 limit: self.settings.trim_limit,
             };
             self.last_number += 1;
-            (JobId(self.last_number), Arc::new(work))
+            (JobId(self.last_number), Arc::new(command))
         } else {
             self.queue.pop()?
         };
-        let floor = work.floor();
-        let stamp_ms = match work.resets_clock() {
+        let floor = command.floor();
+        let stamp_ms = match command.resets_clock() {
             true => now.wall_ms,
             false => now.wall_ms.max(leading.stamp_ms).max(floor.stamp_ms),
         };
         leading.stamp_ms = stamp_ms;
         leading.revision = Revision(leading.revision.max(floor.revision).0 + 1);
-        let drawn = Drawn {
+        let assigned = CommandStamp {
             revision: leading.revision,
             now_ms: stamp_ms,
             wall_ms: now.wall_ms,
             seed: mix(leading.seed, leading.revision.0),
         };
-        Some((job, work, drawn))
+        Some((job, command, assigned))
     }
 }

@@ -16,7 +16,7 @@ use crate::data::{
 
 /// The response that a caller gets once the batch is applied.
 #[derive(Debug)]
-pub(super) enum Verdict {
+pub(super) enum PendingResponse {
     Reply(Reply),
     /// The result of a command without writes. A quorum must confirm the leader of this term.
     Unconfirmed(u64, Result<Reply, Box<Problem>>),
@@ -35,7 +35,7 @@ pub(super) struct Batch {
     pub(super) bytes: u64,
     pub(super) revision: Revision,
     pub(super) stamp_ms: u64,
-    pub(super) verdicts: Vec<(JobId, Verdict)>,
+    pub(super) verdicts: Vec<(JobId, PendingResponse)>,
 }
 
 /// A batch that is being replicated.
@@ -69,7 +69,7 @@ impl Batch {
     }
 }
 
-impl Verdict {
+impl PendingResponse {
     /// This verdict for a batch that has not been proposed yet.
     pub(super) fn in_open_batch(self) -> Self {
         match self {

@@ -1,8 +1,8 @@
 //! Batching: validates evaluated commands, collects them in batches and proposes those.
 
 use super::{
-    BatchId, Command, Drawn, Effect, Now, Prepared, Reply, Sequencer,
-    batch::{Batch, Proposed, Verdict},
+    BatchId, Command, CommandStamp, Effect, Now, Prepared, Reply, Sequencer,
+    batch::{Batch, PendingResponse, Proposed},
     preparing::{Next, Preparing},
 };
 use crate::data::{entry::EntryKind, view::Layers};
@@ -12,13 +12,13 @@ impl Sequencer {
     pub(super) fn validate(&mut self, now: Now, out: &mut Vec<Effect>) {
         while let Some(next) = self.preparing.next() {
             match next {
-                Next::Valid(work, outcome) => self.add_to_batch(work, outcome, now, out),
-                Next::Conflict(job, work, drawn) => {
+                Next::Valid(command, outcome) => self.add_to_batch(command, outcome, now, out),
+                Next::Conflict(job, command, assigned) => {
                     let overlay = self.overlay();
                     out.push(Effect::Prepare {
                         job,
-                        work,
-                        drawn,
+                        work: command,
+                        drawn: assigned,
                         overlay,
                     });
                 }
@@ -69,21 +69,26 @@ impl Sequencer {
         out: &mut Vec<Effect>,
     ) {
         let Preparing {
-            job, work, drawn, ..
+            job,
+            command,
+            assigned,
+            ..
         } = *prepared;
-        if let Command::Trim { .. } = &*work {
-            self.plan_trim(&outcome, drawn, now);
+        if let Command::Trim { .. } = &*command {
+            self.plan_trim(&outcome, assigned, now);
         }
         // Results that are too large for a receipt use memory until the batch is applied, so they
         // count towards its size.
         let result_bytes = outcome.unstored_bytes();
         let term = self.term().unwrap_or(0);
         let (patch, verdict) = match outcome {
-            Prepared::Commit { patch, reply } => (Some(patch), Verdict::Reply(reply)),
+            Prepared::Commit { patch, reply } => (Some(patch), PendingResponse::Reply(reply)),
             // A stored receipt is valid regardless of who the leader is.
-            Prepared::Answer(reply @ Reply::Mutated { .. }) => (None, Verdict::Reply(reply)),
-            Prepared::Answer(reply) => (None, Verdict::Unconfirmed(term, Ok(reply))),
-            Prepared::Refuse(problem) => (None, Verdict::Unconfirmed(term, Err(problem))),
+            Prepared::Answer(reply @ Reply::Mutated { .. }) => {
+                (None, PendingResponse::Reply(reply))
+            }
+            Prepared::Answer(reply) => (None, PendingResponse::Unconfirmed(term, Ok(reply))),
+            Prepared::Refuse(problem) => (None, PendingResponse::Unconfirmed(term, Err(problem))),
         };
         let Some(patch) = patch.filter(|p| !p.is_empty()) else {
             // It read unapplied patches, so its response waits for the last of them.
@@ -95,7 +100,7 @@ impl Sequencer {
             return;
         };
         self.preparing.record_patch(patch.clone());
-        let kind = work.kind();
+        let kind = command.kind();
         let full = self.settings.batch_bytes;
         let fits = |b: &Batch| {
             b.kind == EntryKind::Mutations && kind == EntryKind::Mutations && b.bytes < full
@@ -107,8 +112,8 @@ impl Sequencer {
                 layers: Layers::default(),
                 opened_ms: now.mono_ms,
                 bytes: 0,
-                revision: drawn.revision,
-                stamp_ms: drawn.now_ms,
+                revision: assigned.revision,
+                stamp_ms: assigned.now_ms,
                 verdicts: Vec::new(),
             });
         }
@@ -116,15 +121,15 @@ impl Sequencer {
             batch.bytes += patch.size() + result_bytes;
             batch.layers.push(patch.clone());
             batch.patches.push(patch);
-            batch.revision = drawn.revision;
-            batch.stamp_ms = drawn.now_ms;
+            batch.revision = assigned.revision;
+            batch.stamp_ms = assigned.now_ms;
             batch.verdicts.push((job, verdict));
         }
     }
 
     /// Schedules the next trim for when the oldest remaining receipt expires, clamped to
     /// `trim_every_ms`. If this trim hit its limit, that time has already passed.
-    fn plan_trim(&mut self, outcome: &Prepared, drawn: Drawn, now: Now) {
+    fn plan_trim(&mut self, outcome: &Prepared, assigned: CommandStamp, now: Now) {
         let (least, most) = self.settings.trim_every_ms;
         let reply = match outcome {
             Prepared::Commit { reply, .. } | Prepared::Answer(reply) => Some(reply),
@@ -134,7 +139,7 @@ impl Sequencer {
             Some(Reply::Trimmed {
                 next_due_ms: Some(due),
                 ..
-            }) => due.saturating_sub(drawn.wall_ms),
+            }) => due.saturating_sub(assigned.wall_ms),
             _ => most,
         };
         if let Some(leading) = &mut self.leading {

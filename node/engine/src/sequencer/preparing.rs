@@ -10,7 +10,7 @@ use std::{collections::VecDeque, sync::Arc};
 use super::{Command, JobId, Prepared};
 use crate::{
     data::{reads::ReadSet, view::Patch},
-    limits::Drawn,
+    limits::CommandStamp,
 };
 
 /// Commands validated without a conflict before one more is evaluated concurrently.
@@ -22,8 +22,8 @@ const MAX_GROWTH_INTERVAL: usize = 1_024;
 #[derive(Debug)]
 pub(super) struct Preparing {
     pub(super) job: JobId,
-    pub(super) work: Arc<Command>,
-    pub(super) drawn: Drawn,
+    pub(super) command: Arc<Command>,
+    pub(super) assigned: CommandStamp,
     /// The number of validated patches that its evaluation can see.
     seen: u64,
     ended: Option<(Prepared, Option<Arc<ReadSet>>)>,
@@ -35,7 +35,7 @@ pub(super) enum Next {
     /// Its reads are still valid.
     Valid(Box<Preparing>, Prepared),
     /// Its reads were overwritten, so it must be evaluated again.
-    Conflict(JobId, Arc<Command>, Drawn),
+    Conflict(JobId, Arc<Command>, CommandStamp),
 }
 
 /// The commands between admission and validation.
@@ -88,15 +88,15 @@ impl Preparations {
 
     /// Whether another mutation may start. Commands other than mutations run alone.
     pub(super) fn has_room(&self) -> bool {
-        let alone = self.all.front().is_some_and(|p| !is_mutation(&p.work));
+        let alone = self.all.front().is_some_and(|p| !is_mutation(&p.command));
         !alone && self.all.len() < self.width
     }
 
-    pub(super) fn begin(&mut self, job: JobId, work: Arc<Command>, drawn: Drawn) {
+    pub(super) fn begin(&mut self, job: JobId, command: Arc<Command>, assigned: CommandStamp) {
         self.all.push_back(Preparing {
             job,
-            work,
-            drawn,
+            command,
+            assigned,
             seen: self.validated,
             ended: None,
         });
@@ -132,7 +132,11 @@ impl Preparations {
             let front = self.all.front_mut()?;
             front.ended = None;
             front.seen = validated;
-            return Some(Next::Conflict(front.job, front.work.clone(), front.drawn));
+            return Some(Next::Conflict(
+                front.job,
+                front.command.clone(),
+                front.assigned,
+            ));
         }
         self.conflict_free += 1;
         if self.width > 1 && self.all.len() > 1 {
@@ -183,6 +187,6 @@ impl Preparations {
 }
 
 /// Whether a command may be evaluated concurrently with others.
-pub(super) fn is_mutation(work: &Command) -> bool {
-    work.kind() == crate::EntryKind::Mutations
+pub(super) fn is_mutation(command: &Command) -> bool {
+    command.kind() == crate::EntryKind::Mutations
 }

@@ -4,7 +4,7 @@ use std::mem;
 
 use super::{
     BatchFailure, BatchId, Effect, JobId, Now, Refusal, Sequencer,
-    batch::{Batch, Verdict, timed_out},
+    batch::{Batch, PendingResponse, timed_out},
 };
 
 impl Sequencer {
@@ -60,21 +60,21 @@ impl Sequencer {
         }
     }
 
-    pub(super) fn respond(&mut self, job: JobId, verdict: Verdict, out: &mut Vec<Effect>) {
+    pub(super) fn respond(&mut self, job: JobId, verdict: PendingResponse, out: &mut Vec<Effect>) {
         self.forget_key(job);
         for (i, ticket) in self.waiting.take(job).into_iter().enumerate() {
             out.push(match verdict.clone_for(i) {
-                Verdict::Reply(reply) | Verdict::Ordered(Ok(reply)) => {
+                PendingResponse::Reply(reply) | PendingResponse::Ordered(Ok(reply)) => {
                     Effect::Reply { ticket, reply }
                 }
-                Verdict::Ordered(Err(problem)) => Effect::Refuse {
+                PendingResponse::Ordered(Err(problem)) => Effect::Refuse {
                     ticket,
                     refusal: Refusal::Problem(problem),
                 },
-                Verdict::Unconfirmed(term, judged) => Effect::Confirm {
+                PendingResponse::Unconfirmed(term, result) => Effect::Confirm {
                     ticket,
                     term,
-                    judged,
+                    judged: result,
                 },
             });
         }
@@ -102,7 +102,7 @@ impl Sequencer {
     fn refuse_batch(&mut self, batch: Batch, refusal: &Refusal, out: &mut Vec<Effect>) {
         for (job, verdict) in batch.verdicts {
             // A command without writes had no effect, whatever happened to the batch.
-            let read_only = !matches!(verdict, Verdict::Reply(_));
+            let read_only = !matches!(verdict, PendingResponse::Reply(_));
             let refusal = if read_only {
                 &Refusal::NotLeading
             } else {

@@ -20,9 +20,9 @@ use crate::{
         reads::ReadSet,
         view::Patch,
     },
-    deploy::{Hopeless, PageEnd},
+    deploy::{BackfillAbort, BatchEnd},
     jobs::{self, Due},
-    limits::Drawn,
+    limits::CommandStamp,
     partition::{self, Floor},
     txn::receipt::{Fingerprint, IdempotencyKey, Receipt, Scope},
 };
@@ -128,7 +128,7 @@ pub enum Command {
         /// The most rows to process.
         rows: u64,
         /// Fail this backfill instead, if it is still the current one.
-        hopeless: Option<Hopeless>,
+        hopeless: Option<BackfillAbort>,
     },
     /// Run a command in a named partition. Mutations name their partition themselves.
     In(Partition, Box<Command>),
@@ -288,7 +288,7 @@ pub enum Reply {
         building: bool,
     },
     /// The result of a backfill batch; `None` if no backfill is in progress.
-    Built(Option<PageEnd>),
+    Built(Option<BatchEnd>),
     /// A timer fired, or jobs were changed.
     Jobs(Changed),
     /// The group's metadata was changed.
@@ -419,7 +419,7 @@ pub enum Effect {
         /// The command.
         work: Arc<Command>,
         /// Its revision, time and seed.
-        drawn: Drawn,
+        drawn: CommandStamp,
         /// Patches that are not applied yet, oldest first.
         overlay: Vec<Arc<Patch>>,
     },

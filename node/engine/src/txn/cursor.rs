@@ -46,7 +46,7 @@ pub(crate) const BAD_CURSOR: &str =
 
 /// A handler's range request.
 #[derive(Debug, Clone)]
-pub(crate) struct Wanted<'a> {
+pub(crate) struct RangeRequest<'a> {
     pub table: &'a str,
     /// Empty for the table itself.
     pub index: &'a str,
@@ -153,7 +153,7 @@ fn refs(bound: &Bound<Vec<u8>>) -> Bound<&[u8]> {
 
 impl Transaction {
     /// Opens a cursor and returns its number. The cursor does not see later writes.
-    pub fn open(&mut self, wanted: &Wanted) -> Result<usize> {
+    pub fn open(&mut self, wanted: &RangeRequest) -> Result<usize> {
         let mut cursor = self.cursor(wanted)?;
         if self.writable && !self.graph.evaluating() {
             cursor.version = self.versions.open();
@@ -163,7 +163,7 @@ impl Transaction {
     }
 
     /// The first row of a range as JSON; empty if there is none.
-    pub fn first(&mut self, wanted: &Wanted) -> Result<String> {
+    pub fn first(&mut self, wanted: &RangeRequest) -> Result<String> {
         let mut cursor = self.cursor(wanted)?;
         let mut found = None;
         self.walk(
@@ -179,7 +179,7 @@ impl Transaction {
         })
     }
 
-    fn cursor(&mut self, wanted: &Wanted) -> Result<Cursor> {
+    fn cursor(&mut self, wanted: &RangeRequest) -> Result<Cursor> {
         self.cost.ranges += 1;
         if self.cost.ranges > self.limits.ranges {
             let over = problem::budget(&self.limits, "ranges", self.limits.ranges, setting::RANGES);
@@ -229,7 +229,7 @@ impl Transaction {
     fn source(
         &self,
         deployment: &Deployment,
-        wanted: &Wanted,
+        wanted: &RangeRequest,
         ops: &Map<String, Value>,
     ) -> Result<(Source, Vec<u8>, KeyRange)> {
         let fail = |why: String| match wanted.index {
@@ -525,7 +525,7 @@ impl Transaction {
     /// The maintained count and sum of `field`, if the range is a whole prefix of an index that has them.
     fn totals(
         &mut self,
-        wanted: &Wanted,
+        wanted: &RangeRequest,
         cursor: &Cursor,
         field: Option<&str>,
     ) -> Result<Option<(u64, f64)>> {
@@ -570,7 +570,7 @@ impl Transaction {
     }
 
     /// The number of rows in a range. Without maintained totals, every entry is read and charged.
-    pub fn count(&mut self, wanted: &Wanted) -> Result<u64> {
+    pub fn count(&mut self, wanted: &RangeRequest) -> Result<u64> {
         let mut cursor = self.cursor(wanted)?;
         if wanted.limit.is_none()
             && let Some((count, _)) = self.totals(wanted, &cursor, None)?
@@ -590,7 +590,7 @@ impl Transaction {
     }
 
     /// The sum of a numeric field over a range. Missing values count as zero.
-    pub fn sum(&mut self, wanted: &Wanted, field: &str) -> Result<f64> {
+    pub fn sum(&mut self, wanted: &RangeRequest, field: &str) -> Result<f64> {
         let ty = match self.deployment.manifest.derived.get(wanted.table) {
             Some(derived) => {
                 let fields = derived.key.iter().find(|(f, _)| f == field);
@@ -626,7 +626,7 @@ impl Transaction {
     }
 
     /// A cursor between the client's cursors, of which an empty one is absent.
-    fn paging_cursor(&mut self, wanted: &Wanted, after: &str, end: &str) -> Result<Cursor> {
+    fn paging_cursor(&mut self, wanted: &RangeRequest, after: &str, end: &str) -> Result<Cursor> {
         let mut cursor = self.cursor(wanted)?;
         let bound = |text: &str, kind: fn(Vec<u8>) -> Bound<Vec<u8>>| match text {
             "" => Ok(Bound::Unbounded),
@@ -643,7 +643,7 @@ impl Transaction {
     }
 
     /// A page of rows and the cursor of the next page, if there is one.
-    pub fn page(&mut self, wanted: &Wanted, after: &str, size: u64) -> Result<String> {
+    pub fn page(&mut self, wanted: &RangeRequest, after: &str, size: u64) -> Result<String> {
         let mut cursor = self.paging_cursor(wanted, after, "")?;
         cursor.remaining = Some(size);
         let mut rows = Vec::new();
@@ -669,7 +669,7 @@ impl Transaction {
     }
 
     /// The rows after the cursor `after`, up to and including the position of `end`, as a JSON list.
-    pub fn between(&mut self, wanted: &Wanted, after: &str, end: &str) -> Result<String> {
+    pub fn between(&mut self, wanted: &RangeRequest, after: &str, end: &str) -> Result<String> {
         let mut cursor = self.paging_cursor(wanted, after, end)?;
         let mut rows = Vec::new();
         loop {

@@ -19,6 +19,6 @@ pub(crate) mod values;
 pub(crate) use backfill::Building;
 pub use backfill::{PAGE_ROWS, Roots};
 pub(crate) use backfill_writes::BackfillWrites;
-pub(crate) use evaluate::{Ended, Step};
+pub(crate) use evaluate::{FunctionResult, HostAction};
 pub(crate) use graph::Graph;
 pub(crate) use values::row_of_entry;

@@ -27,8 +27,11 @@ use crate::{
     error::ViewError,
 };
 
-pub use early::judge_retention;
+pub use early::check_retention;
 pub use fields::{changed_fields, record_with_fields};
+
+#[doc(hidden)]
+pub use self::{ReceiptCheck as Judged, check as judge, check_retention as judge_retention};
 
 /// Format of receipts on disk; the byte after the revision.
 const FORMAT: u8 = 1;
@@ -330,7 +333,7 @@ pub fn find(
 
 /// How to handle a call, given the receipts of all calls ordered before it.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Judged {
+pub enum ReceiptCheck {
     /// Run it.
     New,
     /// Return the stored outcome.
@@ -344,23 +347,23 @@ pub enum Judged {
 ///
 /// # Errors
 /// When the state cannot be read.
-pub fn judge(
+pub fn check(
     view: &dyn View,
     scope: &Scope,
     key: &IdempotencyKey,
     fingerprint: Fingerprint,
     now_ms: u64,
     retention_ms: u64,
-) -> Result<Judged, ViewError> {
+) -> Result<ReceiptCheck, ViewError> {
     if let Some(receipt) = find(view, scope, key)? {
         return Ok(if receipt.fingerprint == fingerprint {
-            Judged::Replay(receipt)
+            ReceiptCheck::Replay(receipt)
         } else {
-            Judged::Refuse(Box::new(key_reused(key, &receipt.mutation)))
+            ReceiptCheck::Refuse(Box::new(key_reused(key, &receipt.mutation)))
         });
     }
     let Some(time) = key.time_ms() else {
-        return Ok(Judged::New);
+        return Ok(ReceiptCheck::New);
     };
     let trimmed = trimmed_ms(view)?;
     let expired = time < now_ms.saturating_sub(retention_ms)
@@ -368,9 +371,9 @@ pub fn judge(
     Ok(if expired {
         let period = format!("the receipt retention period ({} s)", retention_ms / 1_000);
         let problem = key_expired(key, now_ms, &period);
-        Judged::Refuse(Box::new(problem.setting("FLOWER_RECEIPT_RETENTION_MS")))
+        ReceiptCheck::Refuse(Box::new(problem.setting("FLOWER_RECEIPT_RETENTION_MS")))
     } else {
-        Judged::New
+        ReceiptCheck::New
     })
 }
 

@@ -55,7 +55,7 @@ const MAX_TEXT_BYTES: usize = 1_024;
 const TAIL_BYTES: usize = 9 + codec::ID_CHARS;
 
 /// A handler's request for a page of results.
-pub(crate) struct Request<'a> {
+pub(crate) struct SearchRequest<'a> {
     pub table: &'a str,
     pub index: &'a str,
     pub text: &'a str,
@@ -106,7 +106,7 @@ fn scores_of(postings: &[Posting]) -> Scores {
 }
 
 impl<'a> Query<'a> {
-    fn new(deployment: &'a Deployment, request: &Request<'a>) -> Result<Self> {
+    fn new(deployment: &'a Deployment, request: &SearchRequest<'a>) -> Result<Self> {
         let wrong =
             |why| DbError::Wrong(format!("{}.{}.search: {why}", request.table, request.index));
         let table = declared(deployment, request.table)?;
@@ -215,7 +215,7 @@ fn driver(words: &[Word], scores: &[Scores]) -> usize {
 
 impl Transaction {
     /// A page of matching rows, best first, and the cursor of the next page if there may be one.
-    pub fn search(&mut self, request: &Request) -> Result<String> {
+    pub fn search(&mut self, request: &SearchRequest) -> Result<String> {
         if self.graph.evaluating() {
             return Err(DbError::Wrong("a derived value cannot search".into()));
         }
@@ -236,7 +236,7 @@ impl Transaction {
     fn fill_page(
         &mut self,
         query: &Query,
-        request: &Request,
+        request: &SearchRequest,
         rows: &mut Vec<String>,
     ) -> Result<Option<Position>> {
         let from = Position::decode(request.cursor, query)?;

@@ -28,14 +28,14 @@ pub(crate) const NOW: Version = Version::MAX;
 type Written<T> = Option<Option<T>>;
 
 /// A key's earlier states in ascending order, each with the last version that sees it.
-type Past = Vec<(Version, Written<Bytes>)>;
+type KeyHistory = Vec<(Version, Written<Bytes>)>;
 
 /// The overwritten states that open loops can still read.
 #[derive(Debug, Default)]
 pub(crate) struct Versions {
     last: Version,
     open: BTreeSet<Version>,
-    past: BTreeMap<(Space, Bytes), Past>,
+    past: BTreeMap<(Space, Bytes), KeyHistory>,
     bytes: u64,
 }
 
@@ -156,14 +156,14 @@ impl Versions {
     }
 }
 
-fn size(key: &[u8], known: &Past) -> u64 {
+fn size(key: &[u8], known: &KeyHistory) -> u64 {
     let values = known.iter().map(|(_, written)| written.iter().flatten());
     let bytes = values.map(|value| key.len() + value.map(Bytes::len).sum::<usize>());
     bytes.sum::<usize>() as u64
 }
 
 /// Removes the states that no open version reads.
-fn prune(known: &mut Past, open: &BTreeSet<Version>) {
+fn prune(known: &mut KeyHistory, open: &BTreeSet<Version>) {
     let mut from = 0;
     known.retain(|(until, _)| {
         let needed = open.range(from + 1..=*until).next().is_some();

@@ -47,7 +47,7 @@ pub enum ResultType {
 
 /// The materialization mode, which determines the cells that are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kept {
+pub enum Materialization {
     Demand,
     Each,
     Always,
@@ -57,8 +57,8 @@ pub enum Kept {
 #[derive(Debug, Clone)]
 pub struct Derived {
     pub key: Key,
-    pub answer: ResultType,
-    pub kept: Kept,
+    pub result_type: ResultType,
+    pub kept: Materialization,
     pub indexed: bool,
     pub rejects: bool,
     /// Whether it has a version, which is then a hash of its function.
@@ -110,7 +110,7 @@ fn random_key(rng: &mut Rng, tables: usize) -> Key {
     }
 }
 
-const ANSWERS: [ResultType; 12] = [
+const RESULT_TYPES: [ResultType; 12] = [
     ResultType::Int,
     ResultType::Int,
     ResultType::Int,
@@ -128,16 +128,18 @@ const ANSWERS: [ResultType; 12] = [
 fn random_derived(rng: &mut Rng, tables: usize) -> Derived {
     let key = random_key(rng, tables);
     let kept = match (rng.below(10), key) {
-        (0..=4, Key::Row(_)) => Kept::Each,
-        (0..=6, _) => Kept::Demand,
-        _ => Kept::Always,
+        (0..=4, Key::Row(_)) => Materialization::Each,
+        (0..=6, _) => Materialization::Demand,
+        _ => Materialization::Always,
     };
-    let answer = rng.pick(&ANSWERS);
+    let result_type = rng.pick(&RESULT_TYPES);
     Derived {
         key,
-        answer,
+        result_type,
         kept,
-        indexed: kept != Kept::Demand && answer != ResultType::Json && rng.chance(50),
+        indexed: kept != Materialization::Demand
+            && result_type != ResultType::Json
+            && rng.chance(50),
         rejects: rng.chance(8),
         versioned: false,
         body: Vec::new(),
@@ -148,7 +150,7 @@ fn random_derived(rng: &mut Rng, tables: usize) -> Derived {
 fn counted(at: usize) -> [Derived; 2] {
     let derived = |kept, statement| Derived {
         key: Key::Group,
-        answer: ResultType::Int,
+        result_type: ResultType::Int,
         kept,
         indexed: false,
         rejects: false,
@@ -157,10 +159,13 @@ fn counted(at: usize) -> [Derived; 2] {
     };
     [
         derived(
-            Kept::Demand,
+            Materialization::Demand,
             "acc += db.t0.i0.range({ g: key.g }).count();".into(),
         ),
-        derived(Kept::Always, format!("acc += get(D.d{at}, key);")),
+        derived(
+            Materialization::Always,
+            format!("acc += get(D.d{at}, key);"),
+        ),
     ]
 }
 
@@ -174,7 +179,7 @@ impl App {
             .collect();
         if let Some(last) = derived.last_mut() {
             last.key = Key::Row(rng.below(count));
-            last.kept = Kept::Each;
+            last.kept = Materialization::Each;
         }
         if rng.chance(45) {
             let at = derived.len() - 1;
@@ -215,10 +220,11 @@ impl App {
             let (key, kept, other) = (derived.key, derived.kept, random_derived(rng, tables));
             let kept = match (other.kept, key) {
                 _ if rng.chance(60) => kept,
-                (Kept::Each, Key::Row(_)) | (Kept::Always | Kept::Demand, _) => other.kept,
-                (Kept::Each, _) => Kept::Always,
+                (Materialization::Each, Key::Row(_))
+                | (Materialization::Always | Materialization::Demand, _) => other.kept,
+                (Materialization::Each, _) => Materialization::Always,
             };
-            let indexed = other.indexed && kept != Kept::Demand;
+            let indexed = other.indexed && kept != Materialization::Demand;
             *derived = Derived {
                 key,
                 kept,
@@ -230,8 +236,8 @@ impl App {
             let at = rng.below(app.derived.len());
             let derived = &mut app.derived[at];
             derived.key = random_key(rng, tables);
-            if derived.kept == Kept::Each && !matches!(derived.key, Key::Row(_)) {
-                derived.kept = Kept::Always;
+            if derived.kept == Materialization::Each && !matches!(derived.key, Key::Row(_)) {
+                derived.kept = Materialization::Always;
             }
             // Its readers still use the old key type.
             app.derived.iter_mut().for_each(|d| d.body.clear());
@@ -334,13 +340,13 @@ impl ResultType {
 
 impl Derived {
     fn write(&self, out: &mut String, at: usize) {
-        let (ty, last) = self.answer.text();
+        let (ty, last) = self.result_type.text();
         let mut options = Vec::new();
         match (self.kept, self.key) {
-            (Kept::Each, Key::Row(table)) => {
+            (Materialization::Each, Key::Row(table)) => {
                 options.push(format!("materialize: {{ each: \"t{table}\" }}"));
             }
-            (Kept::Always, _) => options.push("materialize: \"always\"".into()),
+            (Materialization::Always, _) => options.push("materialize: \"always\"".into()),
             _ => {}
         }
         if self.indexed {

@@ -9,11 +9,11 @@ use serde_json::Value;
 
 use super::{
     app::App,
-    reference::{Called, Reference},
+    database::{EngineOutcome, TestDb},
+    reference::{Reference, ReferenceOutcome},
     rng::Rng,
     steps::{self, Step},
     stored,
-    world::{Played, World},
 };
 
 /// Length of the revision prefix of a stored value.
@@ -46,7 +46,7 @@ pub struct Tally {
     pub rejections: u64,
     pub faults: u64,
     /// Calls evaluated against an older state whose result was still valid in the newer one.
-    pub certified: u64,
+    pub with_read_set: u64,
 }
 
 impl AddAssign for Tally {
@@ -60,7 +60,7 @@ impl AddAssign for Tally {
         self.emptied += more.emptied;
         self.rejections += more.rejections;
         self.faults += more.faults;
-        self.certified += more.certified;
+        self.with_read_set += more.with_read_set;
     }
 }
 
@@ -76,11 +76,11 @@ impl Tally {
             ("root over emptied values", self.emptied),
             ("rejection", self.rejections),
             ("fault after writes", self.faults),
-            ("certified", self.certified),
+            ("certified", self.with_read_set),
         ]
     }
 
-    fn count(&mut self, called: &Called) {
+    fn count(&mut self, called: &ReferenceOutcome) {
         let seen = called.seen;
         let refused = |code: &str| called.refusals.iter().any(|c| c == code);
         self.steps += 1;
@@ -91,7 +91,7 @@ impl Tally {
         self.emptied += u64::from(seen.emptied > 0);
         self.cycles += u64::from(refused("derived-cycle"));
         self.rejections += u64::from(refused("derived-rejected"));
-        self.faults += u64::from(called.answer.get("fault").is_some());
+        self.faults += u64::from(called.response.get("fault").is_some());
     }
 }
 
@@ -111,11 +111,11 @@ impl Case {
     /// Runs the case. The engine runs it twice, once with frequently replaced isolates, and the
     /// patches must be byte-identical. Each call is also evaluated against a recent earlier state:
     /// if nothing in its read set has been written since, the outcome must be the same.
-    pub fn play(&self) -> Result<Tally, String> {
+    pub fn execute(&self) -> Result<Tally, String> {
         let bundle = self.app.text();
         let reference = Reference::new(&bundle);
-        let mut reused = World::new(&bundle, self.planted, u32::MAX)?;
-        let mut fresh = World::new(&bundle, self.planted, 9)?;
+        let mut reused = TestDb::new(&bundle, self.planted, u32::MAX)?;
+        let mut fresh = TestDb::new(&bundle, self.planted, 9)?;
         let mut states: VecDeque<(Arc<MemoryView>, Patch)> = VecDeque::new();
         let mut tally = Tally::default();
         for step in &self.steps {
@@ -128,7 +128,7 @@ impl Case {
             let expected = reference.call(kind, name, &step.args(), now, revision);
             tally.count(&expected);
             let before = Arc::clone(&reused.view);
-            let found = reused.play(step).map_err(here)?;
+            let found = reused.execute(step).map_err(here)?;
             let early = match states.len() {
                 0 => None,
                 kept => {
@@ -142,12 +142,12 @@ impl Case {
                     holds.then_some(early)
                 }
             };
-            let again = fresh.play(step).map_err(here)?;
-            same_answer(&expected, &found).map_err(here)?;
+            let again = fresh.execute(step).map_err(here)?;
+            same_response(&expected, &found).map_err(here)?;
             same_played(&found, &again, "a fresh isolate").map_err(here)?;
             if let Some(early) = early {
                 same_played(&found, &early, "one prepared earlier and certified").map_err(here)?;
-                tally.certified += 1;
+                tally.with_read_set += 1;
             }
             if let Some(patch) = found.patch {
                 no_idle_write(&before, &patch).map_err(here)?;
@@ -181,14 +181,14 @@ fn no_idle_write(before: &MemoryView, patch: &Patch) -> Result<(), String> {
 }
 
 /// Checks that the stored state matches the reference and is internally consistent.
-pub fn same_state(app: &App, reference: &Reference, world: &World) -> Result<(), String> {
-    let (found, wrong) = stored::dump(app, &world.view, world.deployed);
+pub fn same_state(app: &App, reference: &Reference, db: &TestDb) -> Result<(), String> {
+    let (found, wrong) = stored::dump(app, &db.view, db.deployed);
     let mut expected = reference.dump();
     without_empty(&mut expected);
     if let Some(why) = difference("", &expected, &found) {
         return Err(why);
     }
-    match wrong.into_iter().chain(world.check()).next() {
+    match wrong.into_iter().chain(db.check()).next() {
         Some(first) => Err(first),
         None => Ok(()),
     }
@@ -203,8 +203,8 @@ fn without_empty(dump: &mut Value) {
     }
 }
 
-fn same_played(found: &Played, other: &Played, which: &str) -> Result<(), String> {
-    if let Some(why) = difference("", &found.answer, &other.answer) {
+fn same_played(found: &EngineOutcome, other: &EngineOutcome, which: &str) -> Result<(), String> {
+    if let Some(why) = difference("", &found.response, &other.response) {
         return Err(format!("{which} answers something else {why}"));
     }
     match found.patch == other.patch {
@@ -214,16 +214,16 @@ fn same_played(found: &Played, other: &Played, which: &str) -> Result<(), String
 }
 
 /// Checks that the engine and the reference give the same response.
-pub fn same_answer(expected: &Called, found: &Played) -> Result<(), String> {
-    let refused = expected.answer.get("refused").is_some();
-    let same = match found.answer.get("refused").and_then(Value::as_str) {
+pub fn same_response(expected: &ReferenceOutcome, found: &EngineOutcome) -> Result<(), String> {
+    let refused = expected.response.get("refused").is_some();
+    let same = match found.response.get("refused").and_then(Value::as_str) {
         // Several refusals may apply, and their order is unspecified.
         Some(code) => refused && expected.refusals.iter().any(|c| c == code),
-        None => expected.answer == found.answer,
+        None => expected.response == found.response,
     };
     match same {
         true => Ok(()),
-        false => Err(difference("", &expected.answer, &found.answer).unwrap_or_default()),
+        false => Err(difference("", &expected.response, &found.response).unwrap_or_default()),
     }
 }
 

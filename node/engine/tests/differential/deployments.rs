@@ -4,16 +4,16 @@
 
 use std::ops::AddAssign;
 
-use flower_engine::deploy::PageEnd;
+use flower_engine::deploy::BatchEnd;
 use serde_json::Value;
 
 use super::{
-    app::{App, Kept, Key},
-    case::{same_answer, same_state},
+    app::{App, Key, Materialization},
+    case::{same_response, same_state},
+    database::TestDb,
     reference::Reference,
     rng::Rng,
     steps::{self, Step},
-    world::World,
 };
 
 /// Number of calls before, during and after the backfill.
@@ -70,7 +70,7 @@ fn calls(rng: &mut Rng, app: &App, count: u64, from: u64) -> Vec<Step> {
 }
 
 /// Runs a call on the engine and the reference. Returns whether it wrote anything.
-fn both(reference: &Reference, world: &mut World, step: &Step) -> Result<bool, String> {
+fn both(reference: &Reference, db: &mut TestDb, step: &Step) -> Result<bool, String> {
     let (kind, name) = match step.query {
         true => ("query", "ask"),
         false => ("mutation", "step"),
@@ -78,9 +78,9 @@ fn both(reference: &Reference, world: &mut World, step: &Step) -> Result<bool, S
     let (now, revision) = (1_000 + step.revision, step.revision);
     let expected = reference.call(kind, name, &step.args(), now, revision);
     let here = |why: String| format!("at revision {revision}: {why}");
-    let found = world.play(step).map_err(here)?;
-    same_answer(&expected, &found).map_err(here)?;
-    match world.check().into_iter().next() {
+    let found = db.execute(step).map_err(here)?;
+    same_response(&expected, &found).map_err(here)?;
+    match db.check().into_iter().next() {
         Some(why) => Err(here(why)),
         None => Ok(found.patch.is_some()),
     }
@@ -92,7 +92,9 @@ fn roots(dump: &Value, app: &App, next: &App) -> Vec<Value> {
     let always = |app: &App, name: &str| {
         let at = name[1..].parse().ok();
         let derived = at.and_then(|at: usize| app.derived.get(at));
-        derived.filter(|d| d.kept == Kept::Always).map(|d| d.key)
+        derived
+            .filter(|d| d.kept == Materialization::Always)
+            .map(|d| d.key)
     };
     let fits = |a: Key, b: Key| a == b || matches!((a, b), (Key::Row(_), Key::Row(_)));
     let cells = dump["cells"].as_array().into_iter().flatten();
@@ -105,7 +107,7 @@ fn roots(dump: &Value, app: &App, next: &App) -> Vec<Value> {
 }
 
 /// Runs the case for a seed. If it is `versioned`, the deployment keeps some derived values.
-pub fn play(seed: u64, versioned: bool) -> Result<Tally, String> {
+pub fn execute(seed: u64, versioned: bool) -> Result<Tally, String> {
     let mut rng = Rng::new(seed);
     let mut app = App::random(&mut rng);
     let next = match versioned {
@@ -113,10 +115,10 @@ pub fn play(seed: u64, versioned: bool) -> Result<Tally, String> {
         false => app.changed(&mut rng),
     };
     let before = Reference::new(&app.text());
-    let mut world = World::deployed(&app.text(), 1)?;
+    let mut db = TestDb::deployed(&app.text(), 1)?;
     for step in &calls(&mut rng, &app, CALLS[0], 0) {
-        if both(&before, &mut world, step)? {
-            same_state(&app, &before, &world)?;
+        if both(&before, &mut db, step)? {
+            same_state(&app, &before, &db)?;
         }
     }
     let mut tally = Tally::default();
@@ -128,24 +130,24 @@ pub fn play(seed: u64, versioned: bool) -> Result<Tally, String> {
     let mut revision = CALLS[0] * APART + 1;
     let (mut pages, mut writes) = (0, 0);
     let begun = revision;
-    if world.begin(&next.text(), revision)? {
+    if db.begin(&next.text(), revision)? {
         let end = loop {
             for step in meanwhile.by_ref().take(rng.below(3)) {
-                writes += u64::from(both(&before, &mut world, &step)?);
+                writes += u64::from(both(&before, &mut db, &step)?);
                 revision = step.revision;
             }
             (pages, revision) = (pages + 1, revision + 1);
             if pages > MOST_PAGES {
                 return Err(format!("the build does not end in {pages} pages"));
             }
-            match world.page(1 + rng.below(4) as u64, revision)? {
-                PageEnd::Going => {}
+            match db.page(1 + rng.below(4) as u64, revision)? {
+                BatchEnd::Going => {}
                 end => break end,
             }
         };
-        if let PageEnd::Failed(why) = end {
-            world.take_over()?;
-            same_state(&app, &before, &world).map_err(|why| format!("after the failure: {why}"))?;
+        if let BatchEnd::Failed(why) = end {
+            db.take_over()?;
+            same_state(&app, &before, &db).map_err(|why| format!("after the failure: {why}"))?;
             return rightly_failed(&why, &before, &app, &next)
                 .map(|()| Tally { failed: 1, ..tally });
         }
@@ -156,33 +158,33 @@ pub fn play(seed: u64, versioned: bool) -> Result<Tally, String> {
     tally.roots += u64::from(!carried.is_empty());
     let after = Reference::new(&next.text());
     let loaded = after.load(&dump["rows"], &carried);
-    if loaded.answer.get("result").is_none() {
+    if loaded.response.get("result").is_none() {
         return Err(format!(
             "the build succeeded; the reference: {:?}",
-            loaded.answer
+            loaded.response
         ));
     }
-    world.take_over()?;
-    tally.kept += u64::from(pages > 1 && world.deployment.index_names.contains_key("#"));
-    tally.restarted += u64::from(world.deployment.generation.0 > begun);
+    db.take_over()?;
+    tally.kept += u64::from(pages > 1 && db.deployment.index_names.contains_key("#"));
+    tally.restarted += u64::from(db.deployment.generation.0 > begun);
     let built = |why: String| format!("after {pages} pages: {why}");
-    same_state(&next, &after, &world).map_err(built)?;
-    rebuild(&mut world, &next, revision)?;
-    same_state(&next, &after, &world).map_err(|why| format!("built at once: {why}"))?;
+    same_state(&next, &after, &db).map_err(built)?;
+    rebuild(&mut db, &next, revision)?;
+    same_state(&next, &after, &db).map_err(|why| format!("built at once: {why}"))?;
     for step in &calls(&mut rng, &next, CALLS[2], CALLS[0] + CALLS[1]) {
-        if both(&after, &mut world, step)? {
-            same_state(&next, &after, &world)?;
+        if both(&after, &mut db, step)? {
+            same_state(&next, &after, &db)?;
         }
     }
     Ok(tally)
 }
 
 /// Deploys the application again, with an uninterrupted backfill.
-fn rebuild(world: &mut World, app: &App, revision: u64) -> Result<(), String> {
-    if world.begin(&format!("{}\n// again", app.text()), revision + 1)? {
-        while world.page(1_000, revision + 2)? == PageEnd::Going {}
+fn rebuild(db: &mut TestDb, app: &App, revision: u64) -> Result<(), String> {
+    if db.begin(&format!("{}\n// again", app.text()), revision + 1)? {
+        while db.page(1_000, revision + 2)? == BatchEnd::Going {}
     }
-    world.take_over()
+    db.take_over()
 }
 
 /// Checks that a backfill failed only because the reference also rejects the rows or has an error
@@ -194,7 +196,7 @@ fn rightly_failed(why: &str, before: &Reference, app: &App, next: &App) -> Resul
     let cells = after.dump();
     let mut cells = cells["cells"].as_array().into_iter().flatten();
     let failing = cells.any(|cell| cell["outcome"].get("error").is_some());
-    match failing || loaded.answer.get("refused").is_some() {
+    match failing || loaded.response.get("refused").is_some() {
         true => Ok(()),
         false => Err(format!(
             "the build failed, and the reference does not: {why}"

@@ -53,7 +53,7 @@ import { freezeAll } from "@flower/rows.js";
 import { keyText } from "@flower/recompute.js";
 const reference = new Reference(app);
 export const call = (kind, name, args, now, revision) => JSON.stringify({
-  answer: reference.call(kind, name, JSON.parse(args), { now, revision }),
+  response: reference.call(kind, name, JSON.parse(args), { now, revision }),
   refusals: reference.refusals,
   seen: reference.seen,
 });
@@ -76,19 +76,19 @@ const STACK: usize = 8 << 20;
 
 /// The outcome of a call.
 #[derive(Debug, Clone, Deserialize)]
-pub struct Called {
+pub struct ReferenceOutcome {
     /// `result`, `fault`, `refused` or `internal`.
-    pub answer: Value,
+    pub response: Value,
     /// The codes of all applicable refusals.
     pub refusals: Vec<String>,
     /// A mutation's effect on the dependency graph.
-    pub seen: Seen,
+    pub seen: CellEffects,
 }
 
 /// Counts of a mutation's effects on the stored cells.
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 #[serde(default)]
-pub struct Seen {
+pub struct CellEffects {
     pub changed: u64,
     pub diamond: u64,
     pub collected: u64,
@@ -148,19 +148,26 @@ impl Reference {
     }
 
     /// Calls a function of the bundle.
-    pub fn call(&self, kind: &str, name: &str, args: &str, now: u64, revision: u64) -> Called {
+    pub fn call(
+        &self,
+        kind: &str,
+        name: &str,
+        args: &str,
+        now: u64,
+        revision: u64,
+    ) -> ReferenceOutcome {
         let text: String = self.context.with(|ctx| {
             let call = self.call.clone().restore(&ctx).unwrap();
             let (now, revision) = (now as f64, revision as f64);
-            let answered = call.call((kind, name, args, now, revision)).catch(&ctx);
-            let answered = answered.map_err(|e| e.to_string());
-            answered.unwrap_or_else(|why| panic!("the reference failed: {why}"))
+            let returned = call.call((kind, name, args, now, revision)).catch(&ctx);
+            let returned = returned.map_err(|e| e.to_string());
+            returned.unwrap_or_else(|why| panic!("the reference failed: {why}"))
         });
         serde_json::from_str(&text).expect("the reference answers JSON")
     }
 
     /// Loads rows and roots into an empty reference, and computes all cells.
-    pub fn load(&self, rows: &Value, roots: &[Value]) -> Called {
+    pub fn load(&self, rows: &Value, roots: &[Value]) -> ReferenceOutcome {
         let state = serde_json::json!({ "rows": rows, "roots": roots }).to_string();
         let text: String = self.context.with(|ctx| {
             let load = self.load.clone().restore(&ctx).unwrap();

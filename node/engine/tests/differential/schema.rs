@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use flower_engine::deploy::PageEnd;
+use flower_engine::deploy::BatchEnd;
 use serde_json::{Value, json};
 
-use super::{case::same_answer, reference::Reference, rng::Rng, steps::Step, world::World};
+use super::{case::same_response, database::TestDb, reference::Reference, rng::Rng, steps::Step};
 
 const BUNDLE: &str = include_str!("schema.js");
 
@@ -72,7 +72,7 @@ fn varied(mut op: Value, rng: &mut Rng) -> Value {
 }
 
 /// Runs a call on the engine and the reference, and returns the response.
-fn play(world: &mut World, reference: &Reference, step: &Step) -> Value {
+fn execute(db: &mut TestDb, reference: &Reference, step: &Step) -> Value {
     let (kind, name) = if step.query {
         ("query", "ask")
     } else {
@@ -85,17 +85,17 @@ fn play(world: &mut World, reference: &Reference, step: &Step) -> Value {
         1_000 + step.revision,
         step.revision,
     );
-    let found = world.play(step).unwrap();
-    same_answer(&expected, &found).unwrap_or_else(|why| panic!("{step:?}: {why}"));
-    assert_eq!(found.answer.get("internal"), None, "{step:?}");
-    assert_eq!(world.check(), Vec::<String>::new(), "{step:?}");
-    found.answer
+    let found = db.execute(step).unwrap();
+    same_response(&expected, &found).unwrap_or_else(|why| panic!("{step:?}: {why}"));
+    assert_eq!(found.response.get("internal"), None, "{step:?}");
+    assert_eq!(db.check(), Vec::<String>::new(), "{step:?}");
+    found.response
 }
 
 pub fn play_seed(seed: u64) {
     let (rng, reference) = (&mut Rng::new(seed), Reference::new(BUNDLE));
     let variants = &mut Rng::new(!seed);
-    let mut world = World::deployed(&BUNDLE.replace("TOTALS = true", "TOTALS = false"), 1).unwrap();
+    let mut db = TestDb::deployed(&BUNDLE.replace("TOTALS = true", "TOTALS = false"), 1).unwrap();
     let (mut building, mut built, mut rejected) = (false, false, 0);
     for round in 1..80 {
         let revision = 10 * round;
@@ -104,7 +104,7 @@ pub fn play_seed(seed: u64) {
             query: true,
             ops: vec![varied(read(rng), variants)],
         };
-        let earlier = world.evaluate(&query, Arc::clone(&world.view)).unwrap();
+        let earlier = db.evaluate(&query, Arc::clone(&db.view)).unwrap();
         let ops = vec![
             write(rng),
             varied(read(rng), variants),
@@ -116,23 +116,20 @@ pub fn play_seed(seed: u64) {
             query: false,
             ops,
         };
-        let patch = world
-            .evaluate(&mutation, Arc::clone(&world.view))
-            .unwrap()
-            .patch;
-        let answer = play(&mut world, &reference, &mutation);
-        rejected += usize::from(answer["refused"] == "unique-violation");
-        let later = play(&mut world, &reference, &query);
+        let patch = db.evaluate(&mutation, Arc::clone(&db.view)).unwrap().patch;
+        let response = execute(&mut db, &reference, &mutation);
+        rejected += usize::from(response["refused"] == "unique-violation");
+        let later = execute(&mut db, &reference, &query);
         if patch.is_some_and(|patch| !earlier.reads.unwrap().touched_by(&patch)) {
             assert_eq!(
-                earlier.answer, later,
+                earlier.response, later,
                 "the read set of {query:?} is incomplete"
             );
         }
         if round == 20 {
-            building = world.begin(BUNDLE, revision + 1).unwrap();
-        } else if building && world.page(3, revision + 1).unwrap() == PageEnd::Active {
-            world.take_over().unwrap();
+            building = db.begin(BUNDLE, revision + 1).unwrap();
+        } else if building && db.page(3, revision + 1).unwrap() == BatchEnd::Active {
+            db.take_over().unwrap();
             (building, built) = (false, true);
         }
     }

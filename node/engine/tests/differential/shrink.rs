@@ -45,7 +45,7 @@ impl Shrinker {
         self.tries -= 1;
         let mut smaller = self.case.clone();
         change(&mut smaller);
-        match smaller.play() {
+        match smaller.execute() {
             Ok(_) => false,
             Err(why) => {
                 (self.case, self.why) = (smaller, why);

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    app::{App, Derived, Kept, Key, ResultType},
+    app::{App, Derived, Key, Materialization, ResultType},
     rng::Rng,
 };
 
@@ -134,7 +134,7 @@ fn read(rng: &mut Rng, app: &App) -> Value {
     }
     // Reading an `always` value creates a root.
     let always: Vec<usize> = (0..app.derived.len())
-        .filter(|at| app.derived[*at].kept == Kept::Always)
+        .filter(|at| app.derived[*at].kept == Materialization::Always)
         .collect();
     let at = match always.is_empty() || rng.chance(70) {
         true => rng.below(app.derived.len()),
@@ -182,7 +182,7 @@ fn scan(rng: &mut Rng, app: &App) -> Value {
 
 /// A read of the index over a derived value.
 fn top(rng: &mut Rng, at: usize, derived: &Derived) -> Value {
-    let value = match derived.answer {
+    let value = match derived.result_type {
         ResultType::Bool => json!(rng.chance(50)),
         ResultType::Text => json!(format!("v{}", rng.below(97))),
         ResultType::Coarse => json!(rng.below(4)),

@@ -3,13 +3,16 @@
 
 use crate::history::{Class, Op};
 
+#[doc(hidden)]
+pub use find_violation as judge;
+
 /// Nodes measure staleness by their own clocks, which may run at half the clients' rate.
 const CLOCKS: u64 = 2;
 /// Allowed error of a leader's clock between two responses of a follower, in milliseconds.
 const OFF: u64 = 500;
 
 /// The first violation. `revisions` checks that a revision includes all earlier writes.
-pub fn judge(ops: &[Op]) -> Option<String> {
+pub fn find_violation(ops: &[Op]) -> Option<String> {
     let reported = ops.iter();
     let reported = reported.filter_map(|op| Some((op.ended_ms?, op.outcome.revision()?)));
     let mut reported: Vec<(u64, u64)> = reported.collect();
@@ -68,10 +71,15 @@ mod tests {
             ("as old as it likes", Class::Local, 8, 9_000, true),
         ] {
             let ops = [wrote(8, 1_000), wrote(9, 2_000), read(class, revision, at)];
-            assert_eq!(judge(&ops).is_none(), good, "{what}: {:?}", judge(&ops));
+            assert_eq!(
+                find_violation(&ops).is_none(),
+                good,
+                "{what}: {:?}",
+                find_violation(&ops)
+            );
         }
         // An observed read counts like a write.
         let ops = [read(Class::Local, 9, 1_000), read(bounded, 8, 9_000)];
-        assert!(judge(&ops).is_some());
+        assert!(find_violation(&ops).is_some());
     }
 }

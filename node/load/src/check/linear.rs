@@ -13,6 +13,9 @@ use std::collections::BTreeMap;
 use super::registers::{reads, written};
 use crate::history::{Call, Class, Op, Outcome};
 
+#[doc(hidden)]
+pub use find_violation as judge;
+
 /// One value of a register, with the history positions of its calls.
 #[derive(Clone, Copy)]
 struct Value {
@@ -39,7 +42,7 @@ impl Value {
 }
 
 /// The first violation.
-pub fn judge(ops: &[Op]) -> Option<String> {
+pub fn find_violation(ops: &[Op]) -> Option<String> {
     let all = written(ops);
     let mut values: BTreeMap<&str, BTreeMap<u64, Value>> = BTreeMap::new();
     for key in &all {
@@ -88,14 +91,14 @@ pub fn judge(ops: &[Op]) -> Option<String> {
 fn in_order(key: &str, mut values: Vec<Value>) -> Option<String> {
     // A write with unknown outcome that was never read may not have happened.
     values.retain(|value| value.sure);
-    let (mut there, moments): (Vec<Value>, Vec<Value>) = values
+    let (mut there, transient): (Vec<Value>, Vec<Value>) = values
         .into_iter()
         .partition(|value| value.first_end < value.last_begin);
     there.sort_by_key(|value| value.first_end);
     let mut both = there.windows(2).map(|pair| (pair[0], pair[1]));
     let overlap = both.find(|(one, next)| next.first_end < one.last_begin);
     let no_room = || {
-        moments.iter().find_map(|value| {
+        transient.iter().find_map(|value| {
             let before = there.partition_point(|other| other.first_end < value.last_begin);
             let other = there[..before].last()?;
             (value.first_end < other.last_begin).then_some((*other, *value))
@@ -175,7 +178,12 @@ mod tests {
                 false,
             ),
         ] {
-            assert_eq!(judge(&ops).is_none(), good, "{what}: {:?}", judge(&ops));
+            assert_eq!(
+                find_violation(&ops).is_none(),
+                good,
+                "{what}: {:?}",
+                find_violation(&ops)
+            );
             assert_eq!(search(&ops, &mut vec![false; ops.len()], 0), good, "{what}");
         }
     }
@@ -239,7 +247,7 @@ mod tests {
         for _ in 0..30_000 {
             let ops = random(&mut rng);
             let found = search(&ops, &mut vec![false; ops.len()], 0);
-            let reported = judge(&ops);
+            let reported = find_violation(&ops);
             assert_eq!(reported.is_none(), found, "{reported:?}: {ops:#?}");
             *if found { &mut good } else { &mut bad } += 1;
         }

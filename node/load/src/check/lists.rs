@@ -7,6 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::order::{Placed, ordered};
 use crate::history::{Call, Class, List, Op, Outcome};
 
+#[doc(hidden)]
+pub use find_violation as judge;
+
 /// The application's constant for combining a list's length and sum into its derived value.
 const LONG: u64 = 1_000_000;
 
@@ -19,7 +22,7 @@ struct Known<'a> {
 }
 
 /// The first violation.
-pub fn judge(ops: &[Op]) -> Option<String> {
+pub fn find_violation(ops: &[Op]) -> Option<String> {
     let mut known = Known::default();
     for op in ops {
         if let Some(why) = known.write(op) {
@@ -184,7 +187,12 @@ mod tests {
             ("overtaken", vec![append(1, 2, 1), append(2, 1, 3)], false),
             ("a value kept too long", vec![one(), forgotten], false),
         ] {
-            assert_eq!(judge(&ops).is_none(), good, "{what}: {:?}", judge(&ops));
+            assert_eq!(
+                find_violation(&ops).is_none(),
+                good,
+                "{what}: {:?}",
+                find_violation(&ops)
+            );
         }
     }
 }

@@ -5,10 +5,13 @@
 use std::collections::BTreeSet;
 
 use super::few;
-use crate::history::{Call, Kept, Op, Outcome};
+use crate::history::{Call, Op, Outcome, StoredReceipt};
+
+#[doc(hidden)]
+pub use find_violation as judge;
 
 /// Compares the calls with the traces in the final state.
-pub fn judge(ops: &[Op], traces: &[u64]) -> Option<String> {
+pub fn find_violation(ops: &[Op], traces: &[u64]) -> Option<String> {
     let found: BTreeSet<u64> = traces.iter().copied().collect();
     let twice: BTreeSet<u64> = traces
         .windows(2)
@@ -21,11 +24,14 @@ pub fn judge(ops: &[Op], traces: &[u64]) -> Option<String> {
     let (mut acknowledged, mut maybe, mut refused) =
         (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for op in ops {
-        if let Outcome::Forked(told) = &op.outcome {
+        if let Outcome::Forked(reported) = &op.outcome {
             let (client, at) = (op.client, &op.at);
-            return Some(format!("{:?} of client {client} at {at}: {told}", op.call));
+            return Some(format!(
+                "{:?} of client {client} at {at}: {reported}",
+                op.call
+            ));
         }
-        if let (Call::Receipt { of }, Outcome::Receipt(Kept::Written { .. })) =
+        if let (Call::Receipt { of }, Outcome::Receipt(StoredReceipt::Written { .. })) =
             (&op.call, &op.outcome)
         {
             acknowledged.insert(*of);
@@ -89,24 +95,24 @@ mod tests {
             (&[1, 4], false),
             (&[1, 9], false),
         ] {
-            assert_eq!(judge(&ops, traces).is_none(), good, "{traces:?}");
+            assert_eq!(find_violation(&ops, traces).is_none(), good, "{traces:?}");
         }
         let forked = || Outcome::Forked("1, then 2".into());
-        assert!(judge(&[op(1, forked())], &[1]).is_some());
+        assert!(find_violation(&[op(1, forked())], &[1]).is_some());
         let class = Class::Local;
         let unreadable = Op::made(Call::Snapshot { class }, forked(), 1, 2);
-        assert!(judge(&[unreadable], &[]).is_some(), "of a read");
+        assert!(find_violation(&[unreadable], &[]).is_some(), "of a read");
     }
 
     #[test]
     fn a_write_with_a_receipt_counts_as_acknowledged() {
         let (version, revision) = (0, 1);
-        let kept = Outcome::Receipt(Kept::Written { version, revision });
+        let kept = Outcome::Receipt(StoredReceipt::Written { version, revision });
         let ops = [
             op(1, Outcome::Unknown),
             Op::made(Call::Receipt { of: 1 }, kept, 3, 4),
         ];
-        assert_eq!(judge(&ops, &[1]), None);
-        assert!(judge(&ops, &[]).is_some());
+        assert_eq!(find_violation(&ops, &[1]), None);
+        assert!(find_violation(&ops, &[]).is_some());
     }
 }

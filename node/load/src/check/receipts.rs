@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{Call, Kept, Op, Outcome};
+use crate::history::{Call, Op, Outcome, StoredReceipt};
+
+#[doc(hidden)]
+pub use find_violation as judge;
 
 /// The first violation. A client looks up a receipt after it knows the outcome or has given up.
-pub fn judge(ops: &[Op]) -> Option<String> {
+pub fn find_violation(ops: &[Op]) -> Option<String> {
     let writes = ops.iter().filter_map(|op| Some((op.call.serial()?, op)));
     let writes: BTreeMap<u64, &Op> = writes.collect();
     ops.iter().find_map(|op| {
@@ -16,10 +19,10 @@ pub fn judge(ops: &[Op]) -> Option<String> {
         let fits = match (reported, kept) {
             (Outcome::Written { version, revision }, kept) => {
                 let (version, revision) = (*version, *revision);
-                *kept == Kept::Written { version, revision }
+                *kept == StoredReceipt::Written { version, revision }
             }
-            (Outcome::Fault, kept) => *kept == Kept::Fault,
-            (Outcome::NotApplied, kept) => *kept == Kept::Nothing,
+            (Outcome::Fault, kept) => *kept == StoredReceipt::Fault,
+            (Outcome::NotApplied, kept) => *kept == StoredReceipt::Nothing,
             // The write may have happened, or may still happen.
             _ => true,
         };
@@ -43,26 +46,30 @@ mod tests {
             version,
             revision: 9,
         };
-        let kept = |version, revision| Kept::Written { version, revision };
+        let kept = |version, revision| StoredReceipt::Written { version, revision };
         for (reported, stored, good) in [
             (written(1), kept(1, 9), true),
             (written(1), kept(2, 9), false),
             (written(1), kept(1, 8), false),
-            (written(1), Kept::Fault, false),
-            (written(1), Kept::Nothing, false),
-            (Outcome::Fault, Kept::Fault, true),
+            (written(1), StoredReceipt::Fault, false),
+            (written(1), StoredReceipt::Nothing, false),
+            (Outcome::Fault, StoredReceipt::Fault, true),
             (Outcome::Fault, kept(1, 9), false),
-            (Outcome::Fault, Kept::Nothing, false),
-            (Outcome::NotApplied, Kept::Nothing, true),
+            (Outcome::Fault, StoredReceipt::Nothing, false),
+            (Outcome::NotApplied, StoredReceipt::Nothing, true),
             (Outcome::NotApplied, kept(1, 9), false),
-            (Outcome::Unknown, Kept::Nothing, true),
+            (Outcome::Unknown, StoredReceipt::Nothing, true),
             (Outcome::Unknown, kept(1, 9), true),
         ] {
             let ops = [
                 Op::made(Call::Transfer { serial: 4 }, reported.clone(), 1, 2),
                 Op::made(Call::Receipt { of: 4 }, Outcome::Receipt(stored), 3, 4),
             ];
-            assert_eq!(judge(&ops).is_none(), good, "{reported:?} {stored:?}");
+            assert_eq!(
+                find_violation(&ops).is_none(),
+                good,
+                "{reported:?} {stored:?}"
+            );
         }
     }
 }

@@ -10,8 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::order::{Placed, ordered};
 use crate::history::{Call, Class, Op, Outcome};
 
+#[doc(hidden)]
+pub use find_violation as judge;
+
 /// The first violation.
-pub fn judge(ops: &[Op]) -> Option<String> {
+pub fn find_violation(ops: &[Op]) -> Option<String> {
     let all = written(ops);
     let mut keys: BTreeMap<&str, Vec<Placed<'_>>> = BTreeMap::new();
     let mut serials: BTreeMap<u64, &Op> = BTreeMap::new();
@@ -81,8 +84,8 @@ pub fn written(ops: &[Op]) -> BTreeSet<&str> {
 pub fn reads<'a>(op: &'a Op, all: &BTreeSet<&'a str>) -> Vec<(&'a str, u64, u64)> {
     match (&op.call, &op.outcome) {
         (Call::Get { key, .. }, Outcome::Read { found, .. }) => vec![(key, found.0, found.1)],
-        (Call::Snapshot { .. }, Outcome::Snapshot(told)) => {
-            let shown = told.registers.iter();
+        (Call::Snapshot { .. }, Outcome::Snapshot(reported)) => {
+            let shown = reported.registers.iter();
             let shown = shown.map(|(key, serial, version)| (key.as_str(), *serial, *version));
             let there: BTreeSet<&str> = shown.clone().map(|(key, ..)| key).collect();
             let absent = all.difference(&there).map(|key| (*key, 0, 0));
@@ -201,7 +204,7 @@ mod tests {
                 vec![put(1, 1, 1, 4), nothing(Fresh, 2, 3)],
             ),
         ] {
-            assert_eq!(judge(&ops), None, "{what}");
+            assert_eq!(find_violation(&ops), None, "{what}");
         }
     }
 
@@ -242,7 +245,7 @@ mod tests {
             ),
             ("overtaken write", vec![put(1, 2, 1, 2), put(2, 1, 3, 4)]),
         ] {
-            assert!(judge(&ops).is_some(), "{what}");
+            assert!(find_violation(&ops).is_some(), "{what}");
         }
     }
 }

@@ -6,6 +6,9 @@ use std::collections::BTreeMap;
 
 use crate::history::{Call, Op, Outcome};
 
+#[doc(hidden)]
+pub use find_violation as judge;
+
 /// Acknowledged writes of one register or list: position by revision.
 type Writes = BTreeMap<u64, u64>;
 
@@ -17,7 +20,7 @@ struct All<'a> {
 }
 
 /// The first violation.
-pub fn judge(ops: &[Op]) -> Option<String> {
+pub fn find_violation(ops: &[Op]) -> Option<String> {
     let mut all = All::default();
     let mut owners: BTreeMap<u64, u64> = BTreeMap::new();
     for op in ops {
@@ -128,10 +131,21 @@ mod tests {
             ("too new", get(3, 8), false),
         ] {
             let ops = [put(1, 5), put(3, 9), reported];
-            assert_eq!(judge(&ops).is_none(), good, "{what}: {:?}", judge(&ops));
+            assert_eq!(
+                find_violation(&ops).is_none(),
+                good,
+                "{what}: {:?}",
+                find_violation(&ops)
+            );
         }
-        assert!(judge(&[put(1, 5), put(2, 5)]).is_some(), "one revision");
-        assert!(judge(&[put(2, 5), put(1, 6)]).is_some(), "two orders");
+        assert!(
+            find_violation(&[put(1, 5), put(2, 5)]).is_some(),
+            "one revision"
+        );
+        assert!(
+            find_violation(&[put(2, 5), put(1, 6)]).is_some(),
+            "two orders"
+        );
     }
 
     #[test]
@@ -162,7 +176,7 @@ mod tests {
             (catalogue(6), false),
         ] {
             let ops = [put(1, 5), append.clone(), reported];
-            assert_eq!(judge(&ops).is_none(), good, "{:?}", ops[2]);
+            assert_eq!(find_violation(&ops).is_none(), good, "{:?}", ops[2]);
         }
     }
 }

@@ -5,8 +5,11 @@ use std::collections::BTreeMap;
 
 use crate::history::{Call, Class, Op, Outcome};
 
+#[doc(hidden)]
+pub use find_violation as judge;
+
 /// The first violation. Each client's calls are sequential, so the history has them in order.
-pub fn judge(ops: &[Op]) -> Option<String> {
+pub fn find_violation(ops: &[Op]) -> Option<String> {
     let mut seen: BTreeMap<(u32, &str), u64> = BTreeMap::new();
     for op in ops {
         // Applies to every kind of read. `revisions` checks the contents of a revision.
@@ -84,7 +87,7 @@ mod tests {
                 false,
             ),
         ] {
-            assert_eq!(judge(&ops).is_none(), good, "{ops:?}");
+            assert_eq!(find_violation(&ops).is_none(), good, "{ops:?}");
         }
     }
 
@@ -111,7 +114,7 @@ mod tests {
             (catalogue(9), true),
             (catalogue(8), false),
         ] {
-            assert_eq!(judge(&[op]).is_none(), good);
+            assert_eq!(find_violation(&[op]).is_none(), good);
         }
     }
 }

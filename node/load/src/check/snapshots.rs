@@ -6,8 +6,11 @@ use std::collections::BTreeMap;
 
 use crate::history::{Call, Class, Op, Outcome, Snapshot};
 
+#[doc(hidden)]
+pub use find_violation as judge;
+
 /// The first violation. `each` is the initial balance of an account.
-pub fn judge(ops: &[Op], each: i64) -> Option<String> {
+pub fn find_violation(ops: &[Op], each: i64) -> Option<String> {
     let mut known: BTreeMap<u64, (&Snapshot, &str)> = BTreeMap::new();
     let opened = opened(ops);
     for op in ops {
@@ -88,7 +91,7 @@ mod tests {
             (vec![read(2, &[100], 1), read(1, &[50, 150], 1)], false),
             (vec![read(1, &[50, 150], 1), read(2, &[], 1)], false),
         ] {
-            assert_eq!(judge(&ops, 100).is_none(), good, "{ops:?}");
+            assert_eq!(find_violation(&ops, 100).is_none(), good, "{ops:?}");
         }
     }
 
@@ -106,7 +109,11 @@ mod tests {
             (Class::Local, 2, true),
         ] {
             let ops = [open(ended), snapshot(class, 1, &[], 1)];
-            assert_eq!(judge(&ops, 100).is_none(), good, "{class:?} {ended}");
+            assert_eq!(
+                find_violation(&ops, 100).is_none(),
+                good,
+                "{class:?} {ended}"
+            );
         }
     }
 }

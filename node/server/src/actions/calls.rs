@@ -343,7 +343,7 @@ impl<'a> Sender<'a> {
                 .attempt(request.map_err(|why| malformed(why.to_string()))?)
                 .await
             {
-                Err(problem) if may_pass(&problem) && group.now() + pause < deadline => {}
+                Err(problem) if is_transient(&problem) && group.now() + pause < deadline => {}
                 result => return result,
             }
             group.env.sleep(pause).await;
@@ -373,6 +373,6 @@ fn lost() -> Box<Problem> {
     Box::new(crate::partition::write::unknown())
 }
 
-fn may_pass(problem: &Problem) -> bool {
+fn is_transient(problem: &Problem) -> bool {
     problem.retryable || problem.outcome == Outcome::Unknown && problem.status >= 500
 }

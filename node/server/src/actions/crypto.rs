@@ -21,10 +21,10 @@ use serde_json::{Value, json};
 use self::{
     algorithm::{Algorithm, Hash, Name, Usage},
     error::{Error, Result},
-    key::{Encoded, Format, Key, Wanted},
+    key::{Encoded, Format, Key, KeyParams},
     random::Random,
 };
-use super::requests::Outcome;
+use super::requests::HostResult;
 
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -78,7 +78,7 @@ fn present(key: Option<&Key>) -> Result<&Key> {
 
 impl Operation {
     /// All randomness comes from `seed`. Generating a key and PBKDF2 end at the deadline.
-    pub fn run(&self, seed: [u8; 32], deadline: &Deadline) -> Outcome {
+    pub fn run(&self, seed: [u8; 32], deadline: &Deadline) -> HostResult {
         let result = self.perform(&mut Random::new(seed, deadline), deadline);
         result.map_err(Error::into_exception)
     }
@@ -124,8 +124,8 @@ impl Operation {
         })
     }
 
-    fn wanted<'a>(&self, algorithm: &'a Algorithm) -> Result<Wanted<'a>> {
-        Wanted::new(algorithm, self.extractable, &self.usages)
+    fn wanted<'a>(&self, algorithm: &'a Algorithm) -> Result<KeyParams<'a>> {
+        KeyParams::new(algorithm, self.extractable, &self.usages)
     }
 
     /// The key, if it has the algorithm and the usage.

@@ -14,7 +14,7 @@ use flower_api::wire::{Problem, code};
 use flower_engine::{
     Deadline, Deployment,
     fair::Account,
-    js::action::{Failed, Run, Step},
+    js::action::{ActionStep, Failed, Run},
 };
 use futures::FutureExt;
 
@@ -120,13 +120,13 @@ impl<'a> Driver<'a> {
         }
     }
 
-    async fn step(&mut self, mut run: Run) -> Result<(Run, Step), Failed> {
+    async fn step(&mut self, mut run: Run) -> Result<(Run, ActionStep), Failed> {
         let placement = match self.thread {
             None => Placement::Anywhere,
             Some(thread) if !run.is_replayable() => Placement::Only(thread),
             Some(thread) => Placement::Preferred {
                 thread,
-                patience: PATIENCE + self.time,
+                max_wait: PATIENCE + self.time,
             },
         };
         let bundle = self.deployment.clone();

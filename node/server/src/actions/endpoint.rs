@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     broken,
     fetch::Fetcher,
-    requests::{Context, Outcome},
+    requests::{Context, HostResult},
     streams::{self, Source, Writer},
     wire::{WireBody, WireResponse},
 };
@@ -160,7 +160,7 @@ pub(super) fn check_response(
 pub(super) async fn respond(
     context: &Context,
     mut response: WireResponse,
-) -> Result<Outcome, Failed> {
+) -> Result<HostResult, Failed> {
     let (link, name) = (&context.link, &context.call.name);
     let checked = |response: &WireResponse| {
         check_response(&context.actions.fetcher, name, json!(response).to_string())

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    requests::{Context, Outcome},
+    requests::{Context, HostResult},
     streams::{self, Coding, Source},
     wire::{WireBody, WireHeaders, from_wire, stated_length, to_wire},
 };
@@ -32,7 +32,7 @@ const SMALL_BYTES: u64 = 64 << 10;
 const MAX_UNREAD: usize = 32;
 
 #[derive(Deserialize)]
-pub(super) struct Request {
+pub(super) struct FetchRequest {
     method: String,
     url: String,
     redirect: String,
@@ -168,7 +168,7 @@ fn redirect(request: &mut Outgoing, status: StatusCode, to: Url) {
     request.url = to;
 }
 
-pub(super) async fn fetch(context: &Context, request: Request) -> Outcome {
+pub(super) async fn fetch(context: &Context, request: FetchRequest) -> HostResult {
     let group = &context.actions.node.group;
     let url = Url::parse(&request.url).map_err(|why| json!({ "message": why.to_string() }))?;
     let host = context
@@ -200,7 +200,7 @@ pub(super) async fn fetch(context: &Context, request: Request) -> Outcome {
     result.map_err(|why| json!({ "message": format!("{failure}: {why}") }))
 }
 
-fn outgoing(context: &Context, wanted: Request, url: Url) -> Result<Outgoing, String> {
+fn outgoing(context: &Context, wanted: FetchRequest, url: Url) -> Result<Outgoing, String> {
     let stated = stated_length(&wanted.headers);
     let mut headers = from_wire(wanted.headers).ok_or("a header is invalid")?;
     let body = match wanted.body {
@@ -229,7 +229,7 @@ fn outgoing(context: &Context, wanted: Request, url: Url) -> Result<Outgoing, St
 /// `failure` starts the message of an error that the body has later.
 async fn exchange(
     context: &Context,
-    wanted: Request,
+    wanted: FetchRequest,
     url: Url,
     trace: HeaderMap,
     failure: &str,

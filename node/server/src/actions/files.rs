@@ -14,14 +14,14 @@ use super::{
     wire::{WireBody, to_wire},
 };
 use crate::{
-    files::{File, Files, Gateway, Rows, Upload, Who, grant},
+    files::{File, FileCaller, Files, Gateway, Rows, Upload, grant},
     net::problem::malformed,
 };
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
 #[derive(Deserialize)]
-pub(super) struct Request {
+pub(super) struct FileRequest {
     kind: String,
     #[serde(flatten)]
     operation: Operation,
@@ -51,7 +51,7 @@ enum Operation {
     },
 }
 
-impl Request {
+impl FileRequest {
     /// Whether it is a write that can finish after its action has ended.
     pub fn is_independent_write(&self) -> bool {
         matches!(&self.operation, Operation::Write { body, .. } if !matches!(body, Some(WireBody::Pipe(_))))
@@ -64,10 +64,10 @@ struct Access<'a> {
     files: &'a Arc<Files>,
     rows: Rows,
     kind: String,
-    who: Who,
+    who: FileCaller,
 }
 
-pub(super) async fn perform(context: &Arc<Context>, request: Request) -> Result<Value> {
+pub(super) async fn perform(context: &Arc<Context>, request: FileRequest) -> Result<Value> {
     let (actions, call, kind) = (&context.actions, &context.call, request.kind);
     let access = Access {
         context,
@@ -79,7 +79,7 @@ pub(super) async fn perform(context: &Arc<Context>, request: Request) -> Result<
             request_id: call.scope.request_id().map(Arc::from),
         },
         kind,
-        who: Who::of(&Caller::Action),
+        who: FileCaller::of(&Caller::Action),
     };
     match request.operation {
         Operation::Write {
@@ -125,7 +125,7 @@ impl Access<'_> {
 
     async fn write(&self, mut upload: Upload, body: Option<WireBody>) -> Result<Value> {
         let Source { chunks, length } = self.context.streams.take(body).map_err(malformed)?;
-        (upload.length, upload.stall, upload.patience) =
+        (upload.length, upload.stall, upload.max_wait) =
             (length, self.time_left(), self.time_left());
         let uploaded = self.files.upload(&self.rows, &upload, chunks).await?;
         Ok(uploaded.row.decode::<Value>()?["id"].take())

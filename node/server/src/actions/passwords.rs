@@ -19,10 +19,10 @@ use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use super::{budget::overloaded, requests::Context, stopping};
-use crate::env::LaneId;
+use crate::env::ThreadId;
 
 /// Its number is above those of the threads that run JavaScript.
-const THREAD: LaneId = LaneId::Worker(200);
+const THREAD: ThreadId = ThreadId::Worker(200);
 /// Operations that run or wait. A named partition leaves half of the places to the others.
 const MAX_QUEUE: usize = 128;
 /// With [`ActionPlan::PASSWORD_BYTES`] of memory, this is the smallest of OWASP's equivalent choices.
@@ -56,7 +56,7 @@ struct State {
 }
 
 /// A place in the queue.
-struct Place {
+struct QueueSlot {
     state: Arc<Mutex<State>>,
     partition: Partition,
 }
@@ -76,7 +76,7 @@ impl Passwords {
         self.state.lock().bytes
     }
 
-    fn enqueue(&self, partition: &Partition) -> Result<Place, Box<Problem>> {
+    fn enqueue(&self, partition: &Partition) -> Result<QueueSlot, Box<Problem>> {
         let mut state = self.state.lock();
         let own = state.queued.get(partition).copied().unwrap_or(0);
         let total: usize = state.queued.values().sum();
@@ -85,14 +85,14 @@ impl Passwords {
             return Err(Box::new(overloaded(detail)));
         }
         state.queued.insert(partition.clone(), own + 1);
-        Ok(Place {
+        Ok(QueueSlot {
             state: self.state.clone(),
             partition: partition.clone(),
         })
     }
 }
 
-impl Drop for Place {
+impl Drop for QueueSlot {
     fn drop(&mut self) {
         let queued = &mut self.state.lock().queued;
         if let Some(own) = queued.remove(&self.partition).filter(|own| *own > 1) {

@@ -18,7 +18,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     calls,
-    requests::{Context, Outcome, Request},
+    requests::{Context, HostRequest, HostResult},
     streams::{Operation, Write},
 };
 use crate::env::{Fut, Mono};
@@ -30,10 +30,10 @@ const MAX_TIMERS: usize = 1_000;
 const FEW_CHUNKS: usize = 8;
 
 /// The id of a finished request, with its outcome or with a failure that the action cannot catch.
-type Completion = (u64, Result<Outcome, Failed>);
+type Completion = (u64, Result<HostResult, Failed>);
 
 /// A request that the action waits for.
-struct Awaited {
+struct PendingRequest {
     abort: AbortHandle,
     /// Describes it in errors.
     what: Option<String>,
@@ -55,7 +55,7 @@ enum RequestKind {
 pub(super) struct Pending {
     context: Arc<Context>,
     running: FuturesUnordered<Abortable<Fut<'static, Completion>>>,
-    awaited: BTreeMap<u64, Awaited>,
+    awaited: BTreeMap<u64, PendingRequest>,
     /// The lasting idempotency keys of its mutations, with hashes of their arguments.
     keys: BTreeMap<String, [u8; 32]>,
     /// By time and then by id, which is the order in which they must fire.
@@ -136,33 +136,36 @@ impl Pending {
             .map(str::len)
             .sum();
         let memory = self.context.memory.reserve_now(bytes)?;
-        let request: Request = serde_json::from_value(request)
+        let request: HostRequest = serde_json::from_value(request)
             .map_err(|why| self.broken(format!("it passed an invalid option: {why}")))?;
         let what = match &request {
-            Request::Mutation(call) => {
+            HostRequest::Mutation(call) => {
                 self.check_key(call)?;
                 Some(format!("mutation {}", call.name))
             }
-            Request::CreatePartition { .. } => Some("createPartition".to_owned()),
-            Request::Query(call) => Some(format!("query {}", call.name)),
-            Request::Fetch(_) => Some("a fetch".to_owned()),
-            Request::File(_) => Some("a file".to_owned()),
-            Request::Crypto(_) => Some("a crypto operation".to_owned()),
-            Request::Password(_) => Some("a password hash".to_owned()),
-            Request::Authenticate { .. } => Some("authenticate".to_owned()),
-            Request::SaveStep { name, .. } => Some(format!("the commit of step '{name}'")),
-            Request::EnableSteps | Request::RejectStep { .. } => Some("a step".to_owned()),
-            Request::Stream(_) | Request::Decompress { .. } => Some("a body".to_owned()),
-            Request::Respond(_) => Some("the end of its response".to_owned()),
-            Request::Disconnect => None,
+            HostRequest::CreatePartition { .. } => Some("createPartition".to_owned()),
+            HostRequest::Query(call) => Some(format!("query {}", call.name)),
+            HostRequest::Fetch(_) => Some("a fetch".to_owned()),
+            HostRequest::File(_) => Some("a file".to_owned()),
+            HostRequest::Crypto(_) => Some("a crypto operation".to_owned()),
+            HostRequest::Password(_) => Some("a password hash".to_owned()),
+            HostRequest::Authenticate { .. } => Some("authenticate".to_owned()),
+            HostRequest::SaveStep { name, .. } => Some(format!("the commit of step '{name}'")),
+            HostRequest::EnableSteps | HostRequest::RejectStep { .. } => Some("a step".to_owned()),
+            HostRequest::Stream(_) | HostRequest::Decompress { .. } => Some("a body".to_owned()),
+            HostRequest::Respond(_) => Some("the end of its response".to_owned()),
+            HostRequest::Disconnect => None,
         };
-        self.chunks += usize::from(matches!(request, Request::Stream(Operation::Read { .. })));
+        self.chunks += usize::from(matches!(
+            request,
+            HostRequest::Stream(Operation::Read { .. })
+        ));
         let kind = match request {
-            Request::Mutation(_) | Request::CreatePartition { .. } | Request::SaveStep { .. } => {
-                RequestKind::Write
-            }
-            Request::File(ref file) if file.is_independent_write() => RequestKind::Write,
-            Request::Fetch(_) | Request::File(_) => RequestKind::Fetch,
+            HostRequest::Mutation(_)
+            | HostRequest::CreatePartition { .. }
+            | HostRequest::SaveStep { .. } => RequestKind::Write,
+            HostRequest::File(ref file) if file.is_independent_write() => RequestKind::Write,
+            HostRequest::Fetch(_) | HostRequest::File(_) => RequestKind::Fetch,
             _ => RequestKind::Other,
         };
         let (context, (abort, registration)) = (self.context.clone(), AbortHandle::new_pair());
@@ -172,7 +175,8 @@ impl Pending {
         };
         self.running
             .push(Abortable::new(Box::pin(task), registration));
-        self.awaited.insert(id, Awaited { abort, what, kind });
+        self.awaited
+            .insert(id, PendingRequest { abort, what, kind });
         Ok(())
     }
 

@@ -42,11 +42,11 @@ const CREATE_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
 #[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub(super) enum Request {
+pub(super) enum HostRequest {
     Query(calls::Call),
     Mutation(calls::Call),
-    Fetch(fetch::Request),
-    File(super::files::Request),
+    Fetch(fetch::FetchRequest),
+    File(super::files::FileRequest),
     Crypto(crypto::Operation),
     Password(super::passwords::Operation),
     CreatePartition {
@@ -76,7 +76,7 @@ pub(super) enum Request {
 }
 
 /// A value for the action, or the object from which it builds an exception.
-pub(super) type Outcome = Result<Value, Value>;
+pub(super) type HostResult = Result<Value, Value>;
 
 /// The exception for a problem.
 pub(super) fn exception(problem: &Problem) -> Value {
@@ -213,25 +213,25 @@ impl Context {
         failed
     }
 
-    pub async fn perform(self: Arc<Self>, request: Request) -> Result<Outcome, Failed> {
+    pub async fn perform(self: Arc<Self>, request: HostRequest) -> Result<HostResult, Failed> {
         let (actions, call) = (&self.actions, &self.call);
         let result = match request {
-            Request::Query(query) => {
+            HostRequest::Query(query) => {
                 let _turn = self.calls.acquire().await;
                 // A result arrives whole, so a job waits for room before it asks.
                 self.memory.reserve(0).await?;
                 calls::query(&self, query).await.map(Value::from)
             }
-            Request::Mutation(mutation) => {
+            HostRequest::Mutation(mutation) => {
                 let _turn = self.calls.acquire().await;
                 calls::mutation(&self, mutation).await?.map(Value::from)
             }
-            Request::Fetch(request) => {
+            HostRequest::Fetch(request) => {
                 let _turn = self.fetches.acquire().await;
                 return Ok(fetch::fetch(&self, request).await);
             }
-            Request::File(request) => super::files::perform(&self, request).await,
-            Request::Crypto(operation) => {
+            HostRequest::File(request) => super::files::perform(&self, request).await,
+            HostRequest::Crypto(operation) => {
                 let seed = rand::Rng::random(&mut *actions.random.lock());
                 let work =
                     move |_: &mut Isolates, _, deadline: &Deadline| operation.run(seed, deadline);
@@ -240,14 +240,14 @@ impl Context {
                     Err(problem) => Err(exception(&problem)),
                 });
             }
-            Request::Password(operation) => {
+            HostRequest::Password(operation) => {
                 let _turn = self.calls.acquire().await;
                 super::passwords::perform(&self, operation).await
             }
-            Request::CreatePartition { name, quota } => {
+            HostRequest::CreatePartition { name, quota } => {
                 self.create(name, quota).await.map(Value::from)
             }
-            Request::Authenticate {
+            HostRequest::Authenticate {
                 header,
                 any_partition,
             } => {
@@ -258,18 +258,18 @@ impl Context {
                     .await
                     .map(|claims| json!(claims))
             }
-            Request::EnableSteps => Ok(steps::enable(&self).await?.into()),
-            Request::SaveStep { name, result } => {
+            HostRequest::EnableSteps => Ok(steps::enable(&self).await?.into()),
+            HostRequest::SaveStep { name, result } => {
                 let _turn = self.calls.acquire().await;
                 Ok(steps::save(&self, &name, result).await?.into())
             }
-            Request::RejectStep { why } => return Err(steps::rejection(&self, &why)),
-            Request::Stream(operation) => return Ok(operation.run(&self).await),
-            Request::Decompress { format, body } => {
+            HostRequest::RejectStep { why } => return Err(steps::rejection(&self, &why)),
+            HostRequest::Stream(operation) => return Ok(operation.run(&self).await),
+            HostRequest::Decompress { format, body } => {
                 return Ok(streams::decompress(&self, &format, body));
             }
-            Request::Respond(response) => return endpoint::respond(&self, response).await,
-            Request::Disconnect => {
+            HostRequest::Respond(response) => return endpoint::respond(&self, response).await,
+            HostRequest::Disconnect => {
                 self.link.disconnected.cancelled().await;
                 Ok(Value::Null)
             }

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    requests::{Context, Outcome},
+    requests::{Context, HostResult},
     wire::WireBody,
 };
 use crate::env::ResponseBody;
@@ -150,7 +150,7 @@ impl Write {
 }
 
 impl Operation {
-    pub async fn run(self, context: &Context) -> Outcome {
+    pub async fn run(self, context: &Context) -> HostResult {
         let outcome = self.perform(context).await;
         outcome.map_err(|why| json!({ "message": why }))
     }
@@ -220,7 +220,7 @@ pub(super) async fn collect(context: &Context, mut source: Source) -> Result<Byt
 }
 
 /// Starts a `DecompressionStream`, and returns its output.
-pub(super) fn decompress(context: &Context, format: &str, body: WireBody) -> Outcome {
+pub(super) fn decompress(context: &Context, format: &str, body: WireBody) -> HostResult {
     let started = || {
         let coding = Coding::of_format(format).ok_or("the format is not supported")?;
         let input = context.streams.take(Some(body))?;

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     consensus::storage::unarchived::ArchiveAttempt,
-    env::{LaneId, Mono},
+    env::{Mono, ThreadId},
 };
 
 /// How long a refusal stands before the archive is examined again.
@@ -156,7 +156,7 @@ impl Leader {
         while let Some(after) = cursor.uploaded.filter(|uploaded| *uploaded < index) {
             let log = archive.consensus.log();
             let read = move || segment(&log, after + 1, index);
-            let Some((range, chunk)) = archive.env.run_on(LaneId::Archive, read).await?? else {
+            let Some((range, chunk)) = archive.env.run_on(ThreadId::Archive, read).await?? else {
                 warn!(
                     after,
                     "log entries were purged before they could be archived; the recoverable \

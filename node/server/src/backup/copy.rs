@@ -32,7 +32,7 @@ use super::{
     origin::Origin,
     store::Folder,
 };
-use crate::env::{LaneId, Mono};
+use crate::env::{Mono, ThreadId};
 
 /// In the second store, says that a group's archive is a copy, and so may be pruned.
 const MARKER: &str = "copy.json";
@@ -74,7 +74,7 @@ impl Floor {
 /// An object that is missing or corrupt in the first store.
 #[derive(Debug, thiserror::Error)]
 #[error("the first store is damaged: {0}")]
-struct Lost(String);
+struct LostObject(String);
 
 /// The state of copying in one term.
 #[derive(Default)]
@@ -154,7 +154,7 @@ struct Stores {
 }
 
 #[derive(Clone, Copy)]
-enum Work {
+enum CopyTask {
     Log,
     Snapshots,
 }
@@ -170,13 +170,13 @@ impl Leader {
             archive.env.tick(archive.settings.interval).await;
         }
         tokio::join!(
-            self.keep_working(store, Work::Log),
-            self.keep_working(store, Work::Snapshots)
+            self.keep_working(store, CopyTask::Log),
+            self.keep_working(store, CopyTask::Snapshots)
         );
     }
 
     /// Each session checks whose the copy is, and then works for one heartbeat.
-    async fn keep_working(&self, store: &Store, work: Work) {
+    async fn keep_working(&self, store: &Store, work: CopyTask) {
         let (env, settings) = (&self.archive.env, &self.archive.settings);
         let (mut client, mut pause) = (None, settings.interval);
         let mut history = snapshots::History::default();
@@ -185,8 +185,8 @@ impl Leader {
                 let stores = self.claim_copy(store, &mut client).await?;
                 let until = env.clock.mono() + settings.heartbeat();
                 match work {
-                    Work::Log => self.copy_log(&stores, until).await,
-                    Work::Snapshots => self.copy_snapshots(&stores, until, &mut history).await,
+                    CopyTask::Log => self.copy_log(&stores, until).await,
+                    CopyTask::Snapshots => self.copy_snapshots(&stores, until, &mut history).await,
                 }
             };
             let Err(error) = session.await else {
@@ -204,7 +204,7 @@ impl Leader {
         }
     }
 
-    fn report_copy(&self, work: Work, error: Option<String>) {
+    fn report_copy(&self, work: CopyTask, error: Option<String>) {
         let slot = &mut self.copier.progress.lock().errors[work as usize];
         match (&slot, &error) {
             (None, Some(error)) => warn!(error, "copying to the second store failed; will retry"),
@@ -219,7 +219,7 @@ impl Leader {
         let is_done = || {
             let head = self.state.lock().catalog.head.clone();
             let progress = self.copier.progress.lock();
-            progress.errors[Work::Log as usize].is_some() || progress.source == Some(head)
+            progress.errors[CopyTask::Log as usize].is_some() || progress.source == Some(head)
         };
         let env = &self.archive.env;
         let deadline = env.clock.mono() + FLUSH_TIMEOUT;
@@ -249,7 +249,7 @@ impl Leader {
             None => {
                 let (store, cluster) = (store.clone(), cluster.clone());
                 let open = move || Folder::create(&store, &cluster);
-                let root = archive.env.run_on(LaneId::Backup, open).await??;
+                let root = archive.env.run_on(ThreadId::Backup, open).await??;
                 client.insert(root).clone()
             }
         };
@@ -328,7 +328,7 @@ async fn is_empty(group: &Folder, timelines: &[u32]) -> Result<bool> {
 async fn fetch(from: &Folder, name: &str) -> Result<bytes::Bytes> {
     match from.get(name).await? {
         Some(object) => Ok(object.bytes),
-        None => bail!(Lost(format!("{} is missing", from.path(name)))),
+        None => bail!(LostObject(format!("{} is missing", from.path(name)))),
     }
 }
 
@@ -336,7 +336,7 @@ async fn fetch(from: &Folder, name: &str) -> Result<bytes::Bytes> {
 async fn copy_document(from: &Folder, to: &Folder, name: &str) -> Result<()> {
     let bytes = fetch(from, name).await?;
     if let Err(why) = format::decode::<serde::de::IgnoredAny>(&bytes) {
-        bail!(Lost(format!("{} is corrupt: {why}", from.path(name))));
+        bail!(LostObject(format!("{} is corrupt: {why}", from.path(name))));
     }
     to.put(name, bytes.into()).await
 }
@@ -350,10 +350,10 @@ impl Leader {
         let bytes = fetch(from, name).await?;
         let (folder, object, chunk) = (from.clone(), name.to_owned(), bytes.clone());
         let check = move || format::read_chunk(&folder.decrypt(&object, chunk)?, |_| Ok(()));
-        match self.archive.env.run_on(LaneId::Backup, check).await? {
+        match self.archive.env.run_on(ThreadId::Backup, check).await? {
             // An object whose key is not at hand is copied unchecked.
             Err(why) if !why.is::<KeyError>() => {
-                bail!(Lost(format!("{} is corrupt: {why}", from.path(name))))
+                bail!(LostObject(format!("{} is corrupt: {why}", from.path(name))))
             }
             _ => {}
         }

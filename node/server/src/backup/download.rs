@@ -8,7 +8,7 @@ use flower_api::{
 };
 use flower_engine::key::meta;
 use flower_store::{
-    ImageError, LogRecord, Payload, Received, Receiving, Verified,
+    LogRecord, Payload, Received, Receiving, SnapshotError, Verified,
     sabotage::{FeatureBug, is_injected},
 };
 use futures::{StreamExt, stream};
@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     consensus::storage::space,
-    env::{Env, LaneId},
+    env::{Env, ThreadId},
 };
 
 const PAGE_CACHE_BYTES: u64 = 8 * MIB;
@@ -79,7 +79,7 @@ impl Plan {
         compare(&state.0, &self.manifest.point)?;
         let mut state = self.replay_log(env, state, progress).await?;
         let read_stamp = move || state.0.meta(meta::STAMP).map(|stamp| (state, stamp));
-        let (state, stamp) = env.run_on(LaneId::Backup, read_stamp).await??;
+        let (state, stamp) = env.run_on(ThreadId::Backup, read_stamp).await??;
         if self.end.checksum.is_empty() {
             self.warnings.push(UNCOMPARED.to_owned());
         }
@@ -115,7 +115,7 @@ impl Plan {
             }
             anyhow::Ok((Some(Received::More(Box::new(receiving))), guard))
         };
-        let mut state = env.run_on(LaneId::Backup, start).await??;
+        let mut state = env.run_on(ThreadId::Backup, start).await??;
         let (parts, id) = (self.timeline.child(PARTS), self.manifest.point.id());
         for number in 0..self.manifest.parts {
             let chunk = Chunk::fetch(&parts, id.part(number)).await?;
@@ -125,8 +125,8 @@ impl Plan {
                     bail!("it continues after the end of the snapshot");
                 };
                 *stage = Some(receiving.accept(frame).map_err(|error| match error {
-                    ImageError::Refused(why) => anyhow!(why),
-                    ImageError::Fatal(disk) => Error::new(disk),
+                    SnapshotError::Refused(why) => anyhow!(why),
+                    SnapshotError::Fatal(disk) => Error::new(disk),
                 })?);
                 Ok(())
             };
@@ -260,7 +260,7 @@ impl Chunk {
                 }
             }
         };
-        env.run_on(LaneId::Backup, work).await?
+        env.run_on(ThreadId::Backup, work).await?
     }
 }
 

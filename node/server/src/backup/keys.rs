@@ -11,7 +11,7 @@ use super::{
     leader::{Leader, State},
     store::Folder,
 };
-use crate::env::{LaneId, Mono};
+use crate::env::{Mono, ThreadId};
 
 /// The probe intervals after which the keys of finished timelines are listed again.
 const SURVEY_PROBES: u32 = 30;
@@ -90,7 +90,7 @@ impl Leader {
         }
         let root = self.archive.root().await?;
         let reload = move || root.keyring().map_or(Ok(Vec::new()), |ring| ring.reload());
-        let read = self.archive.env.run_on(LaneId::Archive, reload).await?;
+        let read = self.archive.env.run_on(ThreadId::Archive, reload).await?;
         self.state.lock().keys.loaded = read.as_ref().map_or(Vec::new(), Vec::clone);
         match (read, in_use) {
             (Err(why), Some(id)) => {
@@ -120,7 +120,7 @@ impl Leader {
         let salt: [u8; 32] = self.archive.salts.lock().random();
         let path = folder.path(name);
         let seal = move || encryption::seal(&key, salt, &path, chunk);
-        self.archive.env.run_on(LaneId::Archive, seal).await?
+        self.archive.env.run_on(ThreadId::Archive, seal).await?
     }
 
     /// Keeps track of the keys that earlier timelines, removed groups and kept snapshots need.

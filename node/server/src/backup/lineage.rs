@@ -15,7 +15,7 @@ use super::{
     promotion::Promotions,
     store::Folder,
 };
-use crate::env::{Env, LaneId};
+use crate::env::{Env, ThreadId};
 
 /// Clusters that are read at once.
 const CONCURRENT_CLUSTERS: usize = 4;
@@ -24,7 +24,7 @@ const CONCURRENT_CLUSTERS: usize = 4;
 pub(crate) async fn archives(env: &Env, call: ListArchives) -> Result<Archives, Problem> {
     let list = async {
         let open = move || Folder::open(&call.store);
-        let root = env.run_on(LaneId::Backup, open).await??;
+        let root = env.run_on(ThreadId::Backup, open).await??;
         read(&root, env.clock.wall_ms()).await
     };
     list.await.map_err(|error| {

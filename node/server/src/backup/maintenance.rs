@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Result, anyhow, bail};
 use flower_api::backup::{Drill, Restored, TakeBackup, Target};
-use flower_store::ImageReader;
+use flower_store::SnapshotReader;
 
 use super::{
     audit, catalog,
@@ -16,7 +16,7 @@ use super::{
     plan::Plan,
     store::{Folder, LONG_RETRY, SHORT_RETRY, retrying},
 };
-use crate::env::{LaneId, Mono};
+use crate::env::{Mono, ThreadId};
 
 const MIN_BACKOFF: Duration = Duration::from_secs(2);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
@@ -129,7 +129,7 @@ impl Leader {
             keys: Vec::new(),
         };
         let uploaded = tokio::select! {
-            done = self.upload_parts(ImageReader::new(view), &parts, &mut manifest, job) => done,
+            done = self.upload_parts(SnapshotReader::new(view), &parts, &mut manifest, job) => done,
             why = archive.consensus.hold().ended() => Err(anyhow!("the snapshot was {why}")),
         };
         if let Err(error) = uploaded {
@@ -157,7 +157,7 @@ impl Leader {
     /// Compresses each part while the one before it is uploaded.
     pub(super) async fn upload_parts(
         &self,
-        reader: ImageReader,
+        reader: SnapshotReader,
         parts: &Folder,
         manifest: &mut Manifest,
         job: &Tracker,
@@ -165,7 +165,7 @@ impl Leader {
         job.update(|job| job.total_bytes = reader.total_bytes());
         let compress = async |reader| {
             let env = &self.archive.env;
-            env.run_on(LaneId::Backup, || next_part(reader)).await?
+            env.run_on(ThreadId::Backup, || next_part(reader)).await?
         };
         let mut next = compress(reader).await?;
         while let Some((bytes, reader)) = next {
@@ -274,7 +274,7 @@ impl Leader {
             Err(error) => error.is::<Damaged>(),
         };
         let (state, restored) = downloaded?;
-        env.run_on(LaneId::Backup, move || drop(state)).await?;
+        env.run_on(ThreadId::Backup, move || drop(state)).await?;
         if restored.warnings == [UNCOMPARED] {
             bail!(
                 "the archive restores completely, but this node's state file is damaged, so the \
@@ -286,7 +286,7 @@ impl Leader {
 }
 
 /// The next compressed part of a snapshot, and the reader of the rest.
-fn next_part(mut reader: ImageReader) -> Result<Option<(Vec<u8>, ImageReader)>> {
+fn next_part(mut reader: SnapshotReader) -> Result<Option<(Vec<u8>, SnapshotReader)>> {
     let mut chunk = ChunkWriter::new()?;
     while !chunk.is_full()
         && let Some(frame) = reader.next()

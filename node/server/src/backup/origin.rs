@@ -22,7 +22,7 @@ use super::{
     leader::Leader,
     store::Folder,
 };
-use crate::env::{Env, LaneId};
+use crate::env::{Env, ThreadId};
 
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -220,7 +220,7 @@ impl Leader {
             let payload = Payload::Blank;
             anyhow::Ok(found.or(purged.map(|position| LogRecord { position, payload })))
         };
-        self.archive.env.run_on(LaneId::Archive, read).await?
+        self.archive.env.run_on(ThreadId::Archive, read).await?
     }
 
     /// A divergence can be seen only until the log is purged, so it is recorded in the archive.
@@ -277,7 +277,7 @@ async fn last_positions(env: &Env, timeline: &Folder) -> Result<Option<Vec<LogPo
         && let Some(chunk) = fetch_chunk(env, timeline.child(PARTS), id.part(0)).await?
     {
         let _ = read_chunk(&chunk, |frame| {
-            first = first.or_else(|| flower_store::image::position(frame));
+            first = first.or_else(|| flower_store::snapshot::position(frame));
             Ok(())
         });
     }
@@ -291,7 +291,7 @@ async fn fetch_chunk(env: &Env, folder: Folder, name: String) -> Result<Option<B
         return Ok(None);
     };
     let decrypt = move || folder.decrypt(&name, object.bytes);
-    match env.run_on(LaneId::Archive, decrypt).await? {
+    match env.run_on(ThreadId::Archive, decrypt).await? {
         Err(error) if error.is::<KeyError>() => Err(error),
         other => Ok(other.ok()),
     }

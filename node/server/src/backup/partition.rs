@@ -29,7 +29,7 @@ use super::{
     restore::download,
     store::Folder,
 };
-use crate::env::LaneId;
+use crate::env::ThreadId;
 
 /// How many restores of the whole cluster are followed back.
 const MAX_GENERATIONS: usize = 64;
@@ -90,7 +90,7 @@ impl Backups {
             let (url, mut store) = (store.url.as_str(), store.clone());
             store.keys_file = store.keys_file.or(archive.settings.store.keys_file.clone());
             let open = move || Folder::open(&store).map(Folder::patient);
-            let root = archive.env.run_on(LaneId::Backup, open).await?;
+            let root = archive.env.run_on(ThreadId::Backup, open).await?;
             stores.push((Some(url), root.map_err(|error| format!("{error:#}"))));
         }
         let mut search = Search {
@@ -283,7 +283,7 @@ impl Search<'_> {
             let holds = |state: &State| state.serves() || matches!(state, State::Frozen(_));
             anyhow::Ok((state.as_ref().is_some_and(holds).then_some(archived), state))
         };
-        match env.run_on(LaneId::Backup, inspect).await?? {
+        match env.run_on(ThreadId::Backup, inspect).await?? {
             (None, Some(State::Swapping)) => bail!(
                 "partition '{partition}' was being restored at {}; choose another time",
                 format_time(self.at_ms)

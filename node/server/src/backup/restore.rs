@@ -16,7 +16,7 @@ use tokio::sync::OwnedMutexGuard;
 use super::{Backups, catalog, download::Guarded, job::Tracker, kept, plan::Plan, store::Folder};
 use crate::{
     consensus::{Consensus, Detached, Founder},
-    env::{Env, LaneId},
+    env::{Env, ThreadId},
     group::Group,
 };
 
@@ -53,7 +53,7 @@ impl Backups {
         }
         let mut current = self.restore.lock();
         if let Some((earlier, job)) = &mut *current {
-            // The fence and size change with the FlowerCluster, but the restore stays the same.
+            // The preconditions and size change with the FlowerCluster, but the restore stays the same.
             earlier.bootstrap.fence = call.bootstrap.fence.clone();
             earlier.bootstrap.size = call.bootstrap.size;
             if *earlier == call {
@@ -122,7 +122,7 @@ impl Backups {
                 check_groups(&mut state, groups)?;
                 Detached::new(state, &source, &founder, now_ms)
             };
-            let state = env.run_on(LaneId::Backup, detach).await??;
+            let state = env.run_on(ThreadId::Backup, detach).await??;
             consensus.install_restored(state, guard).await?;
             job.update(|job| job.restored = Some(restored));
         }
@@ -157,7 +157,7 @@ pub fn rejoin_timeline(plan: &mut Plan) -> Result<u32> {
 async fn plan(env: &Env, call: &Restore, mode: Mode) -> Result<Plan> {
     let store = call.store.clone();
     let root = env
-        .run_on(LaneId::Backup, move || Folder::open(&store))
+        .run_on(ThreadId::Backup, move || Folder::open(&store))
         .await??
         .patient();
     let Bootstrap { cluster, group, .. } = &call.bootstrap;

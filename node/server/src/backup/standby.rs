@@ -28,13 +28,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Backups, download::Guarded};
 use crate::{
-    env::{Env, LaneId},
+    env::{Env, ThreadId},
     group::Group,
     users::tokens::Tokens,
 };
 use follower::Follower;
 pub(crate) use peers::PATH as INSPECT_PATH;
-use peers::{Inspection, Question};
+use peers::{Inspection, InspectionRequest};
 use replica::Replica;
 
 /// The state that a follower shares with the admin API.
@@ -56,7 +56,7 @@ impl Standby {
     ) -> Result<T> {
         let replica = self.replica.clone();
         let locked = move || work(&mut replica.lock());
-        Ok(self.env.run_on(LaneId::Backup, locked).await?)
+        Ok(self.env.run_on(ThreadId::Backup, locked).await?)
     }
 
     fn status(&self) -> FollowerStatus {
@@ -117,13 +117,16 @@ impl Backups {
     }
 
     /// Responds to another group's follower.
-    pub(crate) async fn inspect_follower(&self, question: Question) -> Result<Inspection, Problem> {
+    pub(crate) async fn inspect_follower(
+        &self,
+        question: InspectionRequest,
+    ) -> Result<Inspection, Problem> {
         let standby = self.standby.lock().clone();
         let standby = standby.filter(|one| question.is_for(&one.call.borrow()));
         let inspection = match standby {
             Some(standby) => {
                 let inspect =
-                    move |replica: &mut Option<Replica>| question.answer(replica.as_mut()?);
+                    move |replica: &mut Option<Replica>| question.respond(replica.as_mut()?);
                 standby.on_disk(inspect).await.ok().flatten()
             }
             None => None,

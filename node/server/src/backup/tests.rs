@@ -327,8 +327,8 @@ fn fuzz_documents() {
     } = catalog(&[10]);
     let document = (head, manifests, ClockRecord::unknown());
     let valid = [format::encode(&document).unwrap()];
-    let mend = |bytes: &mut Vec<u8>| another_leaf(&valid, bytes);
-    let tally = fuzz(1, &valid, 2_000, mend, |bytes| {
+    let fix = |bytes: &mut Vec<u8>| another_leaf(&valid, bytes);
+    let tally = fuzz(1, &valid, 2_000, fix, |bytes| {
         let decoded = format::decode::<(Head, Vec<Manifest>, ClockRecord)>(bytes);
         assert!(decoded.iter().all(|decoded| *decoded == document));
         json_depth(bytes, &decoded)
@@ -345,11 +345,11 @@ fn fuzz_chunks() {
     let chunk = writer.finish().unwrap().unwrap();
     let plain = zstd::decode_all(&chunk[..]).unwrap();
     // Compressing damaged frames again takes them past zstd's checksum.
-    let mend = |bytes: &mut Vec<u8>| {
+    let fix = |bytes: &mut Vec<u8>| {
         let damaged = [&plain[..bytes.len() % plain.len()], bytes].concat();
         *bytes = zstd::bulk::compress(&damaged, 1).unwrap();
     };
-    let tally = fuzz(2, &[chunk], 2_000, mend, |bytes| {
+    let tally = fuzz(2, &[chunk], 2_000, fix, |bytes| {
         let mut depth = Depth::Header;
         let read = format::read_chunk(bytes, |_| {
             depth = Depth::Body;

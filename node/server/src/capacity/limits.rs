@@ -11,8 +11,8 @@ use flower_api::{
 
 use super::{Monitor, pressure};
 use crate::{
-    config::{Config, Given, WatchLimits},
-    env::LaneId,
+    config::{Config, RawSettings, WatchLimits},
+    env::ThreadId,
     host::{
         Host,
         cgroup::{Cgroup, cpu_limit, memory_limit},
@@ -92,7 +92,7 @@ impl Policy {
     /// Lets the watch limit follow the memory plan, unless it is set. `spare_files` is the number
     /// of descriptors that the connection limit leaves unused.
     #[must_use]
-    pub fn with_watches(self, config: &Config, given: &Given, spare_files: u64) -> Self {
+    pub fn with_watches(self, config: &Config, given: &RawSettings, spare_files: u64) -> Self {
         let own = spare_files.min(MAX_WATCHES);
         let own_connections = !given.has("limit-connections") && own > config.watches.watches;
         let watches = WatchPolicy {
@@ -218,7 +218,9 @@ impl Monitor {
     async fn evict_file_cache(&self, limit: u64) {
         if self.meter.usage_bytes() > Some(limit / 10 * 9) {
             let (env, disk) = (&self.group.env, self.group.env.disk.clone());
-            let _ = env.run_on(LaneId::State, move || disk.evict_cache()).await;
+            let _ = env
+                .run_on(ThreadId::State, move || disk.evict_cache())
+                .await;
         }
     }
 
@@ -387,7 +389,7 @@ mod tests {
             let flags = [("data", "/data"), ("listen", "127.0.0.1")]
                 .into_iter()
                 .chain(setting);
-            let given = Given::of(flags.map(|(flag, value)| (flag, value.to_owned())));
+            let given = RawSettings::of(flags.map(|(flag, value)| (flag, value.to_owned())));
             let config = Config::from_given(&given, "node").unwrap();
             let policy = Policy::of(&config).with_watches(&config, &given, files);
             let plan = sizing::split(mib * MIB, policy.cache, policy.load).unwrap();

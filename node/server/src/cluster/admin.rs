@@ -23,7 +23,7 @@ use super::{
     Coordinator, RestoreAction, Result,
     locate::{Inspection, SURVEY, Survey},
     mover,
-    rpc::{Request, conflict},
+    rpc::{GroupRequest, conflict},
     status::Page,
     usage::Loads,
 };
@@ -82,7 +82,7 @@ impl Placements<'_> {
             .transpose()?;
         let survey = self
             .cluster
-            .survey(&Request::Inspect(partition.clone()), deadline)
+            .survey(&GroupRequest::Inspect(partition.clone()), deadline)
             .await?;
         let (group, changed) = match survey.holder(&partition) {
             Ok((group, _)) => (group, false),
@@ -178,7 +178,7 @@ impl Placements<'_> {
         {
             // Fail before the name is tied to a group that is down.
             self.cluster
-                .ask::<Inspection>(group, &Request::Inspect(partition.clone()), deadline)
+                .ask::<Inspection>(group, &GroupRequest::Inspect(partition.clone()), deadline)
                 .await?;
         }
         let (epoch, above) = survey.newest().map_or((0, Revision(0)), |(_, deleted)| {
@@ -194,7 +194,7 @@ impl Placements<'_> {
             .await?;
         let stored: Inspection = self
             .cluster
-            .ask(root, &Request::Inspect(partition.clone()), deadline)
+            .ask(root, &GroupRequest::Inspect(partition.clone()), deadline)
             .await?;
         stored.reservation.ok_or_else(|| partition.unknown())
     }
@@ -208,7 +208,7 @@ impl Placements<'_> {
         }
         let survey = self
             .cluster
-            .survey(&Request::Inspect(partition.clone()), deadline)
+            .survey(&GroupRequest::Inspect(partition.clone()), deadline)
             .await?;
         let (group, tenancy) = survey.holder(&partition)?;
         self.cluster
@@ -225,7 +225,7 @@ impl Placements<'_> {
     pub(crate) async fn relocate(&self, call: Move, deadline: Mono) -> Result<Placement> {
         let (partition, to) = (named(&call.name)?, call.group);
         self.check_group(to)?;
-        let inspect = Request::Inspect(partition.clone());
+        let inspect = GroupRequest::Inspect(partition.clone());
         let survey = self.cluster.survey(&inspect, deadline).await?;
         let (from, tenancy) = survey.holder(&partition)?;
         match tenancy.state.destination() {
@@ -264,7 +264,7 @@ impl Placements<'_> {
     ) -> Box<Problem> {
         let found = self
             .cluster
-            .ask::<Inspection>(to, &Request::Inspect(partition.clone()), deadline)
+            .ask::<Inspection>(to, &GroupRequest::Inspect(partition.clone()), deadline)
             .await;
         let mut problem = partition.moving();
         if let Ok(Some(Tenancy {
@@ -299,7 +299,7 @@ impl Placements<'_> {
         }
         let group = self.cluster.holder(&partition, deadline).await?;
         self.cluster
-            .ask(group, &Request::Restore(partition, action), deadline)
+            .ask(group, &GroupRequest::Restore(partition, action), deadline)
             .await
     }
 
@@ -352,7 +352,7 @@ impl Placements<'_> {
         limits: Limits,
         deadline: Mono,
     ) -> Result<bool> {
-        let inspect = Request::Inspect(partition.clone());
+        let inspect = GroupRequest::Inspect(partition.clone());
         let survey = self.cluster.survey(&inspect, deadline).await?;
         let (group, tenancy) = survey.holder(partition)?;
         if !tenancy.state.serves() {
@@ -411,14 +411,14 @@ impl Placements<'_> {
         while let Some(after) = next {
             let page: Page = self
                 .cluster
-                .ask(group, &Request::List(after), self.group.now() + SURVEY)
+                .ask(group, &GroupRequest::List(after), self.group.now() + SURVEY)
                 .await?;
             all.extend(page.0);
             next = page.1;
         }
         // A group that runs an older release has none.
         let deadline = self.group.now() + SURVEY;
-        let loads = self.cluster.ask(group, &Request::GroupLoads, deadline);
+        let loads = self.cluster.ask(group, &GroupRequest::GroupLoads, deadline);
         let loads: Loads = loads.await.unwrap_or_default();
         for tenant in &mut all {
             if let Some((usage, load)) = tenant

@@ -20,7 +20,7 @@ use http::header::AUTHORIZATION;
 use http_body_util::Full;
 use parking_lot::Mutex;
 
-use super::{Coordinator, Result, rpc::Request, usage::MEMBER_WAIT};
+use super::{Coordinator, Result, rpc::GroupRequest, usage::MEMBER_WAIT};
 use crate::{env::Mono, partition::write::route::Origin};
 pub(super) use ledger::Claim;
 use ledger::{Ledger, Volumes};
@@ -51,7 +51,7 @@ impl Coordinator {
         claim: Claim,
         deadline: Mono,
     ) -> Result<()> {
-        let request = Request::Admit(claim.clone());
+        let request = GroupRequest::Admit(claim.clone());
         match self.ask(group, &request, deadline).await {
             Err(problem) if problem.code == code::MALFORMED => {
                 self.check_space(group, &claim).await
@@ -160,7 +160,7 @@ impl Coordinator {
         address: &str,
         origin: &Origin,
     ) -> Option<(MemberId, Volume)> {
-        let body = self.encode(group, &Request::OwnVolume);
+        let body = self.encode(group, &GroupRequest::OwnVolume);
         match self.post(address, &body, origin).await? {
             Ok(response) => return serde_json::from_value(response).ok(),
             Err(problem) if problem.code == code::MALFORMED => {}

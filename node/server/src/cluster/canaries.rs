@@ -17,7 +17,7 @@ use flower_engine::{
 };
 use futures::future::{join_all, try_join_all};
 
-use super::{Coordinator, Deployer, Result, rpc::Request};
+use super::{Coordinator, Deployer, Result, rpc::GroupRequest};
 use crate::{
     env::Mono, group::builds, net::problem::malformed, partition::write::route::Origin,
     workers::Outcomes,
@@ -58,7 +58,8 @@ impl Coordinator {
     ) -> Result<CanaryList> {
         let inspect = async |partition: Partition| {
             let group = self.holder(&partition, deadline).await?;
-            self.ask(group, &Request::Canary(partition), deadline).await
+            self.ask(group, &GroupRequest::Canary(partition), deadline)
+                .await
         };
         let mut requests = Vec::new();
         for partition in parse(names)? {
@@ -88,7 +89,7 @@ impl Coordinator {
         partition: &Partition,
         origin: &Origin,
     ) -> Result<CanaryInfo> {
-        let request = Request::OwnOutcomes(partition.clone());
+        let request = GroupRequest::OwnOutcomes(partition.clone());
         let mut sum = self.group.workers.meters().outcomes(partition.name());
         for other in self.ask_members::<Outcomes>(&request, origin).await {
             sum.calls += other.calls;
@@ -105,7 +106,7 @@ impl Coordinator {
             return Err(problem);
         }
         let view = partition.within(&*group);
-        let (build, failed_build) = self.group.stored(builds(&view))?;
+        let (backfill, failed_build) = self.group.stored(builds(&view))?;
         Ok(CanaryInfo {
             name: PartitionId(partition.to_string()),
             canary: self.group.stored(canary::of(&*group, partition))?,
@@ -113,7 +114,7 @@ impl Coordinator {
                 .group
                 .stored(deploy::active(&view))?
                 .map(|(hash, ..)| hash),
-            build,
+            build: backfill,
             failed_build,
             calls: sum.calls,
             errors: sum.errors,

@@ -37,7 +37,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The partitions that must accept a deployment.
 #[derive(Clone, Copy)]
-pub(crate) enum Reach {
+pub(crate) enum DeployScope {
     /// All of them, or none switches.
     All,
     /// Only `_`. Named partitions that reject it keep their version.
@@ -65,7 +65,7 @@ impl Deployer {
     /// backfilled, for which this waits briefly.
     pub(crate) async fn deploy(
         &self,
-        reach: Reach,
+        reach: DeployScope,
         call: Deploy,
         deadline: Mono,
     ) -> Result<Deployed, Box<Problem>> {
@@ -108,7 +108,7 @@ impl Deployer {
     /// Checks a deployment against the named partitions, and returns warnings.
     pub(super) async fn validate(
         &self,
-        reach: Reach,
+        reach: DeployScope,
         work: &Command,
         deadline: Mono,
     ) -> Result<Vec<String>, Box<Problem>> {
@@ -124,7 +124,7 @@ impl Deployer {
         // The sequencer checks this again, but by then a long validation would have been wasted.
         let refusal = not_to_deploy(&*self.group.consensus.view(), managed_by.as_deref(), *seen);
         let mut warnings = match (self.group.stored(refusal)?, reach) {
-            (_, Reach::Partial) => Vec::new(),
+            (_, DeployScope::Partial) => Vec::new(),
             (Some(problem), _) if self.group.router.leads() => return Err(Box::new(problem)),
             _ => self.validate_partitions(source, manifest, deadline).await?,
         };
@@ -193,16 +193,16 @@ impl Deployer {
         let deadline = deadline.min(self.group.now() + BUILD_WAIT);
         loop {
             let backfill_status = backfill_status(&*self.group.consensus.view(), hash);
-            let build =
+            let backfill =
                 match backfill_status.map_err(|error| unreadable(&self.group.env.tasks, &error))? {
                     BackfillStatus::Active => return Ok(()),
                     BackfillStatus::Failed(why) => return Err(Box::new(bad_bundle(&why))),
                     BackfillStatus::Gone => return Err(Box::new(replaced(hash))),
-                    BackfillStatus::Building(build) => build,
+                    BackfillStatus::Building(backfill) => backfill,
                 };
             let next = self.group.now() + POLL_INTERVAL;
             if next >= deadline {
-                return Err(Box::new(still_building(&build, deployed)));
+                return Err(Box::new(still_building(&backfill, deployed)));
             }
             self.group.env.clock.sleep_until(next).await;
         }
@@ -223,16 +223,16 @@ fn backfill_status(view: &dyn View, hash: &str) -> Result<BackfillStatus, ViewEr
         return Ok(BackfillStatus::Active);
     }
     Ok(match builds(view)? {
-        (Some(build), _) if build.hash == hash => BackfillStatus::Building(build),
+        (Some(backfill), _) if backfill.hash == hash => BackfillStatus::Building(backfill),
         (_, Some(failed)) if failed.hash == hash => BackfillStatus::Failed(failed.why),
         _ => BackfillStatus::Gone,
     })
 }
 
 /// The `building` error, which includes the eventual response for callers that keep waiting.
-fn still_building(build: &BuildInfo, deployed: &Deployed) -> Problem {
+fn still_building(backfill: &BuildInfo, deployed: &Deployed) -> Problem {
     let detail = format!(
-        "{build}; the current deployment stays active until the build finishes. Deploy the same \
+        "{backfill}; the current deployment stays active until the build finishes. Deploy the same \
          bundle again to wait for it, or check `flower status`"
     );
     let title = "Build in progress";

@@ -14,7 +14,7 @@ use flower_engine::{
 
 use super::{
     Coordinator, Result,
-    rpc::{Request, conflict},
+    rpc::{GroupRequest, conflict},
 };
 use crate::env::Mono;
 
@@ -23,7 +23,7 @@ const LIMIT: Duration = Duration::from_secs(30);
 
 /// Where the rows of a partition are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum RowLocation {
     Group(GroupId),
     /// No group lists it, so it may have been deleted.
     Unlisted,
@@ -42,20 +42,20 @@ impl Coordinator {
     pub(crate) async fn list_places(
         &self,
         group: GroupId,
-        places: &mut BTreeMap<Partition, Place>,
+        places: &mut BTreeMap<Partition, RowLocation>,
     ) -> Result<()> {
         if group == self.root_group()? {
-            places.insert(Partition::ROOT, Place::Group(group));
+            places.insert(Partition::ROOT, RowLocation::Group(group));
         }
         let mut next = Some(String::new());
         while let Some(after) = next {
-            let request = Request::Tenancies(after);
+            let request = GroupRequest::Tenancies(after);
             let page: Vec<(Partition, Tenancy)> =
                 self.ask(group, &request, self.file_deadline()).await?;
             next = page.last().map(|(partition, _)| partition.to_string());
             for (partition, Tenancy { state, .. }) in page {
                 if !state.is_tombstone() && !matches!(state, State::Incoming(_)) {
-                    places.insert(partition, Place::Group(group));
+                    places.insert(partition, RowLocation::Group(group));
                 }
             }
         }
@@ -63,8 +63,8 @@ impl Coordinator {
     }
 
     /// The place of a partition that exists.
-    pub(crate) async fn place_of(&self, partition: &Partition) -> Result<Place> {
-        Ok(Place::Group(match partition.is_root() {
+    pub(crate) async fn place_of(&self, partition: &Partition) -> Result<RowLocation> {
+        Ok(RowLocation::Group(match partition.is_root() {
             true => self.root_group()?,
             false => self.holder(partition, self.file_deadline()).await?,
         }))
@@ -76,24 +76,24 @@ impl Coordinator {
         partition: &Partition,
         after: Vec<u8>,
     ) -> Result<Page> {
-        let request = Request::Files(partition.clone(), after);
+        let request = GroupRequest::Files(partition.clone(), after);
         self.ask(group, &request, self.file_deadline()).await
     }
 
     /// Those of `objects` that no row refers to. Fails with `conflict` if that cannot be told now.
     pub(crate) async fn unused_files(
         &self,
-        place: Place,
+        place: RowLocation,
         partition: &Partition,
         objects: Vec<String>,
     ) -> Result<Unused> {
         let deadline = self.file_deadline();
-        if let Place::Group(group) = place {
-            let request = Request::UnusedFiles(partition.clone(), objects);
+        if let RowLocation::Group(group) = place {
+            let request = GroupRequest::UnusedFiles(partition.clone(), objects);
             return self.ask(group, &request, deadline).await;
         }
         // Only a tombstone proves a deletion. A partition is also unlisted if its group was lost.
-        let request = Request::Inspect(partition.clone());
+        let request = GroupRequest::Inspect(partition.clone());
         let survey = self.survey(&request, deadline).await?;
         let is_gone = survey.holder(partition).err() == Some(partition.unknown());
         match survey.newest() {

@@ -15,7 +15,7 @@ use flower_engine::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use serde::{Deserialize, Serialize};
 
-use super::{Coordinator, Result, groups::unavailable, rpc::Request};
+use super::{Coordinator, Result, groups::unavailable, rpc::GroupRequest};
 use crate::env::Mono;
 
 /// How long to wait for one group when asking all of them. An election fits.
@@ -179,7 +179,7 @@ impl Coordinator {
     }
 
     /// Asks all groups, but stops at the first that serves the partition.
-    pub(super) async fn survey(&self, request: &Request, deadline: Mono) -> Result<Survey> {
+    pub(super) async fn survey(&self, request: &GroupRequest, deadline: Mono) -> Result<Survey> {
         let deadline = deadline.min(self.group.now() + SURVEY);
         let ask = |group| async move {
             (
@@ -205,7 +205,7 @@ impl Coordinator {
     /// The group that holds a named partition now.
     pub(super) async fn holder(&self, partition: &Partition, deadline: Mono) -> Result<GroupId> {
         let survey = self
-            .survey(&Request::Inspect(partition.clone()), deadline)
+            .survey(&GroupRequest::Inspect(partition.clone()), deadline)
             .await?;
         Ok(survey.holder(partition)?.0)
     }
@@ -218,7 +218,8 @@ impl Coordinator {
         if let Some(group) = self.groups.route(partition) {
             return Ok(group);
         }
-        let survey = Box::pin(self.survey(&Request::Locate(partition.clone()), deadline)).await?;
+        let survey =
+            Box::pin(self.survey(&GroupRequest::Locate(partition.clone()), deadline)).await?;
         let (group, _) = survey.holder(partition)?;
         self.groups.set_route(
             partition,

@@ -15,7 +15,7 @@ use flower_store::sabotage::{Fix, is_reverted};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use super::{Coordinator, Result, locate::SURVEY, rpc::Request};
+use super::{Coordinator, Result, locate::SURVEY, rpc::GroupRequest};
 use crate::env::Mono;
 
 /// The status of a group's copy of the migration history.
@@ -57,7 +57,7 @@ impl Coordinator {
         let Some(mut survey) = self.group.stored(survey)? else {
             return Ok(Vec::new());
         };
-        let request = Request::SurveyMigrations(survey.clone());
+        let request = GroupRequest::SurveyMigrations(survey.clone());
         let groups = self.all_groups()?;
         let deadline = self.group.now() + SURVEY;
         let responses = groups
@@ -91,7 +91,7 @@ impl Coordinator {
         }
         let send = async {
             let has: HistoryStatus = self
-                .ask(group, &Request::MigrationHistory, deadline)
+                .ask(group, &GroupRequest::MigrationHistory, deadline)
                 .await?;
             if has.version != version {
                 let command = Command::SetMigrationHistory(history.encode(version));

@@ -18,7 +18,7 @@ use super::{
     Coordinator, Result,
     locate::SURVEY,
     restored::{ACCEPT_LOSS_HINT, Loss},
-    rpc::{Request, conflict},
+    rpc::{GroupRequest, conflict},
     status::GroupStatus,
 };
 use crate::{env::Mono, group::Group, net::problem::malformed};
@@ -111,7 +111,7 @@ impl Registrar<'_> {
         if !self.group.stored(removal::has_shrunk(&*view))? {
             return Ok(());
         }
-        let request = Request::Run(Arc::new(Command::Succeed(self.cluster.history(&*view)?)));
+        let request = GroupRequest::Run(Arc::new(Command::Succeed(self.cluster.history(&*view)?)));
         drop(view);
         for new in groups.iter().skip(known.max(1)) {
             self.cluster
@@ -134,7 +134,7 @@ impl Registrar<'_> {
             let old = known.get(at).map_or(&[][..], |old| &old.nodes);
             match self
                 .cluster
-                .ask_at(*group, groups, &Request::Status, deadline)
+                .ask_at(*group, groups, &GroupRequest::Status, deadline)
                 .await
             {
                 Err(problem)
@@ -187,7 +187,7 @@ impl Registrar<'_> {
             .cluster
             .ask(
                 group,
-                &Request::Status,
+                &GroupRequest::Status,
                 deadline.min(self.group.now() + SURVEY),
             )
             .await?;

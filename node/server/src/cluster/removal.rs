@@ -22,13 +22,13 @@ use serde::{Deserialize, Serialize};
 use super::{
     Registrar, Result,
     locate::SURVEY,
-    rpc::{Request, conflict},
+    rpc::{GroupRequest, conflict},
 };
 use crate::{env::Mono, net::problem::malformed};
 
 /// The state that decides whether a group can be removed.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Ties {
+pub(super) struct RemovalState {
     closed: bool,
     partitions: u64,
     /// Whether it still stores data of partitions that have left.
@@ -37,7 +37,7 @@ pub(super) struct Ties {
     destinations: BTreeSet<GroupId>,
 }
 
-impl Ties {
+impl RemovalState {
     pub fn read(view: &dyn View) -> std::result::Result<Self, ViewError> {
         let mut destinations = BTreeSet::new();
         for partition in List::Leaving.first(view, usize::MAX)? {
@@ -63,7 +63,7 @@ impl Ties {
 }
 
 /// Why the last of these groups cannot be unregistered yet.
-fn obstacle(all: &[Ties]) -> Option<String> {
+fn obstacle(all: &[RemovalState]) -> Option<String> {
     let (last, others) = all.split_last()?;
     let group = GroupId(others.len() as u32);
     let is_target = others.iter().any(|one| one.destinations.contains(&group));
@@ -129,10 +129,10 @@ impl Registrar<'_> {
         result
     }
 
-    async fn ties(&self) -> Result<Vec<Result<Ties>>> {
+    async fn ties(&self) -> Result<Vec<Result<RemovalState>>> {
         let (mut requests, deadline) = (Vec::new(), self.group.now() + SURVEY);
         for group in self.cluster.all_groups()? {
-            requests.push(self.cluster.ask(group, &Request::Ties, deadline));
+            requests.push(self.cluster.ask(group, &GroupRequest::Ties, deadline));
         }
         Ok(join_all(requests).await)
     }
@@ -142,7 +142,7 @@ impl Registrar<'_> {
         while let Some(after) = next {
             let page: Vec<(Partition, Tenancy)> = self
                 .cluster
-                .ask(group, &Request::Tenancies(after), deadline)
+                .ask(group, &GroupRequest::Tenancies(after), deadline)
                 .await?;
             next = page.last().map(|(partition, _)| partition.to_string());
             self.cluster
@@ -161,7 +161,7 @@ impl Registrar<'_> {
     async fn inherit_histories(&self, group: GroupId, deadline: Mono) -> Result<()> {
         let mut after = String::new();
         loop {
-            let request = Request::Histories(after);
+            let request = GroupRequest::Histories(after);
             let page: Vec<(Partition, History)> =
                 match self.cluster.ask(group, &request, deadline).await {
                     // Version 0.2.0 keeps none.
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn only_a_closed_group_that_nothing_refers_to_can_go() {
-        type Change = fn(&mut [Ties; 2]);
+        type Change = fn(&mut [RemovalState; 2]);
         let cases: [(Change, Option<&str>); 6] = [
             (|_| {}, None),
             (
@@ -207,7 +207,7 @@ mod tests {
             (|all| all[1].closed = false, Some("is not closed yet")),
         ];
         for (change, why) in cases {
-            let mut all = [false, true].map(|closed| Ties {
+            let mut all = [false, true].map(|closed| RemovalState {
                 closed,
                 partitions: u64::from(!closed),
                 purging: !closed,

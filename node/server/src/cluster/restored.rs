@@ -14,7 +14,7 @@ use flower_engine::partition::{
 use super::{
     Registrar, Result,
     locate::{Inspection, Survey},
-    rpc::{Request, conflict},
+    rpc::{GroupRequest, conflict},
 };
 use crate::env::Mono;
 
@@ -91,7 +91,8 @@ impl Registrar<'_> {
                 continue;
             };
             for (epoch, change) in changes {
-                let run = Request::Run(Arc::new(Command::Change(partition.clone(), epoch, change)));
+                let run =
+                    GroupRequest::Run(Arc::new(Command::Change(partition.clone(), epoch, change)));
                 self.cluster
                     .ask_at::<()>(group, groups, &run, deadline)
                     .await?;
@@ -127,7 +128,7 @@ impl Registrar<'_> {
             while let Some(after) = next {
                 let page: Vec<(Partition, Tenancy)> = self
                     .cluster
-                    .ask_at(*group, groups, &Request::Tenancies(after), deadline)
+                    .ask_at(*group, groups, &GroupRequest::Tenancies(after), deadline)
                     .await?;
                 next = page.last().map(|(partition, _)| partition.to_string());
                 for (partition, tenancy) in page {

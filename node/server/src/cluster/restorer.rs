@@ -38,7 +38,7 @@ use super::{
 };
 use crate::{
     backup::{Archived, Backups, Tracker, catalog::format_time},
-    env::{LaneId, Mono},
+    env::{Mono, ThreadId},
     group::Group,
     net::problem::malformed,
 };
@@ -297,7 +297,7 @@ impl Restorer {
         let result = self
             .copy(partition, call, source(call, from), &archived)
             .await;
-        env.run_on(LaneId::Backup, move || drop(archived)).await?;
+        env.run_on(ThreadId::Backup, move || drop(archived)).await?;
         result
     }
 
@@ -328,7 +328,7 @@ impl Restorer {
             warnings.extend(Gaps::explain_unordered(&unordered));
             anyhow::Ok(warnings)
         };
-        let mut warnings = env.run_on(LaneId::Backup, check).await??;
+        let mut warnings = env.run_on(ThreadId::Backup, check).await??;
         warnings.extend_from_slice(&archived.restored.warnings);
         // The copy is staged among the metadata, which no format encodes.
         let mut claim = Claim::new(partition, CopySize::plain(archived.bytes));
@@ -344,7 +344,7 @@ impl Restorer {
             loop {
                 let (from, name) = (archived.clone(), partition.clone());
                 let read = move || reader(from.state.view(), &name, &after, now_ms);
-                let mut batch = env.run_on(LaneId::Backup, read).await??;
+                let mut batch = env.run_on(ThreadId::Backup, read).await??;
                 let Some(last) = batch.last() else { break };
                 after = last;
                 for timer in &call.without_timers {

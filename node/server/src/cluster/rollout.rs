@@ -11,7 +11,7 @@ use flower_api::{
 use flower_engine::partition::{Command, Partition};
 use futures::future::join_all;
 
-use super::{Deployer, Result, locate::SURVEY, rpc::Request, status::GroupStatus};
+use super::{Deployer, Result, locate::SURVEY, rpc::GroupRequest, status::GroupStatus};
 use crate::env::Mono;
 
 /// How long a deployment request waits for the partitions before it reports its progress.
@@ -94,7 +94,7 @@ impl Deployer {
         let rollout = self.cluster.config()?.map_or(0, |config| config.rollout);
         let statuses = join_all(groups.iter().map(|group| {
             self.cluster
-                .ask::<GroupStatus>(*group, &Request::Status, deadline)
+                .ask::<GroupStatus>(*group, &GroupRequest::Status, deadline)
         }))
         .await;
         let mut progress = Progress::default();

@@ -24,7 +24,7 @@ use flower_engine::{
 
 use futures::future::join_all;
 
-use super::{Coordinator, Result, rpc::Request};
+use super::{Coordinator, Result, rpc::GroupRequest};
 use crate::{
     env::Mono,
     metrics::{TOP_TENANTS, TenantSample, Tenants},
@@ -225,7 +225,7 @@ impl Coordinator {
         deadline: Mono,
     ) -> Result<(Vec<String>, Vec<GroupId>)> {
         let (request, deadline) = (
-            &Request::Due(queue.to_owned()),
+            &GroupRequest::Due(queue.to_owned()),
             deadline.min(self.group.now() + DUE_WAIT),
         );
         let ask = |group| async move {

@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 
 use super::{
     Coordinator, RestoreAction, Result, admission::Claim, groups::unavailable, migrations,
-    removal::Ties, validation::Validate,
+    removal::RemovalState, validation::Validate,
 };
 use crate::{
     env::Mono,
@@ -52,7 +52,7 @@ const TRANSIENT: [&str; 5] = [
 
 /// Only append variants.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Request {
+pub(super) enum GroupRequest {
     /// The group's records of a partition.
     Inspect(Partition),
     /// The same, but without a quorum round trip if the node serves the partition.
@@ -100,7 +100,7 @@ pub(super) enum Request {
     UnusedFiles(Partition, Vec<String>),
 }
 
-impl Request {
+impl GroupRequest {
     /// Whether only a registered group may serve it to another node. Registration itself and a
     /// group's own followers send the others.
     fn needs_registration(&self) -> bool {
@@ -145,7 +145,7 @@ impl Coordinator {
     pub(super) async fn ask<T: DeserializeOwned>(
         &self,
         group: GroupId,
-        request: &Request,
+        request: &GroupRequest,
         deadline: Mono,
     ) -> Result<T> {
         let addresses = self.groups.addresses()?;
@@ -157,7 +157,7 @@ impl Coordinator {
         &self,
         group: GroupId,
         addresses: &[GroupAddresses],
-        request: &Request,
+        request: &GroupRequest,
         deadline: Mono,
     ) -> Result<T> {
         let response = self.exchange(group, addresses, request, deadline).await?;
@@ -171,7 +171,7 @@ impl Coordinator {
         command: Command,
         deadline: Mono,
     ) -> Result<()> {
-        self.ask(group, &Request::Run(Arc::new(command)), deadline)
+        self.ask(group, &GroupRequest::Run(Arc::new(command)), deadline)
             .await
     }
 
@@ -180,7 +180,7 @@ impl Coordinator {
         &self,
         group: GroupId,
         addresses: &[GroupAddresses],
-        request: &Request,
+        request: &GroupRequest,
         deadline: Mono,
     ) -> Result<Value> {
         let body = self.encode(group, request);
@@ -200,7 +200,7 @@ impl Coordinator {
                 // The deadline can cut the last attempt short; the one before says why it failed.
                 let cause = cause.filter(|_| problem.code == wire::code::TIMEOUT);
                 let mut failure = unavailable(group, &cause.unwrap_or(problem).detail);
-                if matches!(request, Request::Run(_)) {
+                if matches!(request, GroupRequest::Run(_)) {
                     failure.outcome = wire::Outcome::Unknown;
                 }
                 return Err(failure);
@@ -212,7 +212,7 @@ impl Coordinator {
         }
     }
 
-    pub(super) fn encode(&self, group: GroupId, request: &Request) -> Bytes {
+    pub(super) fn encode(&self, group: GroupId, request: &GroupRequest) -> Bytes {
         let recipient: Recipient = (self.group.consensus.me().cluster(), group);
         let body = postcard::to_stdvec(&(recipient, request));
         body.unwrap_or_default().into()
@@ -288,7 +288,7 @@ impl Coordinator {
 
     /// Serves a request from another node.
     pub(crate) async fn serve_peer(&self, body: &Bytes, origin: &Origin) -> Result<Value> {
-        let (recipient, request): (Recipient, Request) = postcard::from_bytes(body).map_err(|why| {
+        let (recipient, request): (Recipient, GroupRequest) = postcard::from_bytes(body).map_err(|why| {
             let detail = format!("cannot decode a request from another group ({why}); run the same release in all groups");
             malformed(detail)
         })?;
@@ -317,66 +317,72 @@ impl Coordinator {
         Err(Box::new(problem.retryable()))
     }
 
-    async fn respond(&self, request: &Request, body: &Bytes, origin: &Origin) -> Result<Value> {
+    async fn respond(
+        &self,
+        request: &GroupRequest,
+        body: &Bytes,
+        origin: &Origin,
+    ) -> Result<Value> {
         let fresh = || self.group.reader.view(ReadClass::Fresh, origin.deadline);
         let above = self.group.settings.admin_above_peer;
         let at_leader = || self.group.router.admin_there(PATH, body, origin, above);
         Ok(match request {
-            Request::Locate(partition) if self.serves(partition)? => {
+            GroupRequest::Locate(partition) if self.serves(partition)? => {
                 json!(self.inspect(&*self.group.consensus.view(), partition)?)
             }
-            Request::Locate(partition) => json!(self.inspect(&*fresh().await?, partition)?),
-            Request::Inspect(partition) => json!(self.inspect_fully(&*fresh().await?, partition)?),
-            Request::Status => json!(self.group_status(&*fresh().await?)?),
-            Request::List(after) => json!(self.list_page(&*fresh().await?, after)?),
-            Request::Tenancies(after) => {
-                json!(self.group.stored(List::Tenancies.page::<Tenancy>(
-                    &*fresh().await?,
-                    after,
-                    1_000
-                ))?)
+            GroupRequest::Locate(partition) => json!(self.inspect(&*fresh().await?, partition)?),
+            GroupRequest::Inspect(partition) => {
+                json!(self.inspect_fully(&*fresh().await?, partition)?)
             }
-            Request::Validate(call) => json!(self.validator.validate(call, origin.deadline).await?),
-            Request::SurveyMigrations(survey) => {
+            GroupRequest::Status => json!(self.group_status(&*fresh().await?)?),
+            GroupRequest::List(after) => json!(self.list_page(&*fresh().await?, after)?),
+            GroupRequest::Tenancies(after) => {
+                let page = List::Tenancies.page::<Tenancy>(&*fresh().await?, after, 1_000);
+                json!(self.group.stored(page)?)
+            }
+            GroupRequest::Validate(call) => {
+                json!(self.validator.validate(call, origin.deadline).await?)
+            }
+            GroupRequest::SurveyMigrations(survey) => {
                 let findings = migrations::examine(&*fresh().await?, survey.clone());
                 json!(self.group.stored(findings)?)
             }
-            Request::MigrationHistory => {
+            GroupRequest::MigrationHistory => {
                 let status = migrations::HistoryStatus::read(&*fresh().await?);
                 json!(self.group.stored(status)?)
             }
-            Request::GroupLoads => json!(self.group_loads(origin).await),
-            Request::Due(queue) => json!(self.own_due(queue).await?),
-            Request::GroupVariables(declared) => {
+            GroupRequest::GroupLoads => json!(self.group_loads(origin).await),
+            GroupRequest::Due(queue) => json!(self.own_due(queue).await?),
+            GroupRequest::GroupVariables(declared) => {
                 json!(self.group_shortages(declared, origin).await)
             }
-            Request::OwnVariables(declared) => json!(self.own_shortage(declared).await),
-            Request::OwnLoads => json!(self.own_loads()),
-            Request::Ties => json!(self.group.stored(Ties::read(&*fresh().await?))?),
-            Request::Canary(partition) => json!(self.canary(partition, origin).await?),
-            Request::OwnOutcomes(partition) => {
+            GroupRequest::OwnVariables(declared) => json!(self.own_shortage(declared).await),
+            GroupRequest::OwnLoads => json!(self.own_loads()),
+            GroupRequest::Ties => json!(self.group.stored(RemovalState::read(&*fresh().await?))?),
+            GroupRequest::Canary(partition) => json!(self.canary(partition, origin).await?),
+            GroupRequest::OwnOutcomes(partition) => {
                 json!(self.group.workers.meters().outcomes(partition.name()))
             }
-            Request::Run(command) => match at_leader().await {
+            GroupRequest::Run(command) => match at_leader().await {
                 Some(response) => response?,
                 None => json!(self.run_requested(command, origin.deadline).await?),
             },
-            Request::Admit(claim) => match at_leader().await {
+            GroupRequest::Admit(claim) => match at_leader().await {
                 Some(response) => response?,
                 None => json!(self.admit(claim).await?),
             },
-            Request::Files(partition, after) => {
+            GroupRequest::Files(partition, after) => {
                 json!(self.own_file_page(&*fresh().await?, partition, after)?)
             }
-            Request::UnusedFiles(partition, objects) => {
+            GroupRequest::UnusedFiles(partition, objects) => {
                 json!(self.own_unused_files(&*fresh().await?, partition, objects)?)
             }
-            Request::OwnVolume => json!(self.own_volume().await),
-            Request::Histories(after) => {
+            GroupRequest::OwnVolume => json!(self.own_volume().await),
+            GroupRequest::Histories(after) => {
                 let page = restore::History::page(&*fresh().await?, after, HISTORY_PAGE);
                 json!(self.group.stored(page)?)
             }
-            Request::Restore(partition, action) => match at_leader().await {
+            GroupRequest::Restore(partition, action) => match at_leader().await {
                 Some(response) => response?,
                 None => json!(
                     self.restorer

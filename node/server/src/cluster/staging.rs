@@ -13,7 +13,7 @@ use flower_engine::{
     sequencer::{Command, Reply},
 };
 
-use super::{Deployer, Result, deploy::Reach};
+use super::{Deployer, Result, deploy::DeployScope};
 use crate::{env::Mono, group::builds, partition::write::route::unexpected_reply};
 
 impl Deployer {
@@ -52,7 +52,7 @@ impl Deployer {
 
     pub(crate) async fn activate(
         &self,
-        reach: Reach,
+        reach: DeployScope,
         call: Activate,
         deadline: Mono,
     ) -> Result<Deployed> {

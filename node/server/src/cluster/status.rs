@@ -142,13 +142,13 @@ fn describe(
         ..Usage::default()
     };
     let view = partition.within(view);
-    let (build, failed_build) = builds(&view)?;
+    let (backfill, failed_build) = builds(&view)?;
     let partition = PartitionInfo {
         name: PartitionId(partition.into()),
         group,
         state,
         deployment: deploy::active(&view)?.map(|(hash, ..)| hash),
-        build,
+        build: backfill,
         failed_build,
     };
     Ok(Some(TenantInfo {

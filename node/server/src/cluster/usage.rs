@@ -6,7 +6,7 @@ use flower_api::partitions::Usage;
 use futures::future::join_all;
 use serde::de::DeserializeOwned;
 
-use super::{Coordinator, rpc::Request};
+use super::{Coordinator, rpc::GroupRequest};
 use crate::partition::write::route::{Origin, admin_address};
 
 /// How long a silent member may delay a request that asks them all.
@@ -56,7 +56,7 @@ impl Coordinator {
     /// The responses of those other members of this group that give one.
     pub(super) async fn ask_members<T: DeserializeOwned>(
         &self,
-        request: &Request,
+        request: &GroupRequest,
         origin: &Origin,
     ) -> Vec<T> {
         let others = self.other_members().into_iter();
@@ -75,7 +75,9 @@ impl Coordinator {
 
     /// The sums over the members of this group that respond.
     pub(super) async fn group_loads(&self, origin: &Origin) -> Loads {
-        let responses = self.ask_members::<Loads>(&Request::OwnLoads, origin).await;
+        let responses = self
+            .ask_members::<Loads>(&GroupRequest::OwnLoads, origin)
+            .await;
         let mut loads = self.own_loads();
         for (name, load) in responses.into_iter().flatten() {
             let sum = loads.entry(name).or_default();

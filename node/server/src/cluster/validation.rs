@@ -20,7 +20,7 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Deployer, Result, locate::SURVEY, rpc::Request};
+use super::{Deployer, Result, locate::SURVEY, rpc::GroupRequest};
 use crate::{env::Mono, partition::write::prepare::bad_bundle};
 
 pub(super) use local::Validator;
@@ -65,7 +65,7 @@ impl Deployer {
         if !self.needs_validation(&target).await? {
             return Ok(Vec::new());
         }
-        let request = Request::Validate(Validate {
+        let request = GroupRequest::Validate(Validate {
             attempt: self.attempt(&target.hash),
             source: source.to_string(),
             manifest: serde_json::to_string(manifest).unwrap_or_default(),
@@ -102,7 +102,8 @@ impl Deployer {
         }
         let view = self.group.consensus.view();
         let is_active = |(hash, ..): (String, _, _)| hash == target.hash;
-        let is_started = |build: deploy::Build| build.hash == target.hash && build.stage.is_none();
+        let is_started =
+            |backfill: deploy::Backfill| backfill.hash == target.hash && backfill.stage.is_none();
         if self
             .group
             .stored(deploy::active(&*view))?
@@ -149,7 +150,7 @@ impl Deployer {
     /// Adds up the groups' reports. A group that cannot take part moves to `skipped`.
     async fn poll_groups(
         &self,
-        request: &Request,
+        request: &GroupRequest,
         groups: &mut Vec<GroupId>,
         skipped: &mut BTreeMap<GroupId, String>,
     ) -> Result<Report> {
@@ -184,7 +185,7 @@ impl Deployer {
 }
 
 impl Report {
-    fn add(&mut self, partition: Partition, verdict: dry_run::Verdict<()>) {
+    fn add(&mut self, partition: Partition, verdict: dry_run::Validation<()>) {
         self.done += 1;
         if let Err(why) = verdict {
             self.rejected += 1;

@@ -8,7 +8,7 @@ use flower_engine::deploy;
 use flower_store::sabotage::{Fix, is_reverted};
 use futures::future::join_all;
 
-use super::{Coordinator, Deployer, Result, locate::SURVEY, rpc::Request};
+use super::{Coordinator, Deployer, Result, locate::SURVEY, rpc::GroupRequest};
 use crate::{
     env::Mono,
     group::variables::{Declarations, declarations},
@@ -33,7 +33,7 @@ impl Coordinator {
         declared: &Declarations,
         origin: &Origin,
     ) -> Shortages {
-        let request = Request::OwnVariables(declared.clone());
+        let request = GroupRequest::OwnVariables(declared.clone());
         let others = self.ask_members::<Shortages>(&request, origin).await;
         let own = self.own_shortage(declared).await;
         others.into_iter().flatten().chain(own).collect()
@@ -59,7 +59,7 @@ impl Deployer {
         if is_reverted(Fix::VariablesOnAllNodes) {
             return Ok(());
         }
-        let request = Request::GroupVariables(declared);
+        let request = GroupRequest::GroupVariables(declared);
         let deadline = deadline.min(self.group.now() + SURVEY);
         let groups = self.cluster.all_groups();
         let groups = groups.unwrap_or_else(|_| vec![self.group.id()]);
@@ -86,7 +86,7 @@ impl Deployer {
         let active = self.group.stored(deploy::active(&*view))?;
         let pending = self.group.stored(deploy::pending(&*view))?;
         Ok(active.is_some_and(|(active, ..)| active == hash)
-            || pending.is_some_and(|build| build.hash == hash && build.stage.is_none()))
+            || pending.is_some_and(|backfill| backfill.hash == hash && backfill.stage.is_none()))
     }
 }
 

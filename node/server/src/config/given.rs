@@ -8,7 +8,7 @@ use super::{SETTINGS, traces};
 
 /// Raw values with their sources, by the name of a flag or of a standard variable.
 #[derive(Debug, Clone, Default)]
-pub struct Given(pub(super) BTreeMap<&'static str, (String, Source)>);
+pub struct RawSettings(pub(super) BTreeMap<&'static str, (String, Source)>);
 
 /// The source of a value, which determines how error messages name it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub(super) enum Source {
     Environment,
 }
 
-impl Given {
+impl RawSettings {
     /// Whether a flag or variable sets this setting.
     pub(crate) fn has(&self, flag: &str) -> bool {
         self.0.contains_key(flag)

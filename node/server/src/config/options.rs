@@ -10,7 +10,7 @@ use flower_api::{
 use reqwest::Url;
 
 use super::{
-    ArchiveOptions, FileSettings, Given, archive, files, traces::TraceOptions, value::Reader,
+    ArchiveOptions, FileSettings, RawSettings, archive, files, traces::TraceOptions, value::Reader,
 };
 
 /// The options of a node.
@@ -27,7 +27,7 @@ pub struct Options {
 
 impl Options {
     /// The values in settings that [`super::Config::from_given`] has accepted.
-    pub fn of(given: &Given) -> Self {
+    pub fn of(given: &RawSettings) -> Self {
         Self {
             write: WriteOptions::of(given),
             app: AppOptions::read(&mut Reader::new(given)),
@@ -44,7 +44,7 @@ impl Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self::of(&Given::default())
+        Self::of(&RawSettings::default())
     }
 }
 
@@ -119,19 +119,19 @@ impl WriteOptions {
     }
 
     /// The values in settings that [`super::Config::from_given`] has accepted.
-    pub fn of(given: &Given) -> Self {
+    pub fn of(given: &RawSettings) -> Self {
         Self::read(&mut Reader::new(given))
     }
 }
 
 impl Default for WriteOptions {
     fn default() -> Self {
-        Self::of(&Given::default())
+        Self::of(&RawSettings::default())
     }
 }
 
 /// The format that `FLOWER_STORAGE_FORMAT` demands, if any.
-pub fn storage_format(given: &Given) -> Option<StorageFormat> {
+pub fn storage_format(given: &RawSettings) -> Option<StorageFormat> {
     read_storage_format(&mut Reader::new(given))
 }
 
@@ -142,7 +142,7 @@ pub(super) fn read_storage_format(read: &mut Reader<'_>) -> Option<StorageFormat
 }
 
 /// Whether `FLOWER_STORAGE_CHECKSUMS` demands page checksums or their absence.
-pub fn storage_checksums(given: &Given) -> Option<bool> {
+pub fn storage_checksums(given: &RawSettings) -> Option<bool> {
     read_storage_checksums(&mut Reader::new(given))
 }
 

@@ -4,13 +4,13 @@ use flower_api::limits::KIB;
 
 use super::*;
 
-fn given(pairs: &[(&'static str, &str)]) -> Given {
+fn given(pairs: &[(&'static str, &str)]) -> RawSettings {
     let known = |name: &str| SETTINGS.iter().any(|s| s.flag == name);
     assert!(pairs.iter().all(|(name, _)| known(name)));
     let listed = pairs
         .iter()
         .map(|(name, value)| (*name, ((*value).to_owned(), Source::Environment)));
-    Given(listed.collect())
+    RawSettings(listed.collect())
 }
 
 fn config(pairs: &[(&'static str, &str)]) -> Result<Config, String> {
@@ -212,7 +212,7 @@ fn flags_override_the_environment_and_errors_name_the_flag() {
         ("FLOWER_GROUP".to_owned(), "1".to_owned()),
         ("FLOWER_NAME".to_owned(), String::new()),
     ];
-    let given = Given::collect(&matches, &environment);
+    let given = RawSettings::collect(&matches, &environment);
     let refused = Config::from_given(&given, "h").unwrap_err().to_string();
     assert_eq!(
         refused,

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{Given, value::Reader};
+use super::{RawSettings, value::Reader};
 
 /// Settings for callers that hold neither the client token nor the admin token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,7 +105,7 @@ pub(super) fn read(read: &mut Reader<'_>) -> UserSettings {
 
 impl ProviderOptions {
     /// The options in settings that [`super::Config::from_given`] has accepted.
-    pub fn of(given: &Given) -> Self {
+    pub fn of(given: &RawSettings) -> Self {
         provider(&mut Reader::new(given))
     }
 }

@@ -7,16 +7,16 @@ use std::{
 
 use flower_api::limits::parse_bytes;
 
-use super::{BadSettings, Given, LogFormat, SETTINGS, Setting, Source};
+use super::{BadSettings, LogFormat, RawSettings, SETTINGS, Setting, Source};
 
 /// Parses values and collects errors, so that all of them are reported together.
 pub(super) struct Reader<'a> {
-    given: &'a Given,
+    given: &'a RawSettings,
     wrong: Vec<String>,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(given: &'a Given) -> Self {
+    pub(super) fn new(given: &'a RawSettings) -> Self {
         Self {
             given,
             wrong: Vec::new(),

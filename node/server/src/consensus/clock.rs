@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 
 use super::{
     Consensus,
-    transport::wire::{Request, Response},
+    transport::wire::{PeerRequest, PeerResponse},
 };
 use crate::env::{Clock, Env, Fatal, Fut, Mono};
 
@@ -119,7 +119,7 @@ impl Consensus {
     }
 
     /// Compares the clocks now, and returns the verdict.
-    async fn compare_clocks(&self) -> Verdict {
+    async fn compare_clocks(&self) -> Comparison {
         let mut was_overruled = self.0.clock.overruled.lock().await;
         let (clock, metrics) = (&self.0.clock, self.metrics());
         let membership = &metrics.membership_config;
@@ -129,8 +129,13 @@ impl Consensus {
             let (member, peer) = (MemberId(*id), membership.get_node(id).cloned());
             async move {
                 let address = peer?.address;
-                match self.0.links.survey(member, &address, &Request::Clock).await {
-                    Ok(Response::Clock(wall_ms)) => Some(clock.offset_of(wall_ms)),
+                match self
+                    .0
+                    .links
+                    .survey(member, &address, &PeerRequest::Clock)
+                    .await
+                {
+                    Ok(PeerResponse::Clock(wall_ms)) => Some(clock.offset_of(wall_ms)),
                     _ => None,
                 }
             }
@@ -149,8 +154,8 @@ impl Consensus {
         *clock.skew_ms.lock() = distances.get(majority - 1).or(distances.last()).copied();
         let offset = match verdict {
             _ if voters.len() < 3 => UNCHECKED,
-            Verdict::Outvoted(offset) | Verdict::Doubted(offset) => offset,
-            Verdict::Agreed | Verdict::Undecided => own,
+            Comparison::Outvoted(offset) | Comparison::Doubted(offset) => offset,
+            Comparison::Agreed | Comparison::Undecided => own,
         };
         clock.offset_ms.store(offset, Relaxed);
         clock.own_offset_ms.store(own, Relaxed);
@@ -169,7 +174,7 @@ impl Consensus {
 
 /// The outcome of a comparison. Clocks are given as offsets from the monotonic clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
+enum Comparison {
     /// A majority agrees with this node.
     Agreed,
     /// A majority agrees on this other time.
@@ -179,22 +184,22 @@ enum Verdict {
     Undecided,
 }
 
-fn assess(own: i64, peers: &[i64], previous: i64, majority: usize) -> Verdict {
+fn assess(own: i64, peers: &[i64], previous: i64, majority: usize) -> Comparison {
     let near = |offset: i64| {
         let agrees = |peer: &&i64| peer.abs_diff(offset) <= MAX_SKEW_MS;
         peers.iter().filter(agrees).count()
     };
     if near(own) + 1 >= majority {
-        Verdict::Agreed
+        Comparison::Agreed
     } else if let Some(offset) = peers.iter().find(|peer| near(**peer) >= majority) {
-        Verdict::Outvoted(*offset)
+        Comparison::Outvoted(*offset)
     } else if !peers.is_empty()
         && near(previous) == peers.len()
         && own.abs_diff(previous) > MAX_SKEW_MS
     {
-        Verdict::Doubted(previous)
+        Comparison::Doubted(previous)
     } else {
-        Verdict::Undecided
+        Comparison::Undecided
     }
 }
 
@@ -206,13 +211,13 @@ pub(super) async fn compare(consensus: Consensus) -> Result<(), Fatal> {
         loop {
             let verdict = consensus.compare_clocks().await;
             let must_hand_over =
-                matches!(verdict, Verdict::Outvoted(_)) && consensus.elected().is_some();
+                matches!(verdict, Comparison::Outvoted(_)) && consensus.elected().is_some();
             if must_hand_over && let Err(problem) = consensus.hand_over().await {
                 warn!(%problem, "cannot hand over to a member with a better clock");
             }
             env.sleep(PAUSE).await;
             let starting = env.clock.mono() - consensus.opened() < STARTING;
-            if must_hand_over || (verdict == Verdict::Undecided && starting) {
+            if must_hand_over || (verdict == Comparison::Undecided && starting) {
                 continue;
             }
             tokio::select! {
@@ -232,7 +237,7 @@ pub(super) async fn compare(consensus: Consensus) -> Result<(), Fatal> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Verdict::*, *};
+    use super::{Comparison::*, *};
 
     #[test]
     fn only_peers_that_agree_overrule_a_clock() {

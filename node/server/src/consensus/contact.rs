@@ -79,22 +79,22 @@ impl Contacts {
     }
 
     /// `None` unless this node leads and a quorum has committed an entry of its term.
-    fn standing(&self) -> Option<QuorumStatus> {
+    fn quorum_status(&self) -> Option<QuorumStatus> {
         let progress = self.raft.get()?.metrics();
-        standing(&progress.borrow_watched())
+        quorum_status(&progress.borrow_watched())
     }
 
     /// The freshness information for `member`; `None` until that member has responded.
-    pub(crate) fn word(&self, member: MemberId) -> Option<Freshness> {
-        let standing = self.standing()?;
-        let (mark, came) = *self.marks.lock().get(&member)?;
-        Some(word(standing, mark, self.env.clock.mono() - came))
+    pub(crate) fn freshness(&self, member: MemberId) -> Option<Freshness> {
+        let quorum = self.quorum_status()?;
+        let (mark, received) = *self.marks.lock().get(&member)?;
+        Some(freshness(quorum, mark, self.env.clock.mono() - received))
     }
 
     /// Records the mark in a member's response.
-    pub(crate) fn answered(&self, member: MemberId, mark: Mark) {
-        let came = self.env.clock.mono();
-        self.marks.lock().insert(member, (mark, came));
+    pub(crate) fn record_response(&self, member: MemberId, mark: Mark) {
+        let received = self.env.clock.mono();
+        self.marks.lock().insert(member, (mark, received));
     }
 
     /// The mark for a response sent now.
@@ -104,7 +104,7 @@ impl Contacts {
     }
 
     /// Records the freshness information of an accepted append.
-    pub(crate) fn hear(&self, word: &Freshness) {
+    pub(crate) fn record_append(&self, word: &Freshness) {
         if word.mark.life != self.life {
             return;
         }
@@ -124,7 +124,7 @@ impl Contacts {
     /// The most recent contact.
     pub(crate) fn last(&self) -> Option<Contact> {
         let now = self.env.clock.mono();
-        let own = self.standing().map(|own| Contact {
+        let own = self.quorum_status().map(|own| Contact {
             at: Mono(now.0.saturating_sub(own.age)),
             committed: own.committed,
         });
@@ -141,7 +141,7 @@ impl Contacts {
     }
 }
 
-fn standing(metrics: &RaftMetrics<Types>) -> Option<QuorumStatus> {
+fn quorum_status(metrics: &RaftMetrics<Types>) -> Option<QuorumStatus> {
     if metrics.state != ServerState::Leader {
         return None;
     }
@@ -152,11 +152,11 @@ fn standing(metrics: &RaftMetrics<Types>) -> Option<QuorumStatus> {
 }
 
 /// The quorum responded `standing.age` ago, and the mark arrived `since` ago.
-fn word(standing: QuorumStatus, mark: Mark, since: Duration) -> Freshness {
+fn freshness(quorum: QuorumStatus, mark: Mark, since: Duration) -> Freshness {
     Freshness {
         mark,
-        before: standing.age.saturating_sub(since),
-        committed: standing.committed,
+        before: quorum.age.saturating_sub(since),
+        committed: quorum.committed,
     }
 }
 
@@ -204,7 +204,7 @@ mod tests {
             ("and before", 80, 50, 30),
         ] {
             let age = ms(age);
-            let word = word(QuorumStatus { age, committed }, mark, ms(since));
+            let word = freshness(QuorumStatus { age, committed }, mark, ms(since));
             let expected = Freshness {
                 mark,
                 before: ms(before),

@@ -23,7 +23,7 @@ use super::{
     Consensus,
     members::plan::REACHABLE,
     storage::scrub::Scrubs,
-    transport::wire::{Health, Request, Response},
+    transport::wire::{Health, PeerRequest, PeerResponse},
 };
 use crate::env::{Fatal, Mono};
 
@@ -54,7 +54,7 @@ impl Monitor {
 }
 
 /// A damaged member's place in the group.
-enum Place {
+enum MemberRole {
     /// It leads. These voters respond and need no snapshot, the most advanced one first.
     Leader(Vec<MemberId>),
     Follower(MemberId),
@@ -71,16 +71,16 @@ fn successor(voters: &[MemberId], peers: &BTreeMap<MemberId, Option<Health>>) ->
 /// Whether another member can serve in place of a damaged one. Without a leader that is unknown, so
 /// the last decision stands.
 fn others_can_serve(
-    place: &Place,
+    place: &MemberRole,
     peers: &BTreeMap<MemberId, Option<Health>>,
     last: Option<bool>,
 ) -> bool {
     match place {
-        Place::Leader(voters) => successor(voters, peers).is_some(),
-        Place::Follower(leader) => {
+        MemberRole::Leader(voters) => successor(voters, peers).is_some(),
+        MemberRole::Follower(leader) => {
             peers.get(leader) != Some(&Some(Health::Damaged { serving: true }))
         }
-        Place::Leaderless(has_peers) => last.unwrap_or(*has_peers),
+        MemberRole::Leaderless(has_peers) => last.unwrap_or(*has_peers),
     }
 }
 
@@ -114,11 +114,11 @@ impl Consensus {
         }
     }
 
-    fn place(&self) -> Place {
+    fn place(&self) -> MemberRole {
         let (metrics, me) = (self.metrics(), self.me().member);
         let voters: Vec<_> = metrics.membership_config.voter_ids().collect();
         match metrics.current_leader.map(MemberId) {
-            Some(leader) if leader != me => Place::Follower(leader),
+            Some(leader) if leader != me => MemberRole::Follower(leader),
             Some(_) if self.elected().is_some() => {
                 let mut followers = self.followers(&metrics);
                 followers.retain(|one| {
@@ -127,9 +127,9 @@ impl Consensus {
                         && (one.contact_ms).is_some_and(|ms| u128::from(ms) < REACHABLE.as_millis())
                 });
                 followers.sort_by_key(|one| one.lag_entries);
-                Place::Leader(followers.iter().map(|one| one.member).collect())
+                MemberRole::Leader(followers.iter().map(|one| one.member).collect())
             }
-            _ => Place::Leaderless(voters.iter().any(|id| *id != me.0)),
+            _ => MemberRole::Leaderless(voters.iter().any(|id| *id != me.0)),
         }
     }
 
@@ -137,13 +137,13 @@ impl Consensus {
     async fn survey_health(&self, found: Mono) -> BTreeMap<MemberId, Option<Health>> {
         let metrics = self.metrics();
         let membership = &metrics.membership_config;
-        let question = &Request::Health {
+        let question = &PeerRequest::Health {
             damaged_for: self.0.env.clock.mono() - found,
         };
         let ask = |id: u64| async move {
             let (member, address) = (MemberId(id), &membership.get_node(&id)?.address);
             match self.0.links.survey(member, address, question).await.ok()? {
-                Response::Health(health) => Some((member, Some(health))),
+                PeerResponse::Health(health) => Some((member, Some(health))),
                 _ => Some((member, None)),
             }
         };
@@ -168,7 +168,7 @@ impl Consensus {
             false => warn!("serving from a damaged state file, because no other member can"),
         }
         match place {
-            Place::Leader(voters) => successor(&voters, &peers),
+            MemberRole::Leader(voters) => successor(&voters, &peers),
             _ => None,
         }
     }
@@ -245,18 +245,23 @@ mod tests {
         let damaged = |serving| Some(Health::Damaged { serving });
         let sound = Some(Health::Sound { scrubbed: false });
         for (place, of_a, last, expected) in [
-            (Place::Leader(vec![]), sound, None, false),
-            (Place::Leader(vec![a]), sound, None, true),
+            (MemberRole::Leader(vec![]), sound, None, false),
+            (MemberRole::Leader(vec![a]), sound, None, true),
             // An older release cannot tell.
-            (Place::Leader(vec![a]), None, None, true),
-            (Place::Leader(vec![a]), damaged(false), Some(true), false),
-            (Place::Leader(vec![a, b]), damaged(false), None, true),
-            (Place::Follower(a), sound, Some(false), true),
-            (Place::Follower(a), damaged(false), None, true),
-            (Place::Follower(a), damaged(true), Some(true), false),
-            (Place::Leaderless(true), sound, None, true),
-            (Place::Leaderless(true), sound, Some(false), false),
-            (Place::Leaderless(false), None, None, false),
+            (MemberRole::Leader(vec![a]), None, None, true),
+            (
+                MemberRole::Leader(vec![a]),
+                damaged(false),
+                Some(true),
+                false,
+            ),
+            (MemberRole::Leader(vec![a, b]), damaged(false), None, true),
+            (MemberRole::Follower(a), sound, Some(false), true),
+            (MemberRole::Follower(a), damaged(false), None, true),
+            (MemberRole::Follower(a), damaged(true), Some(true), false),
+            (MemberRole::Leaderless(true), sound, None, true),
+            (MemberRole::Leaderless(true), sound, Some(false), false),
+            (MemberRole::Leaderless(false), None, None, false),
         ] {
             let peers = BTreeMap::from([(a, of_a)]);
             assert_eq!(others_can_serve(&place, &peers, last), expected, "{of_a:?}");

@@ -115,7 +115,7 @@ impl Failover {
 
     async fn refuses(&self, peer: MemberId, address: &str) -> bool {
         for _ in 0..PROBES {
-            let probe = self.links.greet(peer, address, Purpose::Control).await;
+            let probe = self.links.handshake(peer, address, Purpose::Control).await;
             let Some(Err(HandshakeError::Io(error))) = probe else {
                 return false;
             };

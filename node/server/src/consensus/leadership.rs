@@ -11,7 +11,7 @@ use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
 use tokio::sync::watch;
 
 use super::{
-    Me, Raft,
+    LocalMember, Raft,
     storage::state::{AppliedAt, StateStore},
     types::Types,
 };
@@ -56,7 +56,7 @@ pub(crate) struct Watched {
 }
 
 /// Starts the task that watches openraft's metrics.
-pub(crate) fn watch(env: &Env, raft: &Raft, state: &StateStore, me: &Arc<Me>) -> Watched {
+pub(crate) fn watch(env: &Env, raft: &Raft, state: &StateStore, me: &Arc<LocalMember>) -> Watched {
     let (send_leadership, leadership) = watch::channel(None);
     let (send_recovered, recovered) = watch::channel(false);
     let counters = Arc::new(Counters::default());
@@ -80,7 +80,7 @@ pub(crate) fn watch(env: &Env, raft: &Raft, state: &StateStore, me: &Arc<Me>) ->
 
 struct Follower {
     env: Env,
-    me: Arc<Me>,
+    me: Arc<LocalMember>,
     replay_until: Option<u64>,
     leadership: watch::Sender<Option<Leadership>>,
     recovered: watch::Sender<bool>,

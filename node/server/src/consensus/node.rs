@@ -11,16 +11,16 @@ use flower_api::{
 };
 use flower_store::{
     DataDir, DirReport, DirSettings, OpenDir, Opened,
-    sabotage::{Break, is_broken},
+    sabotage::{CoreBug, has_bug},
 };
 use rand::RngCore;
 
 use super::{
-    Consensus, ConsensusSettings, Me, Note, Persist,
+    Consensus, ConsensusSettings, LocalMember, Note, Persist,
     members::copy::{self, Copied, Placement},
     recovery::revive,
 };
-use crate::env::{Env, Fatal, LaneId};
+use crate::env::{Env, Fatal, ThreadId};
 
 /// A node's startup settings.
 #[derive(Clone)]
@@ -62,7 +62,7 @@ impl Node {
     /// port is taken.
     pub async fn open(env: &Env, settings: NodeSettings) -> Result<Self, Fatal> {
         let group = settings.directory.group;
-        let mint = match is_broken(Break::MemberIdReused) {
+        let mint = match has_bug(CoreBug::MemberIdReused) {
             false => MemberId(env.seeds.child("member id").rng().next_u64()),
             true => named(&settings.name),
         };
@@ -151,7 +151,7 @@ impl Node {
     }
 }
 
-/// A member id derived from the name instead of the volume, for [`Break::MemberIdReused`].
+/// A member id derived from the name instead of the volume, for [`CoreBug::MemberIdReused`].
 fn named(name: &str) -> MemberId {
     let bytes = name.bytes().map(u64::from);
     MemberId(bytes.fold(7, |id, byte| id.wrapping_mul(31).wrapping_add(byte)))
@@ -160,7 +160,7 @@ fn named(name: &str) -> MemberId {
 async fn open_directory(env: &Env, settings: DirSettings, mint: MemberId) -> Result<Opened, Fatal> {
     let disk = env.disk.clone();
     let open = move || DataDir::open(disk, &settings, mint).map_err(|e| Fatal::new(e.to_string()));
-    env.run_on(LaneId::State, open)
+    env.run_on(ThreadId::State, open)
         .await
         .map_err(|e| Fatal::new(e.to_string()))?
 }
@@ -183,7 +183,7 @@ async fn join(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Stage
         info!(converting, "rewriting the state file");
         let now_ms = env.clock.wall_ms();
         let compact = move || open.compact_if_pending(now_ms).map(|()| open);
-        let done = env.run_on(LaneId::State, compact).await;
+        let done = env.run_on(ThreadId::State, compact).await;
         let done = done.map_err(|gone| Fatal::new(gone.to_string()))?;
         open = done.map_err(|error| Fatal::new(error.to_string()))?;
     }
@@ -220,7 +220,7 @@ async fn start(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Cons
         "the data directory is open"
     );
     let level = identity.feature_level();
-    let me = Me::new(
+    let me = LocalMember::new(
         identity.member,
         identity.group,
         identity.cluster,
@@ -251,7 +251,7 @@ fn persist(env: &Env, dir: DataDir) -> Persist {
                 Note::Compact => Ok(dir.lock().schedule_compaction()?),
                 Note::WentBack(index) => Ok(dir.lock().went_back(index)?),
             };
-            match env.run_on(LaneId::Files, write).await {
+            match env.run_on(ThreadId::Files, write).await {
                 Ok(Ok(())) => Ok(()),
                 Ok(Err(error)) => Err(std::io::Error::other(error)),
                 Err(gone) => Err(std::io::Error::other(gone)),

@@ -137,7 +137,7 @@ impl Consensus {
             return Vec::new();
         };
         let last = metrics.last_log_index.map_or(0, |last| last + 1);
-        let image = self.0.outgoing.current();
+        let snapshot = self.0.outgoing.current();
         replication
             .iter()
             .filter(|(id, _)| **id != metrics.id)
@@ -149,7 +149,7 @@ impl Consensus {
                     matched,
                     lag_entries: last.saturating_sub(matched.map_or(0, |m| m + 1)),
                     contact_ms: contact(metrics, *id).map(|age| age.as_millis() as u64),
-                    image: image.filter(|(to, _)| *to == member).map(|(_, p)| p),
+                    image: snapshot.filter(|(to, _)| *to == member).map(|(_, p)| p),
                 }
             })
             .collect()

@@ -3,10 +3,10 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use flower_api::limits;
-use flower_store::sabotage::{Break, is_broken};
+use flower_store::sabotage::{CoreBug, has_bug};
 use openraft::{Config, SnapshotPolicy};
 
-use super::{members::identity::Me, transport::handshake::PeerSecrets};
+use super::{members::identity::LocalMember, transport::handshake::PeerSecrets};
 use crate::env::Fatal;
 
 /// Settings of consensus.
@@ -93,7 +93,7 @@ impl Timing {
     /// - `quorum_loss_probe_interval`: a leader without a quorum must release its followers.
     /// - Only `upkeep` purges the log. No policy triggers snapshots or purges, and lag alone never
     ///   causes a snapshot transfer.
-    pub(crate) fn config(&self, me: &Me) -> Result<Arc<Config>, Fatal> {
+    pub(crate) fn config(&self, me: &LocalMember) -> Result<Arc<Config>, Fatal> {
         let ms = |d: Duration| d.as_millis() as u64;
         let config = Config {
             cluster_name: format!("group-{}", me.group),
@@ -102,7 +102,7 @@ impl Timing {
             election_timeout_max: ms(self.election_max),
             heartbeat_min_interval: Some(ms(self.heartbeat_pause())),
             quorum_loss_probe_interval: Some(2 * ms(self.election_max)),
-            enable_leader_restore: Some(is_broken(Break::LeaderRestore)),
+            enable_leader_restore: Some(has_bug(CoreBug::LeaderRestore)),
             enable_pre_vote: Some(true),
             allow_log_reversion: Some(false),
             snapshot_policy: SnapshotPolicy::Never,

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 
-use super::{Env, Fut, LaneId};
+use super::{Env, Fut, ThreadId};
 use crate::config::AppOptions;
 use http_client::HttpClient;
 
@@ -78,7 +78,7 @@ impl External for RealExternal {
             let wanted = names.clone();
             let logged = self.warnings.clone();
             let read = move || variable_files::read(&path, &wanted, &mut logged.lock());
-            let values = self.env.run_on(LaneId::Files, read).await;
+            let values = self.env.run_on(ThreadId::Files, read).await;
             values.unwrap_or_else(|gone| variable_files::unreadable(&names, &gone.to_string()))
         })
     }

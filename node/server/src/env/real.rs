@@ -17,7 +17,9 @@ use std::{
 use parking_lot::{Condvar, Mutex};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{ByteStream, Clock, Fut, Job, LaneGone, LaneId, LaneLocal, Lanes, Listener, Mono, Net};
+use super::{
+    ByteStream, Clock, Fut, Job, Listener, Mono, Net, ThreadGone, ThreadId, ThreadLocal, Threads,
+};
 
 /// The system's clocks.
 pub struct RealClock {
@@ -96,13 +98,13 @@ impl Listener for RealListener {
 }
 
 /// Real threads, each started by its first job. All exit when this is dropped.
-pub struct RealLanes {
-    lanes: Mutex<HashMap<LaneId, Arc<DedicatedThread>>>,
+pub struct RealThreads {
+    lanes: Mutex<HashMap<ThreadId, Arc<DedicatedThread>>>,
     abandoned: Arc<AtomicUsize>,
 }
 
 struct DedicatedThread {
-    id: LaneId,
+    id: ThreadId,
     state: Mutex<ThreadState>,
     wake: Condvar,
     abandoned: Arc<AtomicUsize>,
@@ -117,7 +119,7 @@ struct ThreadState {
     closed: bool,
 }
 
-impl RealLanes {
+impl RealThreads {
     /// Creates the set without starting any thread.
     pub fn new() -> Self {
         Self {
@@ -127,55 +129,55 @@ impl RealLanes {
     }
 }
 
-impl Default for RealLanes {
+impl Default for RealThreads {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl Lanes for RealLanes {
-    fn submit(&self, id: LaneId, job: Job) -> Result<(), LaneGone> {
-        let mut lanes = self.lanes.lock();
-        let lane = match lanes.get(&id) {
-            Some(lane) => lane.clone(),
+impl Threads for RealThreads {
+    fn submit(&self, id: ThreadId, job: Job) -> Result<(), ThreadGone> {
+        let mut threads = self.lanes.lock();
+        let thread = match threads.get(&id) {
+            Some(thread) => thread.clone(),
             None => {
-                let lane = Arc::new(DedicatedThread {
+                let thread = Arc::new(DedicatedThread {
                     id,
                     state: Mutex::default(),
                     wake: Condvar::new(),
                     abandoned: self.abandoned.clone(),
                 });
-                start(&lane, 0)?;
-                lanes.insert(id, lane.clone());
-                lane
+                start(&thread, 0)?;
+                threads.insert(id, thread.clone());
+                thread
             }
         };
-        drop(lanes);
-        let mut state = lane.state.lock();
+        drop(threads);
+        let mut state = thread.state.lock();
         if state.closed {
-            return Err(LaneGone(id));
+            return Err(ThreadGone(id));
         }
         state.jobs.push_back(job);
         drop(state);
-        lane.wake.notify_one();
+        thread.wake.notify_one();
         Ok(())
     }
 
-    fn replace(&self, stuck: LaneId) {
-        let Some(lane) = self.lanes.lock().get(&stuck).cloned() else {
+    fn replace(&self, stuck: ThreadId) {
+        let Some(thread) = self.lanes.lock().get(&stuck).cloned() else {
             return;
         };
-        let mut state = lane.state.lock();
+        let mut state = thread.state.lock();
         state.generation += 1;
         if state.busy {
             self.abandoned.fetch_add(1, Ordering::Relaxed);
         }
         state.busy = false;
         let generation = state.generation;
-        lane.wake.notify_all();
+        thread.wake.notify_all();
         drop(state);
-        if start(&lane, generation).is_err() {
-            lane.state.lock().closed = true;
+        if start(&thread, generation).is_err() {
+            thread.state.lock().closed = true;
         }
     }
 
@@ -184,49 +186,49 @@ impl Lanes for RealLanes {
     }
 }
 
-impl Drop for RealLanes {
+impl Drop for RealThreads {
     fn drop(&mut self) {
-        for lane in self.lanes.lock().values() {
-            lane.state.lock().closed = true;
-            lane.wake.notify_all();
+        for thread in self.lanes.lock().values() {
+            thread.state.lock().closed = true;
+            thread.wake.notify_all();
         }
     }
 }
 
-fn start(lane: &Arc<DedicatedThread>, generation: u64) -> Result<(), LaneGone> {
-    let id = lane.id;
-    let lane = lane.clone();
+fn start(thread: &Arc<DedicatedThread>, generation: u64) -> Result<(), ThreadGone> {
+    let id = thread.id;
+    let thread = thread.clone();
     std::thread::Builder::new()
         .name(format!("flower-{id}"))
         .stack_size(2 << 20)
-        .spawn(move || run(&lane, generation))
+        .spawn(move || run(&thread, generation))
         .map(drop)
         .map_err(|error| {
             error!(lane = %id, %error, "cannot start a thread");
-            LaneGone(id)
+            ThreadGone(id)
         })
 }
 
-fn run(lane: &DedicatedThread, generation: u64) {
-    let mut local = LaneLocal::default();
-    while let Some(job) = next(lane, generation) {
+fn run(thread: &DedicatedThread, generation: u64) {
+    let mut local = ThreadLocal::default();
+    while let Some(job) = next(thread, generation) {
         if catch_unwind(AssertUnwindSafe(|| job(&mut local))).is_err() {
-            error!(lane = %lane.id, "a job panicked");
+            error!(lane = %thread.id, "a job panicked");
             local.clear();
         }
-        let mut state = lane.state.lock();
+        let mut state = thread.state.lock();
         if state.generation == generation {
             state.busy = false;
         } else {
-            lane.abandoned.fetch_sub(1, Ordering::Relaxed);
+            thread.abandoned.fetch_sub(1, Ordering::Relaxed);
             return;
         }
     }
 }
 
 /// The next job; `None` when the thread must end. Jobs queued before a close still run.
-fn next(lane: &DedicatedThread, generation: u64) -> Option<Job> {
-    let mut state = lane.state.lock();
+fn next(thread: &DedicatedThread, generation: u64) -> Option<Job> {
+    let mut state = thread.state.lock();
     loop {
         if state.generation != generation {
             return None;
@@ -238,7 +240,7 @@ fn next(lane: &DedicatedThread, generation: u64) -> Option<Job> {
         if state.closed {
             return None;
         }
-        lane.wake.wait(&mut state);
+        thread.wake.wait(&mut state);
     }
 }
 
@@ -250,23 +252,23 @@ mod tests {
 
     #[test]
     fn jobs_run_in_order_across_a_panic_and_a_thread_replacement() {
-        let lanes = RealLanes::new();
+        let threads = RealThreads::new();
         let (sender, receiver) = mpsc::channel();
         let (release, stuck) = mpsc::channel::<()>();
         let say = |n: u32| {
             let sender = sender.clone();
-            Box::new(move |local: &mut LaneLocal| {
+            Box::new(move |local: &mut ThreadLocal| {
                 let count = local.get_or_insert_with(|| 0_u32);
                 *count += 1;
                 sender.send((n, *count)).unwrap();
             })
         };
-        let lane = LaneId::Worker(1);
-        lanes.submit(lane, say(1)).unwrap();
-        lanes
-            .submit(lane, Box::new(|_| panic!("on purpose")))
+        let thread = ThreadId::Worker(1);
+        threads.submit(thread, say(1)).unwrap();
+        threads
+            .submit(thread, Box::new(|_| panic!("on purpose")))
             .unwrap();
-        lanes.submit(lane, say(2)).unwrap();
+        threads.submit(thread, say(2)).unwrap();
         assert_eq!(receiver.recv().unwrap(), (1, 1));
         assert_eq!(
             receiver.recv().unwrap(),
@@ -274,18 +276,18 @@ mod tests {
             "a panic drops the thread-local state"
         );
         let (begin, begun) = mpsc::channel();
-        let job = move |_: &mut LaneLocal| {
+        let job = move |_: &mut ThreadLocal| {
             begin.send(()).unwrap();
             let _ = stuck.recv();
         };
-        lanes.submit(lane, Box::new(job)).unwrap();
-        lanes.submit(lane, say(3)).unwrap();
+        threads.submit(thread, Box::new(job)).unwrap();
+        threads.submit(thread, say(3)).unwrap();
         begun.recv().unwrap();
-        lanes.replace(lane);
-        assert_eq!(lanes.abandoned(), 1);
+        threads.replace(thread);
+        assert_eq!(threads.abandoned(), 1);
         assert_eq!(receiver.recv().unwrap(), (3, 1), "on a new thread");
         release.send(()).unwrap();
-        while lanes.abandoned() > 0 {
+        while threads.abandoned() > 0 {
             std::thread::yield_now();
         }
     }

@@ -187,10 +187,10 @@ mod tests {
 
     #[tokio::test]
     async fn cached_addresses_survive_an_outage_but_not_a_dns_response() {
-        let (answer, answers) = mpsc::channel();
-        let answers = Mutex::new(answers);
+        let (response, responses) = mpsc::channel();
+        let responses = Mutex::new(responses);
         let net = ResolvingNet::new(Arc::new(move |_| {
-            answers.lock().recv().map_err(io::Error::other)?
+            responses.lock().recv().map_err(io::Error::other)?
         }));
         let at = |last| SocketAddr::from(([127, 0, 0, last], 7701));
         let outage = || Err(io::Error::other("timed out"));
@@ -200,15 +200,15 @@ mod tests {
             (Ok(vec![at(2).ip()]), at(2)),
         ] {
             let mut name = net.refresh("peer").unwrap();
-            answer.send(given).unwrap();
+            response.send(given).unwrap();
             name.wait_for(|name| !name.pending).await.unwrap();
             // This lookup gets no answer.
             assert_eq!(net.resolve("peer:7701").await.unwrap(), [expected]);
         }
         let mut name = net.refresh("peer").unwrap();
-        answer.send(Ok(Vec::new())).unwrap();
+        response.send(Ok(Vec::new())).unwrap();
         name.wait_for(|name| !name.pending).await.unwrap();
-        answer.send(outage()).unwrap();
+        response.send(outage()).unwrap();
         let error = net.resolve("peer:7701").await.unwrap_err();
         assert_eq!(error.to_string(), "cannot resolve peer: timed out");
     }

@@ -1,10 +1,10 @@
-//! Dedicated threads ("lanes") for blocking work. Each runs its jobs one at a time, in order.
+//! Dedicated threads for blocking work. Each runs its jobs one at a time, in order.
 
 use std::{any::Any, fmt};
 
 /// Identifies a dedicated thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum LaneId {
+pub enum ThreadId {
     /// The only writer of the log and the vote.
     Log,
     /// Commits applied entries and installs snapshots.
@@ -21,7 +21,7 @@ pub enum LaneId {
     Backup,
 }
 
-impl fmt::Display for LaneId {
+impl fmt::Display for ThreadId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Log => f.write_str("log"),
@@ -38,14 +38,14 @@ impl fmt::Display for LaneId {
 /// The thread has been shut down, or the job panicked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("thread '{0}' has stopped or its job panicked")]
-pub struct LaneGone(pub LaneId);
+pub struct ThreadGone(pub ThreadId);
 
 /// Thread-local state kept between jobs, so it need not be `Send`. It is dropped when a job panics
 /// or the thread is replaced.
 #[derive(Default)]
-pub struct LaneLocal(Option<Box<dyn Any>>);
+pub struct ThreadLocal(Option<Box<dyn Any>>);
 
-impl LaneLocal {
+impl ThreadLocal {
     /// The stored value, created with `make` if there is none of this type.
     ///
     /// # Panics
@@ -67,19 +67,19 @@ impl LaneLocal {
 }
 
 /// A job for a dedicated thread.
-pub type Job = Box<dyn FnOnce(&mut LaneLocal) + Send>;
+pub type Job = Box<dyn FnOnce(&mut ThreadLocal) + Send>;
 
 /// The dedicated threads. Each starts with its first job.
-pub trait Lanes: Send + Sync {
+pub trait Threads: Send + Sync {
     /// Queues a job. The queue is unbounded, so callers must limit what they submit.
     ///
     /// # Errors
-    /// `LaneGone` after `close`.
-    fn submit(&self, lane: LaneId, job: Job) -> Result<(), LaneGone>;
+    /// `ThreadGone` after `close`.
+    fn submit(&self, thread: ThreadId, job: Job) -> Result<(), ThreadGone>;
 
     /// Abandons a thread that is stuck in a job, and runs the queued jobs in order on a new one.
     /// The old thread exits when its job returns.
-    fn replace(&self, stuck: LaneId);
+    fn replace(&self, stuck: ThreadId);
 
     /// The number of abandoned threads that are still running.
     fn abandoned(&self) -> usize;

@@ -15,7 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::{
     Files, Result, overloaded,
-    rows::{Access, Rows, Who},
+    rows::{Access, FileCaller, Rows},
     store::{self, Items, StoreError},
 };
 
@@ -42,7 +42,7 @@ pub(crate) struct File {
 
 impl Rows {
     /// Finds a file, and applies its read rule.
-    pub(crate) async fn open(&self, who: &Who, kind: &str, id: &str) -> Result<File> {
+    pub(crate) async fn open(&self, who: &FileCaller, kind: &str, id: &str) -> Result<File> {
         let args = json!({ "kind": kind, "id": id, "caller": who });
         let reply = self.query("__files.open", &args).await;
         let reply = reply.map_err(|why| Access::Read.explain(who, kind, why))?;

@@ -9,7 +9,7 @@ use flower_engine::partition::Partition;
 use ring::{aead, hmac};
 use serde::Serialize;
 
-use super::{Files, Result, Who};
+use super::{FileCaller, Files, Result};
 use crate::net::problem::malformed;
 
 pub(crate) const DEFAULT_LIFETIME_MS: u64 = 3_600_000;
@@ -56,7 +56,7 @@ fn seal(secret: &str, scope: &str, mut contents: Vec<u8>) -> Option<String> {
     Some(URL_SAFE_NO_PAD.encode([&nonce[..], &contents].concat()))
 }
 
-fn unseal(secret: &str, scope: &str, grant: &str) -> Option<(u64, Who)> {
+fn unseal(secret: &str, scope: &str, grant: &str) -> Option<(u64, FileCaller)> {
     let mut bytes = URL_SAFE_NO_PAD.decode(grant).ok()?;
     let (nonce, sealed) = bytes.split_first_chunk_mut::<{ aead::NONCE_LEN }>()?;
     let nonce = aead::Nonce::assume_unique_for_key(*nonce);
@@ -74,7 +74,7 @@ impl Files {
     }
 
     /// A link with which anyone reads the file at `path` as `who`, for nearly `lifetime_ms`.
-    pub fn link(&self, path: &str, who: &Who, lifetime_ms: u64) -> Result<Link> {
+    pub fn link(&self, path: &str, who: &FileCaller, lifetime_ms: u64) -> Result<Link> {
         if !LIFETIME_MS.contains(&lifetime_ms) {
             let (least, most) = LIFETIME_MS.into_inner();
             let why = format!("expiresInMs must be from {least} to {most}");
@@ -96,7 +96,7 @@ impl Files {
     }
 
     /// The caller whom a grant for the file at `path` was issued to.
-    pub fn redeem(&self, path: &str, grant: &str) -> Result<Who> {
+    pub fn redeem(&self, path: &str, grant: &str) -> Result<FileCaller> {
         let (scope, secrets) = (format!("{}{path}", self.own_folder()?), self.secrets());
         let problem: Problem = match secrets
             .iter()

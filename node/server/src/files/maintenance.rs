@@ -27,7 +27,7 @@ use super::{
     store::{Store, StoreError},
 };
 use crate::{
-    cluster::files::Place,
+    cluster::files::RowLocation,
     env::{Fatal, Mono},
     net::problem::malformed,
 };
@@ -252,12 +252,12 @@ impl Run<'_> {
         }
         if sweep.is_some() && only.is_none() {
             for partition in self.stored_partitions().await? {
-                places.entry(partition).or_insert(Place::Unlisted);
+                places.entry(partition).or_insert(RowLocation::Unlisted);
             }
         }
         for (partition, place) in places {
             let work = async {
-                if let Place::Group(group) = place {
+                if let RowLocation::Group(group) = place {
                     self.visit_rows(group, &partition).await?;
                 }
                 // Only now does every row name the copy that it depends on.

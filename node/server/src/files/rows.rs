@@ -40,9 +40,9 @@ pub(crate) type Gateway = Arc<dyn Fn(http::Request<Body>) -> Fut<'static, Respon
 
 /// The caller whom a file's rules are applied to: `service`, `anonymous`, or a user's claims.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Who(String);
+pub(crate) struct FileCaller(String);
 
-impl Who {
+impl FileCaller {
     const SERVICE: &str = "service";
     const ANONYMOUS: &str = "anonymous";
 
@@ -127,9 +127,9 @@ impl Rows {
         path: &str,
         extra: Option<(&str, &str)>,
         args: Option<&Value>,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<Reply> {
-        let (deadline, mut pause) = (self.env.clock.mono() + patience, FIRST_PAUSE);
+        let (deadline, mut pause) = (self.env.clock.mono() + max_wait, FIRST_PAUSE);
         let (writes, mut is_uncertain) = (path.starts_with("m/"), false);
         loop {
             let mut request = http::Request::builder()
@@ -185,7 +185,7 @@ pub(super) enum Access {
 impl Access {
     /// The error for a kind or a file that does not exist. An anonymous caller gets it for a denial
     /// and a missing partition too, so that nobody can list the tenants by trying names.
-    pub fn unknown(self, who: &Who, kind: &str) -> Box<Problem> {
+    pub fn unknown(self, who: &FileCaller, kind: &str) -> Box<Problem> {
         let detail = match (self, who.is_anonymous()) {
             (Self::Upload, true) => {
                 return Box::new(unauthenticated(format!(
@@ -202,7 +202,7 @@ impl Access {
     }
 
     /// Words the error of a built-in function for its caller.
-    pub fn explain(self, who: &Who, kind: &str, problem: Box<Problem>) -> Box<Problem> {
+    pub fn explain(self, who: &FileCaller, kind: &str, problem: Box<Problem>) -> Box<Problem> {
         let rule = match self {
             Self::Upload => "upload",
             Self::Read => "read",

@@ -9,7 +9,7 @@ use flower_engine::{
     Space, View,
     admin::files::{
         Unused,
-        sweep::{Mark, Sweep, Verdict, created_ms},
+        sweep::{Mark, Sweep, SweepDecision, created_ms},
     },
     key::meta,
     partition::{Command, Partition},
@@ -23,7 +23,7 @@ use super::{
     maintenance::{CONCURRENCY, Failure, Result, Run},
     store::Store,
 };
-use crate::{backup::KeptFiles, cluster::files::Place};
+use crate::{backup::KeptFiles, cluster::files::RowLocation};
 
 /// Objects in one mark, and in one question to a group.
 const BATCH: usize = 500;
@@ -38,7 +38,7 @@ const STARTED: &str = "started";
 const MARKS: &str = "marks";
 
 /// The inputs that a sweep reads before its first decision.
-pub(super) struct Basis {
+pub(super) struct SweepInputs {
     sweep: Sweep,
     kept: KeptFiles,
 }
@@ -82,7 +82,7 @@ impl Run<'_> {
     }
 
     /// Claims the cluster's folder, and reads the clocks and the backups.
-    pub(super) async fn begin_sweep(&self) -> Result<Basis> {
+    pub(super) async fn begin_sweep(&self) -> Result<SweepInputs> {
         let (files, store) = (self.files, &self.store);
         let (key, owner) = (files.sweep_key(OWNER)?, files.owner().await?);
         match store.get(&key).await? {
@@ -107,14 +107,14 @@ impl Run<'_> {
             backups: files.backups.restorable(&live).await.map_err(failed)?,
         };
         let kept = files.backups.kept_files(now_ms).await.map_err(failed)?;
-        Ok(Basis { sweep, kept })
+        Ok(SweepInputs { sweep, kept })
     }
 
     /// Those of `objects` that neither a row nor a kept snapshot refers to.
     async fn unused(
         &self,
-        Basis { sweep, kept }: &Basis,
-        place: Place,
+        SweepInputs { sweep, kept }: &SweepInputs,
+        place: RowLocation,
         partition: &Partition,
         mut objects: Vec<String>,
     ) -> Result<Unused> {
@@ -138,8 +138,8 @@ impl Run<'_> {
 
     pub(super) async fn sweep(
         &self,
-        basis: &Basis,
-        place: Place,
+        basis: &SweepInputs,
+        place: RowLocation,
         partition: &Partition,
     ) -> Result<()> {
         let sweep = &basis.sweep;
@@ -152,14 +152,14 @@ impl Run<'_> {
                 continue;
             };
             let verdict = match serde_json::from_slice::<Mark>(&json) {
-                Ok(mark) if !sweep.is_due(&mark, entry.modified_ms) => Verdict::Wait,
+                Ok(mark) if !sweep.is_due(&mark, entry.modified_ms) => SweepDecision::Wait,
                 Ok(mark) => {
                     let mut objects = mark.objects().to_vec();
                     objects.retain(|key| key.rsplit_once('/').unwrap_or_default().0 == folder);
                     let current = self.unused(basis, place, partition, objects).await?;
                     sweep.decide(&mark, entry.modified_ms, &current, self.files.now_ms())
                 }
-                Err(_) => Verdict::Forget,
+                Err(_) => SweepDecision::Forget,
             };
             self.apply(&key, verdict).await?;
         }
@@ -187,12 +187,12 @@ impl Run<'_> {
     }
 
     /// Carries out the verdict on the mark at `key`.
-    async fn apply(&self, key: &str, verdict: Verdict) -> Result<()> {
+    async fn apply(&self, key: &str, verdict: SweepDecision) -> Result<()> {
         match verdict {
-            Verdict::Wait => return Ok(()),
-            Verdict::Replace(expired) => return self.put_json(key, &expired).await,
-            Verdict::Forget => {}
-            Verdict::Delete(objects) => {
+            SweepDecision::Wait => return Ok(()),
+            SweepDecision::Replace(expired) => return self.put_json(key, &expired).await,
+            SweepDecision::Forget => {}
+            SweepDecision::Delete(objects) => {
                 let deletions = Vec::from_iter(objects.into_iter().map(|key| self.delete(key)));
                 let deletions = stream::iter(deletions).buffer_unordered(CONCURRENCY);
                 deletions.try_collect::<()>().await?;

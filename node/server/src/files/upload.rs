@@ -21,7 +21,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
     Files, Result, media, overloaded,
-    rows::{Access, Reply, Rows, Who},
+    rows::{Access, FileCaller, Reply, Rows},
     store::StoreError,
     ticket,
 };
@@ -39,7 +39,7 @@ const RESERVED: [&str; 7] = ["id", "name", "type", "size", "sha256", "createdAt"
 /// A new file, without its bytes.
 pub(crate) struct Upload {
     kind: String,
-    who: Who,
+    who: FileCaller,
     /// The row, without what the bytes decide.
     fields: Map<String, Value>,
     /// The size that the caller has announced.
@@ -51,12 +51,18 @@ pub(crate) struct Upload {
     /// How long one block may take.
     pub stall: Duration,
     /// How long it waits for its turn.
-    pub patience: Duration,
+    pub max_wait: Duration,
 }
 
 impl Upload {
     /// `fields` is the JSON of the kind's own fields.
-    pub fn new(kind: &str, who: Who, name: &str, media_type: &str, fields: &str) -> Result<Self> {
+    pub fn new(
+        kind: &str,
+        who: FileCaller,
+        name: &str,
+        media_type: &str,
+        fields: &str,
+    ) -> Result<Self> {
         if fields.len() > MAX_FIELDS_BYTES {
             let why = format!("the fields of a file must not exceed {MAX_FIELDS_BYTES} bytes");
             return Err(malformed(why));
@@ -74,7 +80,7 @@ impl Upload {
         Ok(Self {
             kind: kind.to_owned(),
             // An HTTP/2 stream that waited long would use up the window of the other uploads.
-            patience: Duration::from_millis(if who.is_service() { 1_000 } else { 50 }),
+            max_wait: Duration::from_millis(if who.is_service() { 1_000 } else { 50 }),
             who,
             fields,
             length: None,
@@ -296,7 +302,7 @@ impl Files {
         body: BoxStream<'a, std::result::Result<Bytes, String>>,
     ) -> Result<Uploaded> {
         let slot = self.budget.uploads.take(upload.quota.as_deref());
-        let slot = self.group.env.within(upload.patience, slot).await.flatten();
+        let slot = self.group.env.within(upload.max_wait, slot).await.flatten();
         let _slot = slot.ok_or_else(|| overloaded("too many uploads at once; retry shortly"))?;
         let mut source = Source {
             files: self,

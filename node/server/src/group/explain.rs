@@ -122,7 +122,7 @@ impl Tenant<'_> {
 
 /// The result size, cost and read set. The last two are `None` for a query that was rejected before
 /// it started.
-type Ended = Result<(u64, Cost, ReadSet), (Problem, Option<Cost>, Option<ReadSet>)>;
+type Measurements = Result<(u64, Cost, ReadSet), (Problem, Option<Cost>, Option<ReadSet>)>;
 
 /// The timeout that a normal call would get. The explanation succeeded only because it has a longer
 /// limit.
@@ -135,7 +135,7 @@ fn explanation(
     deployment: &Deployment,
     revision: Revision,
     micros: u64,
-    ended: Ended,
+    ended: Measurements,
     limits: &Limits,
 ) -> QueryExplained {
     let (result_bytes, problem, budgets, reads) = match ended {

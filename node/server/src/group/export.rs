@@ -17,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::{Tenant, salvage::Salvage};
 use crate::{
-    env::{Env, LaneId, Mono},
+    env::{Env, Mono, ThreadId},
     partition::read::shared::evaluation::unreadable,
 };
 
@@ -156,7 +156,7 @@ async fn send_pages(
         };
         let page: Result<Option<Bytes>, ViewError>;
         (exporter, page) = env
-            .run_on(LaneId::Image, work)
+            .run_on(ThreadId::Image, work)
             .await
             .map_err(|gone| gone.to_string())?;
         let page = match page {

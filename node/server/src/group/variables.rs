@@ -7,7 +7,7 @@ use flower_api::{actions::MISSING_VARIABLE, manifest::Manifest};
 use flower_engine::js::action::{Failed, MAX_VALUE_BYTES};
 
 use super::Group;
-use crate::{env::LaneId, host::Host, users::dev};
+use crate::{env::ThreadId, host::Host, users::dev};
 
 /// How long reading the values may take.
 const READ_LIMIT: Duration = Duration::from_secs(10);
@@ -121,7 +121,7 @@ impl Group {
     async fn remedy(&self) -> String {
         if let Some(path) = self.options.app.variables.clone() {
             let file = move || Some(path).filter(|path| !Host::default().is_dir(path));
-            let file = self.env.run_on(LaneId::Files, file);
+            let file = self.env.run_on(ThreadId::Files, file);
             if let Some(Ok(Some(file))) = self.env.within(READ_LIMIT, file).await {
                 return format!("add NAME=value to {}", file.display());
             }

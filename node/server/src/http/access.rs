@@ -36,7 +36,7 @@ pub(super) struct Rules {
 }
 
 /// The request of an end user.
-pub(super) enum Wanted<'a> {
+pub(super) enum UserRequest<'a> {
     Function(&'a str),
     /// At least one of these queries, or any query if the list is empty.
     Watch(&'a [Query]),
@@ -64,21 +64,23 @@ impl Rules {
         }
     }
 
-    fn denial(&self, caller: &Caller, wanted: &Wanted<'_>) -> Option<Problem> {
+    fn denial(&self, caller: &Caller, wanted: &UserRequest<'_>) -> Option<Problem> {
         let query = |name: &str| {
             let declared = self.functions.get(name);
             caller.denial(name, declared.filter(|f| f.kind == FunctionKind::Query))
         };
         match wanted {
-            Wanted::Function(name) => caller.denial(name, self.functions.get(*name)),
-            Wanted::Watch([]) if *caller != Caller::Anonymous => None,
-            Wanted::Watch([]) if self.functions.keys().any(|name| query(name).is_none()) => None,
-            Wanted::Watch([]) => Some(unauthenticated(
+            UserRequest::Function(name) => caller.denial(name, self.functions.get(*name)),
+            UserRequest::Watch([]) if *caller != Caller::Anonymous => None,
+            UserRequest::Watch([]) if self.functions.keys().any(|name| query(name).is_none()) => {
+                None
+            }
+            UserRequest::Watch([]) => Some(unauthenticated(
                 "no query allows anonymous callers; send a token in the header \
                  'Authorization: Bearer <token>'",
             )),
-            Wanted::Watch(all) if all.iter().any(|one| query(&one.name).is_none()) => None,
-            Wanted::Watch(all) => query(&all[0].name),
+            UserRequest::Watch(all) if all.iter().any(|one| query(&one.name).is_none()) => None,
+            UserRequest::Watch(all) => query(&all[0].name),
         }
     }
 }
@@ -137,7 +139,7 @@ impl Front {
 
 impl Call {
     /// Why the declarations deny this to an end user. Other callers are never denied here.
-    pub(super) fn denial(&self, wanted: &Wanted<'_>) -> Result<Option<Box<Problem>>> {
+    pub(super) fn denial(&self, wanted: &UserRequest<'_>) -> Result<Option<Box<Problem>>> {
         let caller = self.identity.caller();
         if matches!(caller, Caller::Service | Caller::Admin | Caller::Action) {
             return Ok(None);
@@ -156,16 +158,16 @@ impl Call {
         let mut route = self.parts.uri.path().split('/').skip(4);
         match (route.next(), route.next()) {
             (Some("receipts"), _) => Err(no_receipts()),
-            (Some("watch"), Some(_)) => self.denial(&Wanted::Watch(&[])),
+            (Some("watch"), Some(_)) => self.denial(&UserRequest::Watch(&[])),
             (Some("watch"), None) => {
                 let open: Open = self.peek(body).await?;
-                self.denial(&Wanted::Watch(&open.queries))
+                self.denial(&UserRequest::Watch(&open.queries))
             }
             (Some("m"), _) if self.function()? == cancel::NAME => {
                 let target: cancel::Target = self.peek(body).await?;
-                self.denial(&Wanted::Function(&target.name))
+                self.denial(&UserRequest::Function(&target.name))
             }
-            _ => self.denial(&Wanted::Function(&self.function()?)),
+            _ => self.denial(&UserRequest::Function(&self.function()?)),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The routes of the admin port, and the steps that their handlers share.
 //!
-//! Every request that changes something has two preconditions (its "fence"): the FlowerCluster that
+//! Every request that changes something has two preconditions (in `fence`): the FlowerCluster that
 //! it acts for, which the sequencer stores, and the configuration that it was planned against,
 //! which consensus checks.
 
@@ -136,7 +136,7 @@ async fn wrong_method(State(front): State<Front>, request: Request) -> Response 
 }
 
 /// Runs an admin handler with the common steps: request id, authentication, body and logging.
-pub(super) async fn answer<T: Serialize, R: Future<Output = Result<T, Box<Problem>>> + Send>(
+pub(super) async fn handle<T: Serialize, R: Future<Output = Result<T, Box<Problem>>> + Send>(
     front: Front,
     request: Request,
     bound: Bound,
@@ -179,7 +179,7 @@ pub(super) async fn answer<T: Serialize, R: Future<Output = Result<T, Box<Proble
 }
 
 async fn identity(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         match &**front.0.stage.load() {
             Stage::Broken(identity) => Ok((**identity).clone()),
             Stage::Running(running) => Ok(running.identity()),
@@ -190,7 +190,7 @@ async fn identity(State(front): State<Front>, request: Request) -> Response {
 }
 
 async fn report(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         // The operator needs this report to replace a member whose data is lost.
         if let Stage::Broken(identity) = &**front.0.stage.load() {
             let why = front.verdict().reason().unwrap_or_default();
@@ -219,7 +219,7 @@ pub(super) fn bundle_bound(front: &Front) -> Bound {
 
 async fn deploy(State(front): State<Front>, request: Request) -> Response {
     let (bound, reach) = (bundle_bound(&front), super::staging::reach(request.uri()));
-    led(front, request, bound, |node, bytes, deadline| async move {
+    handle_on_leader(front, request, bound, |node, bytes, deadline| async move {
         let call: Deploy = body::json(&bytes)?;
         node.deployer.deploy(reach?, call, deadline).await
     })
@@ -227,7 +227,7 @@ async fn deploy(State(front): State<Front>, request: Request) -> Response {
 }
 
 /// Handles a leader-only request, forwarding it if another node leads.
-pub(super) async fn led<T, R>(
+pub(super) async fn handle_on_leader<T, R>(
     front: Front,
     request: Request,
     bound: Bound,
@@ -239,13 +239,13 @@ where
 {
     let (origin, request) = origin(&front, request);
     let uri = request.uri().clone();
-    answer(front, request, bound, |front, bytes, deadline| async move {
+    handle(front, request, bound, |front, bytes, deadline| async move {
         let node = front.node()?;
         let above = front.0.settings.admin_above_peer;
         let path = uri.path_and_query().map_or(uri.path(), |all| all.as_str());
         let there = node.group.router.admin_there(path, &bytes, &origin, above);
-        if let Some(answer) = there.await {
-            return answer;
+        if let Some(response) = there.await {
+            return response;
         }
         run(node, bytes, deadline).await
     })
@@ -269,7 +269,7 @@ pub(super) fn origin(front: &Front, request: Request) -> (Origin, Request) {
 
 async fn deployment(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         partitions::tenant(&*front.node()?, &uri)?.active_deployment()
     })
     .await
@@ -277,7 +277,7 @@ async fn deployment(State(front): State<Front>, request: Request) -> Response {
 
 async fn source(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         partitions::tenant(&*front.node()?, &uri)?.source()
     })
     .await
@@ -285,14 +285,14 @@ async fn source(State(front): State<Front>, request: Request) -> Response {
 
 async fn derived_inputs(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         partitions::tenant(&*front.node()?, &uri)?.derived_inputs()
     })
     .await
 }
 
 async fn checkpoint(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         let node = front.node()?;
         let made = node.group.consensus.checkpoint().await;
         made.map_err(|fatal| Box::new(internal(fatal.to_string())))?;
@@ -302,7 +302,7 @@ async fn checkpoint(State(front): State<Front>, request: Request) -> Response {
 }
 
 async fn prepare_stop(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         front.prepare_stop().await;
         Ok(front.running().map_or(
             Done {

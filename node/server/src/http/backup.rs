@@ -10,7 +10,7 @@ use flower_api::{backup::path, clock};
 
 use super::{
     Front,
-    admin::{BODY, answer, led},
+    admin::{BODY, handle, handle_on_leader},
     body,
 };
 use crate::{
@@ -38,14 +38,14 @@ pub(super) fn routes() -> Router<Front> {
 }
 
 async fn backup(State(front): State<Front>, request: Request) -> Response {
-    led(front, request, BODY, |node, bytes, _| async move {
+    handle_on_leader(front, request, BODY, |node, bytes, _| async move {
         Ok(node.backups.request(body::json(&bytes)?)?)
     })
     .await
 }
 
 async fn schedules(State(front): State<Front>, request: Request) -> Response {
-    led(front, request, BODY, |node, bytes, _| async move {
+    handle_on_leader(front, request, BODY, |node, bytes, _| async move {
         node.backups.set_schedules(body::json(&bytes)?)?;
         Ok(node.group.done())
     })
@@ -53,28 +53,28 @@ async fn schedules(State(front): State<Front>, request: Request) -> Response {
 }
 
 async fn pin(State(front): State<Front>, request: Request) -> Response {
-    led(front, request, BODY, |node, bytes, _| async move {
+    handle_on_leader(front, request, BODY, |node, bytes, _| async move {
         Ok(node.backups.pin(body::json(&bytes)?)?)
     })
     .await
 }
 
 async fn release(State(front): State<Front>, request: Request) -> Response {
-    led(front, request, BODY, |node, bytes, _| async move {
+    handle_on_leader(front, request, BODY, |node, bytes, _| async move {
         Ok(node.backups.release(body::json(&bytes)?).await?)
     })
     .await
 }
 
 async fn kept(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         Ok(front.node()?.backups.kept().await?)
     })
     .await
 }
 
 async fn restore(State(front): State<Front>, request: Request, mode: Mode) -> Response {
-    answer(front, request, BODY, |front, bytes, _| async move {
+    handle(front, request, BODY, |front, bytes, _| async move {
         let node = front.node()?;
         Ok(node
             .backups
@@ -84,7 +84,7 @@ async fn restore(State(front): State<Front>, request: Request, mode: Mode) -> Re
 }
 
 async fn follow(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, _| async move {
+    handle(front, request, BODY, |front, bytes, _| async move {
         let (node, call) = (front.node()?, body::json(&bytes)?);
         Ok(node.backups.follow(&node.group, &front.0.tokens, call)?)
     })
@@ -92,7 +92,7 @@ async fn follow(State(front): State<Front>, request: Request) -> Response {
 }
 
 async fn inspect_follower(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, _| async move {
+    handle(front, request, BODY, |front, bytes, _| async move {
         let (node, question) = (front.node()?, body::json(&bytes)?);
         Ok(node.backups.inspect_follower(question).await?)
     })
@@ -100,7 +100,7 @@ async fn inspect_follower(State(front): State<Front>, request: Request) -> Respo
 }
 
 async fn cancel_promotion(State(front): State<Front>, request: Request) -> Response {
-    led(front, request, BODY, |node, _, _| async move {
+    handle_on_leader(front, request, BODY, |node, _, _| async move {
         node.backups.cancel_promotion().await?;
         Ok(node.group.done())
     })
@@ -108,14 +108,14 @@ async fn cancel_promotion(State(front): State<Front>, request: Request) -> Respo
 }
 
 async fn archives(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, _| async move {
+    handle(front, request, BODY, |front, bytes, _| async move {
         Ok(lineage::archives(&front.0.env, body::json(&bytes)?).await?)
     })
     .await
 }
 
 async fn group_clock(State(front): State<Front>, request: Request) -> Response {
-    led(front, request, BODY, |node, bytes, deadline| async move {
+    handle_on_leader(front, request, BODY, |node, bytes, deadline| async move {
         group::clock::status(&node.group, body::json(&bytes)?, deadline).await
     })
     .await

@@ -203,7 +203,7 @@ pub(super) fn rewrite_admin_call(request: &mut Request) -> bool {
 
 /// `POST /v1/dev/token`, which exists only on a node without authentication.
 pub(super) async fn dev_token(State(front): State<Front>, request: Request) -> Response {
-    admin::answer(front, request, admin::BODY, |front, bytes, _| async move {
+    admin::handle(front, request, admin::BODY, |front, bytes, _| async move {
         let token =
             dev::issue(body::json(&bytes)?, front.0.env.clock.wall_ms()).map_err(malformed)?;
         Ok(serde_json::json!({ "token": token }))

@@ -30,7 +30,7 @@ use tower::ServiceExt;
 use tracing::Span;
 
 use super::{
-    Front, Stage, Verdict, actions, batch,
+    Front, Readiness, Stage, actions, batch,
     body::{self, Bound},
     callers::{self, Identity},
     cors, jobs, mutation, names,
@@ -55,7 +55,7 @@ pub(super) type HandlerResult = Result<Response, Box<Problem>>;
 /// The routes of the client port.
 pub(super) fn router(front: Front) -> Router {
     let origins = front.0.settings.cors.clone();
-    let leaving = middleware::from_fn_with_state(front.clone(), last_answer);
+    let leaving = middleware::from_fn_with_state(front.clone(), last_response);
     let routes = routes(front).layer(leaving);
     match origins.is_none() {
         true => routes,
@@ -70,7 +70,7 @@ pub(super) fn router(front: Front) -> Router {
 /// oversized body, whose unread remainder makes the connection unusable. HTTP/2 uses GOAWAY and
 /// stream resets instead. A node that is not ready also closes after a call that it could not serve,
 /// so that a load balancer sends the retry elsewhere.
-async fn last_answer(State(front): State<Front>, request: Request, next: Next) -> Response {
+async fn last_response(State(front): State<Front>, request: Request, next: Next) -> Response {
     close_if_last(&front, request.version(), next.run(request).await)
 }
 
@@ -78,7 +78,7 @@ pub(super) fn close_if_last(front: &Front, version: Version, mut response: Respo
     let old = version < Version::HTTP_2;
     let unread = response.status() == StatusCode::PAYLOAD_TOO_LARGE;
     let unserved = matches!(response.status().as_u16(), 503 | 504)
-        && matches!(**front.0.verdict.load(), Verdict::NotReady(_));
+        && matches!(**front.0.verdict.load(), Readiness::NotReady(_));
     if old && (unread || unserved || front.0.leaving.load(Ordering::Relaxed)) {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(CONNECTION, close);
@@ -149,8 +149,8 @@ pub(super) fn routes(front: Front) -> Router {
 /// For load balancers that check the port that they serve. The admin port also gives the reason.
 async fn readiness(State(front): State<Front>) -> (StatusCode, &'static str) {
     match front.verdict() {
-        Verdict::Ready => (StatusCode::OK, "ready\n"),
-        Verdict::NotReady(_) => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n"),
+        Readiness::Ready => (StatusCode::OK, "ready\n"),
+        Readiness::NotReady(_) => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n"),
     }
 }
 
@@ -374,7 +374,7 @@ async fn serve_parts(
     let begun = front.0.env.clock.mono();
     let mut traced = None;
     let mut is_proxied = false;
-    let answer = async {
+    let reply = async {
         let identity = front.identify(&parts).await?;
         let mut call = prepare(&front, identity, parts.clone(), &id)?;
         traced = call.start_span();
@@ -390,8 +390,8 @@ async fn serve_parts(
         }
         run.run(call, body).await
     };
-    let answer = answer.await;
-    if let Err(problem) = &answer
+    let reply = reply.await;
+    if let Err(problem) = &reply
         && problem.status >= 500
     {
         let _scope = span(&id, &parts.uri).entered();
@@ -402,11 +402,11 @@ async fn serve_parts(
         );
     }
     if let Some(span) = traced {
-        front.finish_span(*span, &answer);
+        front.finish_span(*span, &reply);
     }
     let took = (front.0.env.clock.mono() - begun).as_secs_f64();
     if let Some(kind) = kind {
-        let (metrics, outcome) = (&front.0.metrics, outcome(&answer));
+        let (metrics, outcome) = (&front.0.metrics, outcome(&reply));
         if !is_proxied {
             metrics.call(kind, outcome, took);
         }
@@ -415,7 +415,7 @@ async fn serve_parts(
             metrics.client_calls.record(kind, outcome, took);
         }
     }
-    answer.unwrap_or_else(|problem| respond(*problem, &id))
+    reply.unwrap_or_else(|problem| respond(*problem, &id))
 }
 
 /// The span that adds a request id to log lines. It has the highest level, so no filter drops it.
@@ -470,8 +470,8 @@ fn prepare(
     })
 }
 
-fn outcome(answer: &HandlerResult) -> CallOutcome {
-    match answer {
+fn outcome(reply: &HandlerResult) -> CallOutcome {
+    match reply {
         Err(problem) => CallOutcome::of_problem(problem),
         Ok(response)
             if response
@@ -505,15 +505,15 @@ pub(super) fn json(status: StatusCode, body: impl Into<Body>) -> Response {
 }
 
 /// Converts the leader's response, keeping only this API's headers.
-pub(super) fn passed_on(answer: dial::BufferedResponse) -> Response {
-    let mut response = Response::new(Body::from(answer.body));
-    *response.status_mut() = answer.status;
+pub(super) fn passed_on(reply: dial::BufferedResponse) -> Response {
+    let mut response = Response::new(Body::from(reply.body));
+    *response.status_mut() = reply.status;
     let ours = |name: &str| {
         name.starts_with("flower-")
             || ["content-type", "retry-after", header::IDEMPOTENCY_KEY].contains(&name)
     };
     let headers: &mut HeaderMap = response.headers_mut();
-    for (name, value) in &answer.headers {
+    for (name, value) in &reply.headers {
         if ours(name.as_str()) {
             headers.insert(name.clone(), value.clone());
         }

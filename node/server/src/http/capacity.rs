@@ -17,13 +17,13 @@ use flower_api::{
 
 use super::{
     Front,
-    admin::{BODY, answer, internal, led},
+    admin::{BODY, handle, handle_on_leader, internal},
     body,
 };
 use crate::service::Components;
 
 pub(super) async fn catch_up(State(front): State<Front>, request: Request) -> Response {
-    led(front, request, BODY, |node, bytes, deadline| async move {
+    handle_on_leader(front, request, BODY, |node, bytes, deadline| async move {
         let call: OfMember = body::json(&bytes)?;
         node.group.act_for(&call.fence, deadline).await?;
         Ok(node.group.consensus.catch_up(&call).await?)
@@ -32,7 +32,7 @@ pub(super) async fn catch_up(State(front): State<Front>, request: Request) -> Re
 }
 
 pub(super) async fn compact(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, _| async move {
+    handle(front, request, BODY, |front, bytes, _| async move {
         let call: Compact = body::json(&bytes)?;
         let node = addressed(&front, call.member)?;
         let needed = node.capacity.report().compaction_needs_bytes;
@@ -63,7 +63,7 @@ pub(super) async fn compact(State(front): State<Front>, request: Request) -> Res
 }
 
 pub(super) async fn scrub(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, _| async move {
+    handle(front, request, BODY, |front, bytes, _| async move {
         let call: Scrub = body::json(&bytes)?;
         let node = addressed(&front, call.member)?;
         node.group.consensus.request_scrub();
@@ -73,7 +73,7 @@ pub(super) async fn scrub(State(front): State<Front>, request: Request) -> Respo
 }
 
 pub(super) async fn tune(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, _| async move {
+    handle(front, request, BODY, |front, bytes, _| async move {
         let call: Tune = body::json(&bytes)?;
         let node = addressed(&front, call.member)?;
         if !SNAPSHOT_BANDWIDTH.contains(&call.snapshot_bandwidth_bytes) {
@@ -90,7 +90,7 @@ pub(super) async fn tune(State(front): State<Front>, request: Request) -> Respon
 }
 
 pub(super) async fn lower_memory(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, _| async move {
+    handle(front, request, BODY, |front, bytes, _| async move {
         let call: LowerMemory = body::json(&bytes)?;
         let node = addressed(&front, call.member)?;
         node.capacity.lower_memory(call.limit_bytes).await?;

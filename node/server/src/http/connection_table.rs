@@ -52,7 +52,7 @@ impl ConnectionTable {
     /// Registers a new connection.
     pub(super) fn enter(self: &Arc<Self>) -> Arc<ConnectionSlot> {
         let (idle, end) = (self.clock.mono(), CancellationToken::new());
-        let guest = ConnectionState {
+        let connection = ConnectionState {
             calls: 0,
             idle,
             end: end.clone(),
@@ -60,7 +60,7 @@ impl ConnectionTable {
         let mut all = self.all.lock();
         all.last += 1;
         let id = all.last;
-        all.connection_table.insert(id, guest);
+        all.connection_table.insert(id, connection);
         Arc::new(ConnectionSlot {
             connection_table: Arc::clone(self),
             id,
@@ -72,17 +72,19 @@ impl ConnectionTable {
     /// first request may be in transit.
     pub(super) fn evict(&self) {
         let (all, now) = (self.all.lock(), self.clock.mono());
-        let idle = all.connection_table.iter().filter(|(_, guest)| {
-            guest.calls == 0 && !guest.end.is_cancelled() && now - guest.idle >= ARRIVAL
+        let idle = all.connection_table.iter().filter(|(_, connection)| {
+            connection.calls == 0
+                && !connection.end.is_cancelled()
+                && now - connection.idle >= ARRIVAL
         });
-        if let Some((_, guest)) = idle.min_by_key(|(id, guest)| (guest.idle, **id)) {
-            guest.end.cancel();
+        if let Some((_, connection)) = idle.min_by_key(|(id, connection)| (connection.idle, **id)) {
+            connection.end.cancel();
         }
     }
 
     fn change(&self, id: u64, change: impl FnOnce(&mut ConnectionState)) {
-        if let Some(guest) = self.all.lock().connection_table.get_mut(&id) {
-            change(guest);
+        if let Some(connection) = self.all.lock().connection_table.get_mut(&id) {
+            change(connection);
         }
     }
 }
@@ -113,7 +115,7 @@ impl ConnectionSlot {
     /// Registers the start of a request.
     pub(super) fn call(self: &Arc<Self>) -> Call {
         self.connection_table
-            .change(self.id, |guest| guest.calls += 1);
+            .change(self.id, |connection| connection.calls += 1);
         Call(Arc::clone(self))
     }
 }
@@ -125,9 +127,9 @@ impl Drop for Call {
     fn drop(&mut self) {
         let (connection_table, id) = (&self.0.connection_table, self.0.id);
         let now = connection_table.clock.mono();
-        connection_table.change(id, |guest| {
-            guest.calls -= 1;
-            guest.idle = now;
+        connection_table.change(id, |connection| {
+            connection.calls -= 1;
+            connection.idle = now;
         });
     }
 }
@@ -139,16 +141,16 @@ impl Call {
         if bytes.is_some_and(|bytes| bytes <= SMALL) {
             return response;
         }
-        response.map(|body| Body::new(Taken { body, _call: self }))
+        response.map(|body| Body::new(CallBody { body, _call: self }))
     }
 }
 
-struct Taken {
+struct CallBody {
     body: Body,
     _call: Call,
 }
 
-impl http_body::Body for Taken {
+impl http_body::Body for CallBody {
     type Data = Bytes;
     type Error = axum::Error;
 

@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use super::{
     Front,
-    admin::{BODY, answer, internal},
+    admin::{BODY, handle, internal},
     problem::malformed,
     relay::Relay,
 };
@@ -118,7 +118,7 @@ struct Reports {
 /// `GET /v1/admin/reports`. It needs no leader, so it also works during an outage.
 async fn reports(State(front): State<Front>, request: Request) -> Response {
     let authorization = request.headers().get(header::AUTHORIZATION).cloned();
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         let node = front.node()?;
         let local = node
             .status
@@ -175,7 +175,7 @@ async fn group_backup(State(front): State<Front>, request: Request) -> Response 
     let authorization = request.headers().get(header::AUTHORIZATION).cloned();
     let group = request.uri().path().rsplit('/').nth(1);
     let group = group.and_then(|group| group.parse().ok()).map(GroupId);
-    answer(front, request, BODY, |front, body, deadline| async move {
+    handle(front, request, BODY, |front, body, deadline| async move {
         let node = front.node()?;
         let addresses = node.cluster.groups.addresses()?;
         let registered = addresses.iter().find(|one| Some(one.group) == group);

@@ -56,14 +56,14 @@ pub(super) async fn serve(
     let (parts, body) = request.into_parts();
     let id = front.request_id(&parts);
     let mut span = None;
-    let answer = match route {
+    let reply = match route {
         Ok(route) => call(&front, &route, &parts, body, &id, &mut span).await,
         Err(problem) => Err(problem),
     };
     if let Some(span) = span {
-        front.finish_span(span, &answer);
+        front.finish_span(span, &reply);
     }
-    let mut response = answer.unwrap_or_else(|problem| respond(*problem, &id));
+    let mut response = reply.unwrap_or_else(|problem| respond(*problem, &id));
     if parts.method == Method::HEAD {
         strip_body(&mut response);
     }

@@ -7,14 +7,14 @@ use axum::{
 
 use super::{
     Front,
-    admin::{BODY, answer},
+    admin::{BODY, handle},
     body::{self, Bound},
     partitions::tenant,
 };
 
 pub(super) async fn cell(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         let ask = body::json(&bytes)?;
         tenant(&*front.node()?, &uri)?
             .explain_cell(ask, deadline)
@@ -30,7 +30,7 @@ pub(super) async fn query(State(front): State<Front>, request: Request) -> Respo
         setting: "FLOWER_LIMIT_ARGS",
     };
     let uri = request.uri().clone();
-    answer(front, request, bound, |front, bytes, deadline| async move {
+    handle(front, request, bound, |front, bytes, deadline| async move {
         let ask = body::json(&bytes)?;
         tenant(&*front.node()?, &uri)?
             .explain_query(ask, deadline)

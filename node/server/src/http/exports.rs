@@ -17,7 +17,7 @@ use serde::Deserialize;
 
 use super::{
     Front,
-    admin::{BODY, ESCAPED, LIMIT, led},
+    admin::{BODY, ESCAPED, LIMIT, handle_on_leader},
     body::{self, Bound},
     partitions,
     problem::{malformed, respond, set},
@@ -26,7 +26,7 @@ use crate::{group::Contents, service::Components, users::tokens::Api};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wanted {
+struct ExportOptions {
     #[serde(default)]
     cells: bool,
     #[serde(default)]
@@ -41,7 +41,7 @@ pub(super) async fn export(State(front): State<Front>, request: Request) -> Resp
     let deadline = front.0.env.clock.mono() + LIMIT;
     let opened = async {
         front.authenticate(Api::Admin, &parts.headers)?;
-        let Query(wanted): Query<Wanted> =
+        let Query(wanted): Query<ExportOptions> =
             Query::try_from_uri(&parts.uri).map_err(|e| malformed(e.to_string()))?;
         let class = explain::class(wanted.read.as_deref()).map_err(malformed)?;
         let node = front.node()?;
@@ -77,7 +77,7 @@ pub(super) async fn import(State(front): State<Front>, request: Request) -> Resp
         setting: "FLOWER_LIMIT_BUNDLE",
     };
     let uri = request.uri().clone();
-    led(front, request, bound, |node, bytes, deadline| async move {
+    handle_on_leader(front, request, bound, |node, bytes, deadline| async move {
         let (call, lines) = split(&bytes)?;
         if matches!(call.step, Step::Begin(_)) {
             require_scope(&node, &uri).await?;

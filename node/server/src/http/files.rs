@@ -19,7 +19,7 @@ use http::{HeaderName, HeaderValue, Method, StatusCode, Version, header, request
 
 use super::{
     Front,
-    admin::{BODY, answer, led},
+    admin::{BODY, handle, handle_on_leader},
     body,
     callers::Identity,
     calls::{HandlerResult, decode, json},
@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     actions,
-    files::{Files, Gateway, Rows, Upload, Who, grant},
+    files::{FileCaller, Files, Gateway, Rows, Upload, grant},
     service::Components,
 };
 
@@ -36,29 +36,32 @@ type Result<T> = std::result::Result<T, Box<Problem>>;
 
 /// The routes of the client port.
 pub(super) fn routes() -> Router<Front> {
-    let route = |step: Step| {
+    let route = |step: FileOperation| {
         move |State(front): State<Front>, request: Request| serve(front, request, step)
     };
     Router::new()
-        .route("/v1/p/{partition}/files/{kind}", post(route(Step::Upload)))
+        .route(
+            "/v1/p/{partition}/files/{kind}",
+            post(route(FileOperation::Upload)),
+        )
         .route(
             "/v1/p/{partition}/files/{kind}/{id}",
-            get(route(Step::Download)),
+            get(route(FileOperation::Download)),
         )
         .route(
             "/v1/p/{partition}/files/{kind}/{id}/link",
-            post(route(Step::Link)),
+            post(route(FileOperation::Link)),
         )
 }
 
 #[derive(Clone, Copy)]
-enum Step {
+enum FileOperation {
     Upload,
     Download,
     Link,
 }
 
-impl Step {
+impl FileOperation {
     fn parameters(self) -> &'static [&'static str] {
         match self {
             Self::Upload => &["name", "fields", "check", "size"],
@@ -79,18 +82,18 @@ struct FileCall<'a> {
     parameters: BTreeMap<String, String>,
 }
 
-async fn serve(front: Front, request: Request, step: Step) -> Response {
+async fn serve(front: Front, request: Request, step: FileOperation) -> Response {
     let (parts, body) = request.into_parts();
     let (id, has_body) = (front.request_id(&parts), !body.is_end_stream());
-    let answer = async {
+    let reply = async {
         let call = FileCall::new(&front, &parts, &id, step)?;
         match step {
-            Step::Upload => Box::pin(call.upload(body)).await,
-            Step::Download => Box::pin(call.download()).await,
-            Step::Link => Box::pin(call.link()).await,
+            FileOperation::Upload => Box::pin(call.upload(body)).await,
+            FileOperation::Download => Box::pin(call.download()).await,
+            FileOperation::Link => Box::pin(call.link()).await,
         }
     };
-    let mut response = answer.await.unwrap_or_else(|problem| {
+    let mut response = reply.await.unwrap_or_else(|problem| {
         let mut response = respond(*problem, &id);
         // The unread rest of the body makes the connection unusable.
         if has_body && parts.version < Version::HTTP_2 {
@@ -125,7 +128,7 @@ fn parameters(parts: &Parts, known: &[&str]) -> Result<BTreeMap<String, String>>
 }
 
 impl<'a> FileCall<'a> {
-    fn new(front: &'a Front, parts: &'a Parts, id: &Arc<str>, step: Step) -> Result<Self> {
+    fn new(front: &'a Front, parts: &'a Parts, id: &Arc<str>, step: FileOperation) -> Result<Self> {
         let node = front.node()?;
         node.group.takes_part()?;
         let segment = |at: usize| parts.uri.path().split('/').nth(at).unwrap_or_default();
@@ -176,7 +179,7 @@ impl<'a> FileCall<'a> {
 
     async fn upload(&self, body: Body) -> HandlerResult {
         let identity = self.identify().await?;
-        let who = Who::of(&identity.caller());
+        let who = FileCaller::of(&identity.caller());
         if self
             .header(&header::CONTENT_ENCODING)?
             .is_some_and(|one| one != "identity")
@@ -230,7 +233,7 @@ impl<'a> FileCall<'a> {
     }
 
     async fn link(&self) -> HandlerResult {
-        let who = Who::of(&self.identify().await?.caller());
+        let who = FileCaller::of(&self.identify().await?.caller());
         let lifetime_ms = self.number("expiresInMs")?;
         let file = self.rows.open(&who, &self.kind, &self.id).await?;
         let front = &self.front.0;
@@ -250,7 +253,7 @@ impl<'a> FileCall<'a> {
     }
 
     /// The caller of a download, and the name under which its open downloads are counted.
-    async fn reader(&self) -> Result<(Who, Option<String>)> {
+    async fn reader(&self) -> Result<(FileCaller, Option<String>)> {
         if let Some(grant) = self.parameter("grant") {
             let who = self.files.redeem(&self.path(), grant)?;
             let quota = who.user_id();
@@ -258,7 +261,7 @@ impl<'a> FileCall<'a> {
         }
         let identity = self.identify().await?;
         let quota = identity.quota().map(str::to_owned);
-        Ok((Who::of(&identity.caller()), quota))
+        Ok((FileCaller::of(&identity.caller()), quota))
     }
 
     async fn download(&self) -> HandlerResult {
@@ -328,7 +331,7 @@ impl Front {
 /// The admin route that checks or sweeps the file store.
 pub(super) async fn maintain(State(front): State<Front>, request: Request) -> Response {
     let gateway = front.file_gateway();
-    led(front, request, BODY, |node, bytes, _| async move {
+    handle_on_leader(front, request, BODY, |node, bytes, _| async move {
         let files = node.files.as_ref().ok_or_else(Files::disabled)?;
         files.maintain(gateway, body::json(&bytes)?)
     })
@@ -336,7 +339,7 @@ pub(super) async fn maintain(State(front): State<Front>, request: Request) -> Re
 }
 
 pub(super) async fn set_quota(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         let (node, call) = (front.node()?, body::json(&bytes)?);
         node.cluster
             .placements()

@@ -13,7 +13,7 @@ use flower_api::{
 
 use super::{
     Front,
-    admin::{BODY, answer},
+    admin::{BODY, handle},
     body,
 };
 use crate::consensus::Copied;
@@ -26,7 +26,7 @@ impl Front {
 }
 
 pub(super) async fn fork(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, _| async move {
+    handle(front, request, BODY, |front, bytes, _| async move {
         let call: Fork = body::json(&bytes)?;
         if let Some(copied) = front.0.copied.get() {
             copied.clone().fork(&front.0.env, call).await?;

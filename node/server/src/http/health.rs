@@ -23,14 +23,14 @@ const ALIVE_LIMIT: Duration = Duration::from_secs(5);
 
 /// Whether the node is ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum Readiness {
     /// The node is ready.
     Ready,
     /// The node is not ready, for this reason.
     NotReady(String),
 }
 
-impl Verdict {
+impl Readiness {
     /// Why it is not ready.
     pub fn reason(&self) -> Option<String> {
         match self {
@@ -41,8 +41,8 @@ impl Verdict {
 }
 
 /// Whether two verdicts differ in more than their numbers, since the lag changes every second.
-fn differ(one: &Verdict, other: &Verdict) -> bool {
-    let words = |verdict: &Verdict| {
+fn differ(one: &Readiness, other: &Readiness) -> bool {
+    let words = |verdict: &Readiness| {
         let why = verdict.reason()?;
         Some(why.replace(|c: char| c.is_ascii_digit(), ""))
     };
@@ -107,9 +107,9 @@ fn readiness(
     consensus: &ConsensusReport,
     Progress { backlog, lag }: Progress,
     leaving: bool,
-    last: &Verdict,
-) -> Verdict {
-    let not = |why: &str| Verdict::NotReady(why.to_owned());
+    last: &Readiness,
+) -> Readiness {
+    let not = |why: &str| Readiness::NotReady(why.to_owned());
     if leaving {
         return not("shutting down");
     }
@@ -126,18 +126,20 @@ fn readiness(
     match backlog {
         None => return not("no contact with a leader yet"),
         Some(0) => {}
-        Some(entries) => return Verdict::NotReady(format!("catching up: {entries} entries left")),
+        Some(entries) => {
+            return Readiness::NotReady(format!("catching up: {entries} entries left"));
+        }
     }
     if consensus.leader.is_none() {
         return match last {
-            Verdict::Ready => Verdict::Ready,
-            Verdict::NotReady(_) => not("no contact with a leader yet"),
+            Readiness::Ready => Readiness::Ready,
+            Readiness::NotReady(_) => not("no contact with a leader yet"),
         };
     }
     if lag > Duration::from_millis(READY_LAG_MS) {
-        return Verdict::NotReady(format!("lagging by {} s", lag.as_secs()));
+        return Readiness::NotReady(format!("lagging by {} s", lag.as_secs()));
     }
-    Verdict::Ready
+    Readiness::Ready
 }
 
 impl Front {
@@ -146,7 +148,7 @@ impl Front {
         let inner = &self.0;
         let mut lag = Lag::default();
         loop {
-            let ready = **inner.verdict.load() == Verdict::Ready;
+            let ready = **inner.verdict.load() == Readiness::Ready;
             tokio::select! {
                 () = inner.env.tick(if ready { READY_EVERY } else { EVERY }) => {}
                 () = inner.env.tasks.stopping() => return Ok(()),
@@ -160,11 +162,11 @@ impl Front {
         let leaving = inner.leaving.load(std::sync::atomic::Ordering::Relaxed);
         let last = inner.verdict.load_full();
         let next = match &**inner.stage.load() {
-            Stage::Opening => Verdict::NotReady("opening its data".into()),
+            Stage::Opening => Readiness::NotReady("opening its data".into()),
             Stage::Broken(identity) if identity.copy.is_some() => {
-                Verdict::NotReady("its data is a copy from another address".into())
+                Readiness::NotReady("its data is a copy from another address".into())
             }
-            Stage::Broken(_) => Verdict::NotReady("data is unreadable".into()),
+            Stage::Broken(_) => Readiness::NotReady("data is unreadable".into()),
             Stage::Running(running) => {
                 let node = &running.components;
                 let report = node.group.consensus.summary();
@@ -173,15 +175,15 @@ impl Front {
                 let progress = lag.progress(now, report.positions, confirmed);
                 *inner.lag_seconds.lock() = Some(progress.lag.as_secs_f64());
                 match node.group.consensus.hangs() {
-                    true => Verdict::NotReady("the volume is not responding".into()),
+                    true => Readiness::NotReady("the volume is not responding".into()),
                     false if node.group.consensus.is_withdrawn() => {
-                        Verdict::NotReady("its state file is damaged".into())
+                        Readiness::NotReady("its state file is damaged".into())
                     }
                     false
                         if report.lifecycle == Lifecycle::Member
                             && node.cluster.awaits_addresses() =>
                     {
-                        Verdict::NotReady("waiting for group 0 to register this group".into())
+                        Readiness::NotReady("waiting for group 0 to register this group".into())
                     }
                     false => readiness(&report, progress, leaving, &last),
                 }
@@ -196,8 +198,8 @@ impl Front {
     }
 
     /// The last verdict.
-    pub fn verdict(&self) -> Verdict {
-        Verdict::clone(&self.0.verdict.load())
+    pub fn verdict(&self) -> Readiness {
+        Readiness::clone(&self.0.verdict.load())
     }
 
     /// Whether the core responds. A node that is opening, repairing or installing counts as alive.
@@ -247,18 +249,18 @@ mod tests {
     #[test]
     fn readiness_is_local_and_unchanged_without_a_leader() {
         use Lifecycle::{Joining, Member, Removed, Uninitialized};
-        let none = || Verdict::NotReady("before".into());
+        let none = || Readiness::NotReady("before".into());
         let second = Duration::from_secs(1);
         for (lifecycle, recovered, leader, lag, leaving, last, ready) in [
             (Member, true, true, 0, false, none(), true),
             (Member, true, true, 5, false, none(), true),
-            (Member, true, true, 6, false, Verdict::Ready, false),
-            (Member, false, true, 0, false, Verdict::Ready, false),
-            (Member, true, true, 0, true, Verdict::Ready, false),
-            (Member, true, false, 6, false, Verdict::Ready, true),
+            (Member, true, true, 6, false, Readiness::Ready, false),
+            (Member, false, true, 0, false, Readiness::Ready, false),
+            (Member, true, true, 0, true, Readiness::Ready, false),
+            (Member, true, false, 6, false, Readiness::Ready, true),
             (Member, true, false, 0, false, none(), false),
-            (Joining, true, true, 0, false, Verdict::Ready, false),
-            (Removed, true, false, 0, false, Verdict::Ready, false),
+            (Joining, true, true, 0, false, Readiness::Ready, false),
+            (Removed, true, false, 0, false, Readiness::Ready, false),
             (Uninitialized, true, false, 0, false, none(), false),
         ] {
             let verdict = readiness(
@@ -271,7 +273,7 @@ mod tests {
                 &last,
             );
             assert_eq!(
-                verdict == Verdict::Ready,
+                verdict == Readiness::Ready,
                 ready,
                 "{lifecycle:?} {verdict:?}"
             );
@@ -281,7 +283,7 @@ mod tests {
     #[test]
     fn a_returning_member_is_unready_until_it_has_applied_the_first_commit_index() {
         let mut lag = Lag::default();
-        let mut last = Verdict::NotReady("opening its data".into());
+        let mut last = Readiness::NotReady("opening its data".into());
         for (second, applied, confirmed, leader, expected) in [
             // The stored vote names a leader that has not been heard yet.
             (0, 153, None, true, Some("no contact with a leader yet")),
@@ -319,11 +321,11 @@ mod tests {
 
     #[test]
     fn verdicts_that_differ_only_in_numbers_are_equal() {
-        let behind = |n| Verdict::NotReady(format!("lagging by {n} s"));
+        let behind = |n| Readiness::NotReady(format!("lagging by {n} s"));
         assert!(!differ(&behind(6), &behind(10)));
-        assert!(!differ(&Verdict::Ready, &Verdict::Ready));
-        assert!(differ(&behind(6), &Verdict::Ready));
-        let joining = Verdict::NotReady("joining the group".into());
+        assert!(!differ(&Readiness::Ready, &Readiness::Ready));
+        assert!(differ(&behind(6), &Readiness::Ready));
+        let joining = Readiness::NotReady("joining the group".into());
         assert!(differ(&behind(6), &joining));
     }
 

@@ -13,7 +13,7 @@ use flower_engine::jobs::Command;
 
 use super::{
     Front,
-    admin::{BODY, answer, led},
+    admin::{BODY, handle, handle_on_leader},
     body,
     calls::{function_name, json},
     partitions::tenant,
@@ -22,7 +22,7 @@ use super::{
 
 pub(super) async fn summaries(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
-    answer(front, request, BODY, |front, _, deadline| async move {
+    handle(front, request, BODY, |front, _, deadline| async move {
         tenant(&*front.node()?, &uri)?.job_summaries(deadline).await
     })
     .await
@@ -30,7 +30,7 @@ pub(super) async fn summaries(State(front): State<Front>, request: Request) -> R
 
 pub(super) async fn list(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         tenant(&*front.node()?, &uri)?
             .list_jobs(body::json(&bytes)?, deadline)
             .await
@@ -48,7 +48,7 @@ pub(super) async fn retry(State(front): State<Front>, request: Request) -> Respo
 
 async fn change(front: Front, request: Request, command: fn(Selection) -> Command) -> Response {
     let uri = request.uri().clone();
-    led(front, request, BODY, |node, bytes, deadline| async move {
+    handle_on_leader(front, request, BODY, |node, bytes, deadline| async move {
         tenant(&node, &uri)?
             .change_jobs(command(body::json(&bytes)?), deadline)
             .await

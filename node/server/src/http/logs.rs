@@ -16,7 +16,7 @@ use http::{Method, header};
 
 use super::{
     Front,
-    admin::{BODY, answer},
+    admin::{BODY, handle},
     problem::malformed,
     relay::Relay,
 };
@@ -32,7 +32,7 @@ pub(super) async fn calls(State(front): State<Front>, request: Request) -> Respo
         request.uri().clone(),
         request.headers().get(header::AUTHORIZATION).cloned(),
     );
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         let Query(filter): Query<Filter> =
             Query::try_from_uri(&uri).map_err(|why| malformed(why.body_text()))?;
         let node = front.node()?;

@@ -7,14 +7,14 @@ use axum::{
 
 use super::{
     Front,
-    admin::{BODY, answer, bundle_bound},
+    admin::{BODY, bundle_bound, handle},
     body,
     partitions::tenant,
 };
 
 pub(super) async fn status(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
-    answer(front, request, BODY, |front, _, deadline| async move {
+    handle(front, request, BODY, |front, _, deadline| async move {
         tenant(&*front.node()?, &uri)?.migrations(deadline).await
     })
     .await
@@ -22,7 +22,7 @@ pub(super) async fn status(State(front): State<Front>, request: Request) -> Resp
 
 pub(super) async fn gaps(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
-    answer(front, request, BODY, |front, _, deadline| async move {
+    handle(front, request, BODY, |front, _, deadline| async move {
         tenant(&*front.node()?, &uri)?
             .migration_gaps(deadline)
             .await
@@ -32,7 +32,7 @@ pub(super) async fn gaps(State(front): State<Front>, request: Request) -> Respon
 
 pub(super) async fn dry_run(State(front): State<Front>, request: Request) -> Response {
     let (uri, bound) = (request.uri().clone(), bundle_bound(&front));
-    answer(front, request, bound, |front, bytes, deadline| async move {
+    handle(front, request, bound, |front, bytes, deadline| async move {
         tenant(&*front.node()?, &uri)?
             .dry_run(body::json(&bytes)?, deadline)
             .await

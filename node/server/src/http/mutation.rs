@@ -24,7 +24,7 @@ use serde_json::value::RawValue;
 
 use super::{
     Front,
-    access::{Wanted, no_receipts},
+    access::{UserRequest, no_receipts},
     args, body,
     calls::{Call, HandlerResult, json, passed_on, serve},
     names,
@@ -32,7 +32,7 @@ use super::{
     proxy,
 };
 use crate::{
-    group::Found,
+    group::KeyLookup,
     metrics::CallKind,
     net::{dial, scoped::scoped},
     partition::write::{
@@ -90,7 +90,7 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
     {
         // A retry still gets the first call's outcome, since replaying writes nothing.
         let deadline = call.origin().deadline;
-        if minted || node.group.receipt(&scope, &key, deadline).await? == Found::Nothing {
+        if minted || node.group.receipt(&scope, &key, deadline).await? == KeyLookup::Nothing {
             return Err(Box::new(full));
         }
     }
@@ -106,9 +106,9 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
     let origin = call.origin();
     let routed = pin!(node.group.router.mutate(wanted, &permit, &origin));
     let mut response = match scoped(call.log_scope(), routed).await? {
-        Routed::There(answer) => match refusal(&answer) {
+        Routed::There(result) => match refusal(&result) {
             Some(problem) => Err(problem),
-            None => Ok(passed_on(answer)),
+            None => Ok(passed_on(result)),
         },
         Routed::Here(reply) => mutated(*reply, &call.id),
     }?;
@@ -139,7 +139,7 @@ async fn check_lease(call: &Call) -> Result<(), Box<Problem>> {
 fn fingerprint(call: &Call, name: &str, args: &str) -> Result<Fingerprint, Box<Problem>> {
     let fingerprint = if name == cancel::NAME {
         let target: cancel::Target = body::json(args.as_bytes())?;
-        if let Some(denial) = call.denial(&Wanted::Function(&target.name))? {
+        if let Some(denial) = call.denial(&UserRequest::Function(&target.name))? {
             return Err(denial);
         }
         Fingerprint::of(&target.name, target.args.get())
@@ -150,11 +150,11 @@ fn fingerprint(call: &Call, name: &str, args: &str) -> Result<Fingerprint, Box<P
 }
 
 /// The leader's error, if any. A declared fault is not one: it is an outcome with its own headers.
-fn refusal(answer: &dial::BufferedResponse) -> Option<Box<Problem>> {
-    if answer.status.is_success() {
+fn refusal(response: &dial::BufferedResponse) -> Option<Box<Problem>> {
+    if response.status.is_success() {
         return None;
     }
-    let problem = serde_json::from_slice::<Problem>(&answer.body).ok()?;
+    let problem = serde_json::from_slice::<Problem>(&response.body).ok()?;
     (!problem.code.starts_with("fault:")).then(|| Box::new(problem))
 }
 
@@ -216,15 +216,15 @@ async fn run_receipt(call: Call, _: Body) -> HandlerResult {
     };
     let path = call.parts.uri.path();
     match node.group.router.read(path, &origin, here).await? {
-        Err(answer) => Ok(passed_on(answer)),
+        Err(reply) => Ok(passed_on(reply)),
         Ok(found) => {
             let mut response = match found {
-                Found::Stored(receipt) => stored(&key, &receipt)?,
-                Found::InFlight => json(
+                KeyLookup::Stored(receipt) => stored(&key, &receipt)?,
+                KeyLookup::InFlight => json(
                     StatusCode::ACCEPTED,
                     serde_json::json!({ "key": key.as_str(), "state": "in-flight" }).to_string(),
                 ),
-                Found::Nothing => {
+                KeyLookup::Nothing => {
                     return Err(Box::new(Problem::new(
                         404,
                         code::UNKNOWN_RECEIPT,

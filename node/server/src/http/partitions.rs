@@ -18,7 +18,7 @@ use http::Uri;
 
 use super::{
     Front,
-    admin::{BODY, ESCAPED, LIMIT, answer, bundle_bound, led, origin},
+    admin::{BODY, ESCAPED, LIMIT, bundle_bound, handle, handle_on_leader, origin},
     body::{self, Bound},
     problem::respond,
     proxy::{Proxy, is_local},
@@ -118,14 +118,14 @@ pub(super) async fn route(State(front): State<Front>, request: Request, next: Ne
 }
 
 async fn list(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         front.node()?.cluster.placements().list().await
     })
     .await
 }
 
 async fn create(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         let call = body::json(&bytes)?;
         let node = front.node()?;
         node.cluster.placements().create(call, deadline).await
@@ -134,7 +134,7 @@ async fn create(State(front): State<Front>, request: Request) -> Response {
 }
 
 async fn delete(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         let call = body::json(&bytes)?;
         let node = front.node()?;
         node.cluster.placements().delete(call, deadline).await
@@ -143,7 +143,7 @@ async fn delete(State(front): State<Front>, request: Request) -> Response {
 }
 
 async fn relocate(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         let call = body::json(&bytes)?;
         let node = front.node()?;
         node.cluster.placements().relocate(call, deadline).await
@@ -152,7 +152,7 @@ async fn relocate(State(front): State<Front>, request: Request) -> Response {
 }
 
 async fn set_quota(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         let call = body::json(&bytes)?;
         let node = front.node()?;
         node.cluster.placements().set_quota(call, deadline).await
@@ -161,7 +161,7 @@ async fn set_quota(State(front): State<Front>, request: Request) -> Response {
 }
 
 async fn restore(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         let call: RestorePartition = body::json(&bytes)?;
         let (node, name) = (front.node()?, call.name.clone());
         node.cluster
@@ -173,7 +173,7 @@ async fn restore(State(front): State<Front>, request: Request) -> Response {
 }
 
 async fn restore_from(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         let RestorePartitionFrom { restore, from } = body::json(&bytes)?;
         from.check().map_err(malformed)?;
         let (node, name) = (front.node()?, restore.name.clone());
@@ -188,7 +188,7 @@ async fn restore_from(State(front): State<Front>, request: Request) -> Response 
 
 fn of_restore(action: fn(Option<String>) -> RestoreAction) -> MethodRouter<Front> {
     post(move |State(front): State<Front>, request: Request| {
-        answer(
+        handle(
             front,
             request,
             BODY,
@@ -206,7 +206,7 @@ fn of_restore(action: fn(Option<String>) -> RestoreAction) -> MethodRouter<Front
 
 pub(super) async fn start_canaries(State(front): State<Front>, request: Request) -> Response {
     let bound = bundle_bound(&front);
-    led(front, request, bound, |node, bytes, deadline| async move {
+    handle_on_leader(front, request, bound, |node, bytes, deadline| async move {
         node.deployer
             .start_canaries(body::json(&bytes)?, deadline)
             .await
@@ -215,7 +215,7 @@ pub(super) async fn start_canaries(State(front): State<Front>, request: Request)
 }
 
 async fn inspect_canaries(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         let InspectCanaries { partitions } = body::json(&bytes)?;
         front
             .node()?
@@ -227,14 +227,14 @@ async fn inspect_canaries(State(front): State<Front>, request: Request) -> Respo
 }
 
 async fn stop_canaries(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, _, deadline| async move {
+    handle(front, request, BODY, |front, _, deadline| async move {
         front.node()?.cluster.stop_canaries(deadline).await
     })
     .await
 }
 
 pub(super) async fn shrink(State(front): State<Front>, request: Request) -> Response {
-    led(front, request, BODY, |node, bytes, deadline| async move {
+    handle_on_leader(front, request, BODY, |node, bytes, deadline| async move {
         node.cluster
             .registrar()
             .shrink(body::json(&bytes)?, deadline)
@@ -244,7 +244,7 @@ pub(super) async fn shrink(State(front): State<Front>, request: Request) -> Resp
 }
 
 async fn groups(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         front.node()?.cluster.groups.addresses()
     })
     .await
@@ -260,7 +260,7 @@ pub(super) async fn accept_loss(State(front): State<Front>, request: Request) ->
 
 async fn register(front: Front, request: Request, loss: Loss) -> Response {
     let bound = Bound { bytes: MIB, ..BODY };
-    led(front, request, bound, |node, bytes, deadline| async move {
+    handle_on_leader(front, request, bound, |node, bytes, deadline| async move {
         node.cluster
             .registrar()
             .set_groups(body::json(&bytes)?, loss, deadline)
@@ -271,7 +271,7 @@ async fn register(front: Front, request: Request, loss: Loss) -> Response {
 
 async fn internal(State(front): State<Front>, request: Request) -> Response {
     let ((origin, request), bound) = (origin(&front, request), front.largest_body());
-    answer(front, request, bound, |front, bytes, _| async move {
+    handle(front, request, bound, |front, bytes, _| async move {
         front.node()?.cluster.serve_peer(&bytes, &origin).await
     })
     .await

@@ -16,7 +16,7 @@ use http::{HeaderMap, HeaderName, Request, StatusCode, header as standard, reque
 use http_body_util::{BodyExt, Full, Limited};
 
 use super::{
-    Front, Verdict,
+    Front, Readiness,
     calls::kind_of_call,
     envelope::{self, STREAMS, UPLOAD_BYTES, Upload},
     names,
@@ -88,9 +88,9 @@ pub(super) fn is_local(
     node.cluster.check_registered()?;
     match &**front.0.verdict.load() {
         // The Service would not have chosen this node either.
-        Verdict::NotReady(why) => Err(not_ready(format!("the node is not ready: {why}"))),
-        Verdict::Ready if serves => Ok(true),
-        Verdict::Ready => Err(partition.moving()),
+        Readiness::NotReady(why) => Err(not_ready(format!("the node is not ready: {why}"))),
+        Readiness::Ready if serves => Ok(true),
+        Readiness::Ready => Err(partition.moving()),
     }
 }
 
@@ -189,8 +189,8 @@ impl Proxy<'_> {
             return Err(lost);
         }
         let problem = match &sent {
-            Ok(answer) if answer.status.as_u16() < 400 => None,
-            Ok(answer) => serde_json::from_slice::<Box<Problem>>(&answer.body).ok(),
+            Ok(reply) if reply.status.as_u16() < 400 => None,
+            Ok(reply) => serde_json::from_slice::<Box<Problem>>(&reply.body).ok(),
             Err(_) => Some(unavailable(group, "none of its nodes responds")),
         };
         let changes = writes || (self.api == Api::Admin && !self.parts.method.is_safe());
@@ -218,15 +218,15 @@ impl Proxy<'_> {
                 return Ok(Attempt::Retry(problem));
             }
         }
-        let mut answer = sent.map_err(|_| self.partition.moving())?;
-        if answer.headers.remove(VIA_FOLLOWER).is_some() {
+        let mut reply = sent.map_err(|_| self.partition.moving())?;
+        if reply.headers.remove(VIA_FOLLOWER).is_some() {
             groups.seek_leader(&contact);
         }
         if attempts.uncertain {
-            answer =
-                mark_response_uncertain(answer, self.parts.headers.contains_key(names::KEY_MINTED));
+            reply =
+                mark_response_uncertain(reply, self.parts.headers.contains_key(names::KEY_MINTED));
         }
-        Ok(self.done(group, unbuffered(answer)))
+        Ok(self.done(group, unbuffered(reply)))
     }
 
     /// An action may wait for long, so it gets a connection of its own.
@@ -328,15 +328,15 @@ impl Proxy<'_> {
 }
 
 /// Converts the other group's response. That of an error carries its outcome, for the metrics.
-fn unbuffered(answer: BufferedResponse) -> Response {
-    let mut response = Response::new(Body::from(answer.body.clone()));
-    if answer.status.as_u16() >= 400
-        && let Ok(problem) = serde_json::from_slice::<Problem>(&answer.body)
+fn unbuffered(reply: BufferedResponse) -> Response {
+    let mut response = Response::new(Body::from(reply.body.clone()));
+    if reply.status.as_u16() >= 400
+        && let Ok(problem) = serde_json::from_slice::<Problem>(&reply.body)
     {
         let outcome = CallOutcome::of_problem(&problem);
         response.extensions_mut().insert(outcome);
     }
-    (*response.status_mut(), *response.headers_mut()) = (answer.status, answer.headers);
+    (*response.status_mut(), *response.headers_mut()) = (reply.status, reply.headers);
     response
 }
 

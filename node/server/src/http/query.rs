@@ -21,7 +21,7 @@ use crate::{
     metrics::CallKind,
     net::scoped::scoped,
     partition::read::query::{Key, canonical, is_canonical, is_named},
-    workers::{Ended, Observer, Report},
+    workers::{FinishedCall, Observer, Report},
 };
 
 const LOCAL: HeaderValue = HeaderValue::from_static("local");
@@ -56,13 +56,13 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
     node.group.gate().call(call.partition.name(), &caller)?;
     let key = Key::new(&call.partition, &name, args).for_caller(caller);
     let observer = node.group.workers.observer();
-    let answer = match node.group.reader.cached(&call.partition, &key, class) {
-        Some(answer) => {
+    let reply = match node.group.reader.cached(&call.partition, &key, class) {
+        Some(reply) => {
             observer.count(Kind::Query, &name, false, None, Duration::ZERO);
             if observer.has_readers() {
                 log_hit(&call, &name, observer);
             }
-            answer
+            reply
         }
         None => {
             let started = node.group.now();
@@ -70,18 +70,18 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
                 .group
                 .reader
                 .query_key(&key, &permit, class, call.deadline);
-            let answer = scoped(call.log_scope(), Box::pin(query).as_mut()).await;
-            let code = answer.as_ref().err().map(|problem| &*problem.code);
+            let reply = scoped(call.log_scope(), Box::pin(query).as_mut()).await;
+            let code = reply.as_ref().err().map(|problem| &*problem.code);
             observer.count(Kind::Query, &name, false, code, node.group.now() - started);
             let meters = node.group.workers.meters();
-            answer.inspect_err(|problem| meters.failed(call.partition.name(), problem))?
+            reply.inspect_err(|problem| meters.failed(call.partition.name(), problem))?
         }
     };
     // A header that is not printable text matches no result.
     let named = call.parts.headers.get_all(standard::IF_NONE_MATCH).iter();
     let mut named = named.filter_map(|value| value.to_str().ok());
-    let mut response = match named.any(|value| is_named(value, answer.etag)) {
-        false => json(StatusCode::OK, answer.result),
+    let mut response = match named.any(|value| is_named(value, reply.etag)) {
+        false => json(StatusCode::OK, reply.result),
         true => {
             let mut response = Response::new(Body::empty());
             *response.status_mut() = StatusCode::NOT_MODIFIED;
@@ -90,20 +90,20 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
     };
     let headers = response.headers_mut();
     set_unique(headers, names::REQUEST_ID, &*call.id);
-    set_unique(headers, names::REVISION, answer.revision.0);
-    set_text(headers, names::DEPLOYMENT, &answer.deployment);
+    set_unique(headers, names::REVISION, reply.revision.0);
+    set_text(headers, names::DEPLOYMENT, &reply.deployment);
     match class {
         ReadClass::Local => drop(headers.insert(names::READ_SERVED, LOCAL)),
         class => set(headers, names::READ_SERVED, class),
     }
-    set_unique(headers, standard::ETAG, &answer.etag.quoted()[..]);
+    set_unique(headers, standard::ETAG, &reply.etag.quoted()[..]);
     headers.insert(standard::VARY, VARY);
     headers.insert(standard::CACHE_CONTROL, CACHE_CONTROL);
     Ok(response)
 }
 
 fn log_hit(call: &Call, function: &str, observer: &Observer) {
-    let ended = Ended {
+    let ended = FinishedCall {
         kind: Kind::Query,
         partition: call.partition.name(),
         function,

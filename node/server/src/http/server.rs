@@ -231,7 +231,7 @@ impl Connection {
             if let Some(marker) = &marker {
                 request.extensions_mut().insert(marker.clone());
             }
-            let (answers, call) = (self.reader.clone(), self.slot.call());
+            let (responses, call) = (self.reader.clone(), self.slot.call());
             let watches = request.uri().path().ends_with("/watch");
             let permit = match (watches, request.version()) {
                 (true, Version::HTTP_2) => {
@@ -241,10 +241,10 @@ impl Connection {
                 (true, _) => self.permit.clone(),
                 (false, _) => None,
             };
-            let answer = (self.handler)(request.map(Body::new), self.peer);
+            let reply = (self.handler)(request.map(Body::new), self.peer);
             async move {
-                let response = watches::exempt(answer.await, permit);
-                Ok::<_, Infallible>(call.until_taken(answers.hold(response)))
+                let response = watches::exempt(reply.await, permit);
+                Ok::<_, Infallible>(call.until_taken(responses.hold(response)))
             }
         });
         let connection = builder(timer)

@@ -11,11 +11,11 @@ use http::Uri;
 
 use super::{
     Front,
-    admin::{BODY, answer, bundle_bound, led},
+    admin::{BODY, bundle_bound, handle, handle_on_leader},
     body,
     problem::malformed,
 };
-use crate::cluster::Reach;
+use crate::cluster::DeployScope;
 
 pub(super) fn routes() -> Router<Front> {
     Router::new()
@@ -25,7 +25,7 @@ pub(super) fn routes() -> Router<Front> {
 }
 
 async fn list(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, _, deadline| async move {
+    handle(front, request, BODY, |front, _, deadline| async move {
         front.node()?.deployer.deployments(deadline).await
     })
     .await
@@ -33,7 +33,7 @@ async fn list(State(front): State<Front>, request: Request) -> Response {
 
 async fn stage(State(front): State<Front>, request: Request) -> Response {
     let bound = bundle_bound(&front);
-    led(front, request, bound, |node, bytes, deadline| async move {
+    handle_on_leader(front, request, bound, |node, bytes, deadline| async move {
         node.deployer.stage(body::json(&bytes)?, deadline).await
     })
     .await
@@ -41,7 +41,7 @@ async fn stage(State(front): State<Front>, request: Request) -> Response {
 
 async fn activate(State(front): State<Front>, request: Request) -> Response {
     let reach = reach(request.uri());
-    led(front, request, BODY, |node, bytes, deadline| async move {
+    handle_on_leader(front, request, BODY, |node, bytes, deadline| async move {
         node.deployer
             .activate(reach?, body::json(&bytes)?, deadline)
             .await
@@ -50,11 +50,11 @@ async fn activate(State(front): State<Front>, request: Request) -> Response {
 }
 
 /// Reads the query parameter `partial` of a deployment.
-pub(super) fn reach(uri: &Uri) -> Result<Reach, Box<Problem>> {
+pub(super) fn reach(uri: &Uri) -> Result<DeployScope, Box<Problem>> {
     let mut parameters = uri.query().unwrap_or_default().split('&');
     match parameters.find(|parameter| parameter.split('=').next() == Some("partial")) {
-        None | Some("partial=false") => Ok(Reach::All),
-        Some("partial=true") => Ok(Reach::Partial),
+        None | Some("partial=false") => Ok(DeployScope::All),
+        Some("partial=true") => Ok(DeployScope::Partial),
         Some(_) => Err(malformed(
             "the query parameter 'partial' must be true or false",
         )),

@@ -83,8 +83,8 @@ impl Front {
         Some(span)
     }
 
-    pub(super) fn finish_span(&self, mut span: Span, answer: &Result<Response, Box<Problem>>) {
-        match answer {
+    pub(super) fn finish_span(&self, mut span: Span, reply: &Result<Response, Box<Problem>>) {
+        match reply {
             Ok(response) => span.set_status(response.status().as_u16()),
             Err(problem) => {
                 span.set_status(problem.status);

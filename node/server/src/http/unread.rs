@@ -51,11 +51,11 @@ pub(super) struct Streamed;
 pub(super) struct Unread {
     capacity: usize,
     clock: Arc<dyn Clock>,
-    held: Mutex<Held>,
+    held: Mutex<BufferedResponses>,
 }
 
 #[derive(Default)]
-struct Held {
+struct BufferedResponses {
     /// The total size of all responses. A shared body counts once.
     bytes: usize,
     /// The reference count and size of each body, by address.
@@ -66,7 +66,7 @@ struct Held {
 
 #[derive(Default)]
 struct Account {
-    answers: usize,
+    responses: usize,
     bytes: usize,
     /// Bytes read since `moved`.
     taken: usize,
@@ -102,7 +102,7 @@ impl Unread {
     }
 }
 
-impl Held {
+impl BufferedResponses {
     fn took(&mut self, id: u64, bytes: usize, now: Mono) {
         if let Some(account) = self.readers.get_mut(&id) {
             account.taken += bytes;
@@ -120,10 +120,10 @@ impl Held {
         let Some(account) = self.readers.get_mut(&id) else {
             return;
         };
-        if account.answers == 0 {
+        if account.responses == 0 {
             (account.taken, account.moved) = (0, now);
         }
-        account.answers += 1;
+        account.responses += 1;
         account.bytes += HEAD + body.len();
     }
 
@@ -145,7 +145,7 @@ impl Held {
             }
         }
         if let Some(account) = self.readers.get_mut(&id) {
-            account.answers -= 1;
+            account.responses -= 1;
             account.bytes -= HEAD + body.len();
         }
         self.took(id, HEAD + body.len().min(SLICE), now);
@@ -171,7 +171,7 @@ impl Held {
         // The response almost always fits, so no connection is examined.
         while all > capacity && all.saturating_sub(self.leaving()) > capacity {
             let waiting = self.readers.iter_mut();
-            let waiting = waiting.filter(|(_, a)| a.answers > 0 && !a.end.is_cancelled());
+            let waiting = waiting.filter(|(_, a)| a.responses > 0 && !a.end.is_cancelled());
             let reads = |a: &Account| now - a.moved < STALL_TIMEOUT;
             let order = |(id, a): &(&u64, &mut Account)| (**id == own && reads(a), a.moved, **id);
             let Some((_, account)) = waiting.min_by_key(order) else {
@@ -181,7 +181,7 @@ impl Held {
                 return false;
             }
             info!(
-                answers = account.answers,
+                answers = account.responses,
                 bytes = account.bytes,
                 "closing a stalled connection: unread responses exceed FLOWER_LIMIT_UNREAD"
             );
@@ -258,12 +258,12 @@ impl Reader {
         };
         // A mutation has already committed, and this may be the only copy of its result.
         let owed = parts.headers.contains_key(names::IDEMPOTENCY_KEY);
-        let Some(answer) = ResponseBuffer::new(self, data, owed) else {
+        let Some(reply) = ResponseBuffer::new(self, data, owed) else {
             // The error is small, so it always fits.
             return self.hold(refused(&parts.headers));
         };
-        let counted = Counted {
-            data: Bytes::from_owner(answer),
+        let counted = SlicedBody {
+            data: Bytes::from_owner(reply),
             reader: Arc::clone(self),
             rest: body,
         };
@@ -310,13 +310,13 @@ impl Drop for ResponseBuffer {
 }
 
 /// A body that is sent in slices.
-struct Counted {
+struct SlicedBody {
     data: Bytes,
     reader: Arc<Reader>,
     rest: Body,
 }
 
-impl http_body::Body for Counted {
+impl http_body::Body for SlicedBody {
     type Data = Bytes;
     type Error = axum::Error;
 

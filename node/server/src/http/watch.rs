@@ -25,8 +25,8 @@ use super::{
 };
 use crate::partition::read::{
     query::canonical,
-    shared::{hub::Ask, key::Key},
-    watch::{self, Allowed, Wanted},
+    shared::{hub::WatchedQuery, key::Key},
+    watch::{self, Allowed, WatchRequest},
 };
 
 /// The maximum length of a query's id within a watch.
@@ -55,7 +55,7 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
     // Parsed queries take many times their size in the body, so check the count before waiting.
     node.watches.takes(wanted.queries.len())?;
     // A stream that could deliver nothing takes neither a slot nor a turn to open.
-    if let Some(denial) = call.denial(&access::Wanted::Watch(&wanted.queries))? {
+    if let Some(denial) = call.denial(&access::UserRequest::Watch(&wanted.queries))? {
         return Err(denial);
     }
     let caller = call.identity.caller();
@@ -80,7 +80,7 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
     drop(view);
     let (id, stream) = node.watches.open_in(
         (call.partition.clone(), caller),
-        Wanted {
+        WatchRequest {
             asks,
             from,
             allowed,
@@ -176,7 +176,7 @@ async fn pass_on(call: &Call, id: WatchId, bytes: Bytes) -> HandlerResult {
         .pass_on(&Method::PATCH, path, &origin, &address, bytes)
         .await;
     match sent {
-        Ok(answer) => Ok(passed_on(answer)),
+        Ok(response) => Ok(passed_on(response)),
         Err(_) => Err(Box::new(
             Problem::new(
                 503,
@@ -214,7 +214,7 @@ fn asks(
     caller: &Caller,
     queries: &[Query],
     placed: bool,
-) -> Result<Vec<Ask>, Box<Problem>> {
+) -> Result<Vec<WatchedQuery>, Box<Problem>> {
     let ask = |(at, query): (usize, &Query)| {
         let id = match &query.id {
             Some(id) if (1..=ID_CHARS).contains(&id.len()) => id.clone(),
@@ -230,7 +230,7 @@ fn asks(
         // watch's other queries continue.
         let args = canonical(args).unwrap_or_else(|_| args.to_owned());
         let has = query.etag.as_ref().filter(|tag| tag.len() <= ETAG_CHARS);
-        Ok(Ask {
+        Ok(WatchedQuery {
             id: id.into(),
             key: Key::new(partition, &query.name, args).for_caller(caller.clone()),
             // An ETag in a foreign format means that the client lacks the result.

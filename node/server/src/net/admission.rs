@@ -60,9 +60,9 @@ mod tests {
     #[test]
     fn staggers_the_retries_of_a_burst() {
         let mut admission = Admission::new(10);
-        let answers: Vec<_> = (0..35).map(|_| admission.admit(5_000)).collect();
-        assert!(answers[..10].iter().all(Result::is_ok));
-        let waits: Vec<Duration> = answers[10..].iter().map(|a| a.unwrap_err()).collect();
+        let responses: Vec<_> = (0..35).map(|_| admission.admit(5_000)).collect();
+        assert!(responses[..10].iter().all(Result::is_ok));
+        let waits: Vec<Duration> = responses[10..].iter().map(|a| a.unwrap_err()).collect();
         assert!(waits.is_sorted());
         assert_eq!(waits[0], Duration::from_millis(100));
         assert_eq!(waits[24], Duration::from_millis(2_500));

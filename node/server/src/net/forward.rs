@@ -46,12 +46,12 @@ pub struct Forwarder {
     large: Client<Dialer, Full<Bytes>>,
     /// Limits concurrent large calls, so that those queued at the leader do not block the rest.
     turns: Arc<Semaphore>,
-    answer_bytes: usize,
+    response_bytes: usize,
 }
 
 impl Forwarder {
-    /// Creates a pool that accepts responses of up to `answer_bytes`.
-    pub fn new(env: &Env, answer_bytes: usize) -> Self {
+    /// Creates a pool that accepts responses of up to `response_bytes`.
+    pub fn new(env: &Env, response_bytes: usize) -> Self {
         let dialer = Dialer::new(env.net.clone(), env.clock.clone());
         let client = || {
             Client::builder(TokioExecutor::new())
@@ -69,7 +69,7 @@ impl Forwarder {
             small: client(),
             large: client(),
             turns: Arc::new(Semaphore::new(LARGE_CALLS)),
-            answer_bytes,
+            response_bytes,
         }
     }
 
@@ -90,7 +90,7 @@ impl Forwarder {
                 (&self.large, Some(turn.ok_or(NoAnswer::NotSent)?))
             }
         };
-        let answer = async {
+        let reply = async {
             let response = client.request(request).await.map_err(|error| {
                 debug!(%error, "cannot forward a request");
                 if error.is_connect() {
@@ -100,7 +100,7 @@ impl Forwarder {
                 }
             })?;
             let (head, body) = response.into_parts();
-            let body = Limited::new(body, self.answer_bytes);
+            let body = Limited::new(body, self.response_bytes);
             let body = body.collect().await.map_err(|_| NoAnswer::Broken)?;
             Ok(BufferedResponse {
                 status: head.status,
@@ -109,7 +109,7 @@ impl Forwarder {
             })
         };
         let late = Err(NoAnswer::Broken);
-        self.env.until(deadline, answer).await.unwrap_or(late)
+        self.env.until(deadline, reply).await.unwrap_or(late)
     }
 }
 
@@ -129,7 +129,7 @@ mod tests {
     async fn full_leader() -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let answer = |request: Request<Incoming>| async {
+        let response = |request: Request<Incoming>| async {
             let (head, body) = request.into_parts();
             if head.uri.path() == "/large" {
                 let _unread = body;
@@ -142,7 +142,7 @@ mod tests {
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let server = http2::Builder::new(TokioExecutor::new());
-                let serving = server.serve_connection(TokioIo::new(stream), service_fn(answer));
+                let serving = server.serve_connection(TokioIo::new(stream), service_fn(response));
                 tokio::spawn(async { serving.await.ok() });
             }
         });
@@ -165,8 +165,8 @@ mod tests {
             .map(|_| tokio::spawn(call("large", 1 << 20)))
             .collect();
         for _ in 0..20 {
-            let answer = call("small", 100).await.expect("an answer");
-            assert!(answer.status.is_success());
+            let response = call("small", 100).await.expect("an answer");
+            assert!(response.status.is_success());
         }
         large.iter().for_each(tokio::task::JoinHandle::abort);
     }

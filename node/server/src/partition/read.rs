@@ -87,10 +87,12 @@ impl Reader {
             }
             ReadClass::Bounded { ms } => self.bounded(ms, deadline).await?,
             ReadClass::Fresh => {
-                let fence = self.consensus.fence(deadline).await;
-                let index = fence.map_err(|why| Box::new(no_fence(&why.to_string())))?;
+                let read_index = self.consensus.read_index(deadline).await;
+                let index = read_index.map_err(|why| Box::new(no_read_index(&why.to_string())))?;
                 if !self.consensus.wait_applied(index, deadline).await {
-                    return Err(Box::new(no_fence("this node is too far behind the leader")));
+                    return Err(Box::new(no_read_index(
+                        "this node is too far behind the leader",
+                    )));
                 }
             }
         }
@@ -192,14 +194,14 @@ impl Reader {
         Self::answer(self.queries.answer(key, permit, view, deadline).await?)
     }
 
-    fn answer(answered: query::Answered) -> Result<QueryResult, Box<Problem>> {
-        let revision = answered.revision;
-        match &answered.outcome.result {
+    fn answer(versioned: query::VersionedOutcome) -> Result<QueryResult, Box<Problem>> {
+        let revision = versioned.revision;
+        match &versioned.outcome.result {
             Ok(result) => Ok(QueryResult {
                 result: result.clone(),
-                etag: answered.outcome.etag,
+                etag: versioned.outcome.etag,
                 revision,
-                deployment: answered.deployment,
+                deployment: versioned.deployment,
             }),
             Err(problem) => {
                 let mut problem = problem.clone();
@@ -283,7 +285,7 @@ fn behind(min: Revision) -> Problem {
     .retryable()
 }
 
-fn no_fence(why: &str) -> Problem {
+fn no_read_index(why: &str) -> Problem {
     Problem::new(
         503,
         code::NO_QUORUM,

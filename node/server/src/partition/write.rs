@@ -89,8 +89,8 @@ impl Writer {
         }));
         let (proposals, to_propose) = mpsc::unbounded_channel();
         let (defer, deferred) = mpsc::unbounded_channel();
-        let lane = Sequencer::new(settings).with_linger(WriteOptions::default().batch_wait_ms);
-        let driver = Driver::new(lane, parts.clone(), writer.clone(), proposals, defer);
+        let sequencer = Sequencer::new(settings).with_linger(WriteOptions::default().batch_wait_ms);
+        let driver = Driver::new(sequencer, parts.clone(), writer.clone(), proposals, defer);
         *writer.0.driver.lock() = Some(driver);
         tasks.spawn(
             "proposer",
@@ -107,7 +107,7 @@ impl Writer {
     /// See [`Refusal`].
     pub async fn submit(
         &self,
-        work: Command,
+        command: Command,
         permit: MemoryPermit,
         deadline: Mono,
     ) -> Result<Reply, Refusal> {
@@ -116,17 +116,17 @@ impl Writer {
         }
         // Every mutation arrives here, so its rate is limited for the group as a whole.
         // The leases of scheduled actions must not lapse when a tenant has used up its calls.
-        if let Command::Mutate(call) = &work
+        if let Command::Mutate(call) = &command
             && !(call.caller == Caller::Action && call.name.starts_with("__"))
         {
             let admitted = self.0.gate.call(&call.scope.partition, &call.caller);
             admitted.map_err(Refusal::Problem)?;
         }
-        let (answer, answered) = oneshot::channel();
-        if !self.drive(|driver| driver.submit(work, permit, deadline, answer)) {
+        let (response, receiver) = oneshot::channel();
+        if !self.drive(|driver| driver.submit(command, permit, deadline, response)) {
             return Err(Refusal::NotLeading);
         }
-        answered.await.unwrap_or(Err(Refusal::Unknown))
+        receiver.await.unwrap_or(Err(Refusal::Unknown))
     }
 
     /// The quotas on calls and watches, which mutations share with reads.
@@ -148,19 +148,23 @@ impl Writer {
         let driver = self.0.driver.lock();
         driver
             .as_ref()
-            .is_some_and(|d| d.lane.in_flight(&record_key))
+            .is_some_and(|d| d.sequencer.in_flight(&record_key))
     }
 
     /// Sets the longest wait of a batch.
     pub(crate) fn set_batch_wait(&self, ms: u64) {
         if let Some(driver) = self.0.driver.lock().as_mut() {
-            driver.lane.set_linger(ms);
+            driver.sequencer.set_linger(ms);
         }
     }
 
     /// Commands waiting in the sequencer's queue.
     pub fn queued(&self) -> usize {
-        self.0.driver.lock().as_ref().map_or(0, |d| d.lane.queued())
+        self.0
+            .driver
+            .lock()
+            .as_ref()
+            .map_or(0, |d| d.sequencer.queued())
     }
 
     fn event(&self, event: Event) {

@@ -5,7 +5,7 @@ mod throttle;
 
 use std::{io::IsTerminal, time::Duration};
 
-use flower_api::TELL_HEADERS;
+use flower_api::HEADER_LOG_TARGETS;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::{
     EnvFilter, filter::Targets, fmt, layer::SubscriberExt, util::SubscriberInitExt,
@@ -59,7 +59,7 @@ pub fn start(format: LogFormat, filter: &str) -> Result<(), BadFilter> {
 fn no_headers() -> Targets {
     Targets::new()
         .with_default(LevelFilter::TRACE)
-        .with_targets(TELL_HEADERS.map(|target| (target, LevelFilter::INFO)))
+        .with_targets(HEADER_LOG_TARGETS.map(|target| (target, LevelFilter::INFO)))
 }
 
 #[cfg(test)]

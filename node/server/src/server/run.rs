@@ -94,7 +94,7 @@ impl Running {
         }
         match &service {
             Some(service) => front.run(service.clone()),
-            None => front.break_down(node.identity()),
+            None => front.set_broken(node.identity()),
         }
         info!(%client, %admin, name, "listening");
         Ok(Self {

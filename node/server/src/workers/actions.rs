@@ -17,8 +17,8 @@ use flower_engine::{Deadline, Limits, LogScope, fair::Account};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::{Class, Isolates, Request, Workers, problems::stopping};
-use crate::env::{Env, Job, LaneGone, LaneId, Lanes, Mono};
+use super::{Class, Isolates, JobOptions, Workers, problems::stopping};
+use crate::env::{Env, Job, Mono, ThreadGone, ThreadId, Threads};
 pub(super) use heaps::Heaps;
 pub(crate) use turns::{Placement, Ticket};
 use turns::{START_AFTER, Turns};
@@ -31,14 +31,14 @@ const UNBOUNDED: usize = 1 << 24;
 const GUARANTEED_PART: u64 = 4;
 
 /// Runs every job on one thread.
-struct OneThread(Arc<dyn Lanes>, LaneId);
+struct OneThread(Arc<dyn Threads>, ThreadId);
 
-impl Lanes for OneThread {
-    fn submit(&self, _: LaneId, job: Job) -> Result<(), LaneGone> {
+impl Threads for OneThread {
+    fn submit(&self, _: ThreadId, job: Job) -> Result<(), ThreadGone> {
         self.0.submit(self.1, job)
     }
 
-    fn replace(&self, _: LaneId) {
+    fn replace(&self, _: ThreadId) {
         self.0.replace(self.1);
     }
 
@@ -97,7 +97,7 @@ impl ActionWorkers {
         let count = ActionPlan::max_threads(workers);
         let thread = |number: u32| {
             let env = Env {
-                lanes: Arc::new(OneThread(env.lanes.clone(), LaneId::Worker(number))),
+                lanes: Arc::new(OneThread(env.lanes.clone(), ThreadId::Worker(number))),
                 seeds: env.seeds.child(&format!("action worker {number}")),
                 ..env.clone()
             };
@@ -241,8 +241,8 @@ impl ActionWorkers {
     }
 }
 
-fn job_request(thread: &Workers, deadline: Mono, scope: LogScope) -> Request<'static> {
-    Request {
+fn job_request(thread: &Workers, deadline: Mono, scope: LogScope) -> JobOptions<'static> {
+    JobOptions {
         wall: thread.long_call_limit(),
         class: Class::Query,
         account: Account::default(),

@@ -9,7 +9,7 @@ use flower_api::{Revision, access::Caller, wire::code};
 use flower_engine::{
     BundleError, CallError, Cost, Deadline, Deployment, Evaluated, Isolate, Limits, PatchBuilder,
     ReadSet, Stamp, View, ViewError,
-    deploy::{self, ActiveCache, Layout, PageTask},
+    deploy::{self, ActiveCache, BatchTask, Layout},
     import::Roots,
     jobs::{Due, Executed},
     js,
@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use rand::{Rng, rngs::StdRng};
 
 use super::{Purpose, Report, actions::Heaps, problems::internal};
-use crate::env::{Clock, LaneLocal, Mono};
+use crate::env::{Clock, Mono, ThreadLocal};
 
 /// State that a worker thread shares with the supervisor.
 #[derive(Default)]
@@ -38,7 +38,7 @@ pub(super) struct WorkerState {
 
 impl WorkerState {
     /// Drops the worker's isolates if that was requested. Runs on its thread.
-    pub fn apply_reset(&self, local: &mut LaneLocal) {
+    pub fn apply_reset(&self, local: &mut ThreadLocal) {
         if self.reset.swap(false, Ordering::Relaxed) {
             local.clear();
             self.heap_bytes.store(0, Ordering::Relaxed);
@@ -235,10 +235,10 @@ impl Isolates {
     /// See [`CallError`].
     pub fn build(
         &mut self,
-        task: &PageTask,
+        task: &BatchTask,
         stamp: Stamp,
         deadline: &Deadline,
-    ) -> Result<deploy::Evaluated, CallError> {
+    ) -> Result<deploy::EvaluatedBatch, CallError> {
         let hash = &task.deployment.hash;
         *self.state.bundle.lock() = Some(hash.clone());
         if runs(&self.kept, hash) {

@@ -50,7 +50,7 @@ pub(crate) struct Report {
 }
 
 /// A call that has ended.
-pub(crate) struct Ended<'a> {
+pub(crate) struct FinishedCall<'a> {
     pub kind: Kind,
     pub partition: &'a str,
     pub function: &'a str,
@@ -98,7 +98,7 @@ impl Observer {
     }
 
     /// Counts a call and logs it.
-    pub fn ended(&self, call: &Ended, report: Report) {
+    pub fn ended(&self, call: &FinishedCall, report: Report) {
         let code = call.problem.map(|problem| &*problem.code);
         let declared = report.declared;
         self.evaluated(call, report);
@@ -122,7 +122,7 @@ impl Observer {
     }
 
     /// Logs an evaluation and counts its reads. Any number of calls may share it.
-    pub fn evaluated(&self, call: &Ended, report: Report) {
+    pub fn evaluated(&self, call: &FinishedCall, report: Report) {
         let Some(outputs) = self
             .outputs
             .get()
@@ -165,7 +165,7 @@ impl Observer {
         until_ms != 0 && self.clock.mono().ms() < until_ms
     }
 
-    fn is_followed(&self, call: &Ended) -> bool {
+    fn is_followed(&self, call: &FinishedCall) -> bool {
         self.has_readers()
             && self
                 .log

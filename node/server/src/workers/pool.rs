@@ -33,7 +33,7 @@ const CLASSES: [Class; 3] = [Class::Query, Class::Mutation, Class::Watch];
 pub(super) type Output = Box<dyn Any + Send>;
 pub(super) type Evaluation = Box<dyn FnOnce(&mut Isolates, &Deadline) -> Output + Send>;
 /// A completion callback. It may submit more jobs, so the pool must be unlocked when it runs.
-pub(super) type Done = Box<dyn FnOnce(Result<Output, Box<Problem>>) + Send>;
+pub(super) type Callback = Box<dyn FnOnce(Result<Output, Box<Problem>>) + Send>;
 
 /// A queued call.
 pub(super) struct Job {
@@ -43,7 +43,7 @@ pub(super) struct Job {
     pub deadline: Mono,
     pub penalised: bool,
     pub work: Evaluation,
-    pub done: Done,
+    pub done: Callback,
 }
 
 /// A call in progress.
@@ -57,7 +57,7 @@ pub(super) struct Running {
     /// When and why it was interrupted.
     pub interrupted: Option<(Mono, Box<Problem>)>,
     /// Taken by the supervisor if the call ignores its interrupt.
-    pub done: Option<Done>,
+    pub done: Option<Callback>,
 }
 
 #[derive(Default)]

@@ -10,10 +10,10 @@ use flower_api::wire::Problem;
 
 use super::{
     Isolates, LOAD_FACTOR, Workers,
-    pool::{Done, Pool},
+    pool::{Callback, Pool},
     problems::{no_worker, not_loaded, panicked, stopping},
 };
-use crate::env::{Fatal, Fut, LaneId, LaneLocal, Mono};
+use crate::env::{Fatal, Fut, Mono, ThreadId, ThreadLocal};
 
 /// How long an interrupted call has to report where it was before its caller gets an error.
 const INTERRUPT_GRACE: Duration = Duration::from_millis(100);
@@ -21,12 +21,12 @@ const INTERRUPT_GRACE: Duration = Duration::from_millis(100);
 /// on the largest integers or strings can take seconds.
 const GRACE_FACTOR: u64 = 10;
 
-type Failures = Vec<(Done, Box<Problem>)>;
+type Failures = Vec<(Callback, Box<Problem>)>;
 
 /// Closes the pool when the supervisor is dropped: queued jobs refer back to it and would leak.
-struct Closer(Workers);
+struct PoolGuard(Workers);
 
-impl Closer {
+impl PoolGuard {
     fn close(&self) -> Vec<super::pool::Job> {
         let mut pool = self.0.0.pool.lock();
         pool.closed = true;
@@ -34,7 +34,7 @@ impl Closer {
     }
 }
 
-impl Drop for Closer {
+impl Drop for PoolGuard {
     fn drop(&mut self) {
         self.close();
     }
@@ -42,7 +42,7 @@ impl Drop for Closer {
 
 impl Workers {
     pub(super) async fn supervise(self) -> Result<(), Fatal> {
-        let (env, closer) = (&self.0.env, Closer(self.clone()));
+        let (env, closer) = (&self.0.env, PoolGuard(self.clone()));
         let mut stop = std::pin::pin!(env.tasks.stopping());
         let mut timer: Fut<'static, ()> = Box::pin(std::future::pending());
         let mut armed = None;
@@ -86,9 +86,9 @@ impl Workers {
         drop(pool);
         for (worker, generation) in woken {
             let workers = self.clone();
-            let drain = move |local: &mut LaneLocal| workers.drain(worker, generation, local);
-            let lane = LaneId::Worker(worker as u32);
-            if let Err(error) = self.0.env.lanes.submit(lane, Box::new(drain)) {
+            let drain = move |local: &mut ThreadLocal| workers.drain(worker, generation, local);
+            let thread = ThreadId::Worker(worker as u32);
+            if let Err(error) = self.0.env.lanes.submit(thread, Box::new(drain)) {
                 self.0.env.tasks.fail(Fatal::new(error.to_string()));
             }
         }
@@ -147,7 +147,7 @@ impl Workers {
         let state = &mut pool.workers[worker];
         (state.awake, state.running) = (false, None);
         state.generation += 1;
-        self.0.env.lanes.replace(LaneId::Worker(worker as u32));
+        self.0.env.lanes.replace(ThreadId::Worker(worker as u32));
         self.0.stuck.fetch_add(1, Ordering::Relaxed);
         if self.0.env.lanes.abandoned() >= self.0.states.len().div_ceil(2).max(2) {
             self.0.exhausted.notify_one();
@@ -155,7 +155,7 @@ impl Workers {
     }
 
     /// Runs jobs on a worker's thread until none is left for it.
-    fn drain(&self, worker: usize, generation: u64, local: &mut LaneLocal) {
+    fn drain(&self, worker: usize, generation: u64, local: &mut ThreadLocal) {
         let (clock, state) = (&self.0.env.clock, &self.0.states[worker]);
         loop {
             let now = clock.mono();

@@ -7,7 +7,7 @@ use flower_api::{
     admin::AdminApi,
     backup::BackupStatus,
     clock::{self, ClockRequest, ClockStatus},
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_store::sabotage::reach;
 use tokio::time::sleep;
@@ -32,15 +32,12 @@ const POLL: Duration = Duration::from_millis(250);
 impl Driver {
     /// Starts the end users, and with backups, a monitor of the leader's backup status.
     pub(super) fn spawn_users(&mut self) {
-        let (audit, rng) = (
-            self.world.audit.clone(),
-            self.world.seeds.child("users").rng(),
-        );
+        let (audit, rng) = (self.sim.audit.clone(), self.sim.seeds.child("users").rng());
         let users = self
             .users
             .clone()
             .run(self.clients.hosts.clone(), audit.clone(), rng);
-        let (registry, statuses) = (self.world.registry.clone(), self.statuses.clone());
+        let (registry, statuses) = (self.sim.registry.clone(), self.statuses.clone());
         let backs_up = self.features.backup.is_some();
         let monitor = async move {
             let cluster = Cluster::new(crate::users::HOST, &audit);
@@ -55,7 +52,7 @@ impl Driver {
                 sleep(POLL).await;
             }
         };
-        self.world.spawn(crate::users::HOST, async move {
+        self.sim.spawn(crate::users::HOST, async move {
             tokio::join!(users, async {
                 if backs_up {
                     monitor.await;
@@ -65,10 +62,10 @@ impl Driver {
     }
 
     pub(super) fn begin_event(&mut self, event: Event) {
-        self.world.audit.say(format!("event: {event:?}"));
+        self.sim.audit.log(format!("event: {event:?}"));
         match event {
             Event::Store(service) => self.bucket.set_service(service),
-            Event::Clock(jump) => self.faults.jump(&self.world, jump),
+            Event::Clock(jump) => self.faults.jump(&self.sim, jump),
             Event::CopyArchive => self.copy_archive(None),
         }
     }
@@ -100,7 +97,7 @@ impl Driver {
             return Ok(());
         }
         let correction = Jump {
-            whom: None,
+            target: None,
             offset_ms: 0,
         };
         self.begin_event(Event::Clock(correction));
@@ -110,7 +107,8 @@ impl Driver {
                 let at = endpoint(&cluster.leader(&hosts).await.0);
                 let reset = async {
                     let call = ClockRequest { reset: true };
-                    let request = AdminRequest::with(&at, clock::PATH, Patience::Change, &call)?;
+                    let request =
+                        AdminRequest::with(&at, clock::PATH, TimeoutClass::Change, &call)?;
                     cluster
                         .admin()
                         .exchange(&at, request)
@@ -179,14 +177,14 @@ impl Driver {
             revisions: &self.revisions,
             clocks,
             began_ms: self.began_ms,
-            audit: &self.world.audit,
+            audit: &self.sim.audit,
         };
         let checked = restore::check(
             &self.copies,
             &source,
-            self.world.seeds.child("restores").rng(),
+            self.sim.seeds.child("restores").rng(),
         );
-        entropy::set_clock(self.world.elapsed());
+        entropy::set_clock(self.sim.elapsed());
         checked.map_err(|why| format!("restores: {why}"))?;
         self.statuses.borrow().iter().try_for_each(check_status)
     }

@@ -45,7 +45,7 @@ pub fn log(limits: &NodeLimits) -> u64 {
 }
 
 /// Describes a usage that exceeds its bound, if any.
-pub fn judge(host: &str, held: &Held, limits: &NodeLimits) -> Option<String> {
+pub fn find_violation(host: &str, held: &Held, limits: &NodeLimits) -> Option<String> {
     let queue = limits.queue as u64;
     let bounds = [
         ("the sequencer queue", held.queued as u64, queue + OTHERS),
@@ -81,12 +81,12 @@ mod tests {
             values: VALUE_CACHE,
             ..Held::default()
         };
-        assert_eq!(judge("a", &held, &limits), None);
+        assert_eq!(find_violation("a", &held, &limits), None);
         let held = Held {
             volume: VOLUME + 1,
             ..held
         };
-        let why = judge("a", &held, &limits).unwrap();
+        let why = find_violation("a", &held, &limits).unwrap();
         assert!(why.starts_with("a: the volume has"), "{why}");
     }
 }

@@ -5,7 +5,7 @@ use flower_api::{
     access::TOKEN_EXPIRED,
     wire::{Outcome, code},
 };
-use flower_load::target::{Ended, NoAnswer};
+use flower_load::target::{AttemptResult, NoAnswer};
 use flower_store::sabotage::reach;
 use serde::Deserialize;
 
@@ -39,15 +39,15 @@ fn is_unauthorized(attempt: &Attempt, clocks: &Clocks) -> bool {
 fn check_response(call: &Call, attempt: &Attempt, clocks: &Clocks) -> Result<(), &'static str> {
     let latest_ms = attempt.ended_ms + clocks.own_error_ms(attempt.ended_ms) + 1;
     match &attempt.ended {
-        Ended::Result { .. } if is_unauthorized(attempt, clocks) => {
+        AttemptResult::Result { .. } if is_unauthorized(attempt, clocks) => {
             return Err("a missing or expired token was accepted");
         }
-        Ended::Result { value, .. } if value["user"] != call.user => {
+        AttemptResult::Result { value, .. } if value["user"] != call.user => {
             return Err("the call ran as another user");
         }
-        Ended::Result { replayed: true, .. } => reach("user's receipt replayed"),
-        Ended::Result { .. } => reach("user's call succeeded"),
-        Ended::Problem(problem) => match (&*problem.code, attempt.expires_ms) {
+        AttemptResult::Result { replayed: true, .. } => reach("user's receipt replayed"),
+        AttemptResult::Result { .. } => reach("user's call succeeded"),
+        AttemptResult::Problem(problem) => match (&*problem.code, attempt.expires_ms) {
             (code::UNAUTHENTICATED, None) => reach("missing token refused"),
             (TOKEN_EXPIRED, Some(ms)) if ms <= latest_ms => reach("expired token refused"),
             (code::UNIQUE_VIOLATION, _)
@@ -59,7 +59,7 @@ fn check_response(call: &Call, attempt: &Attempt, clocks: &Clocks) -> Result<(),
             _ if problem.retryable || problem.status >= 500 => {}
             _ => return Err("the call was refused without cause"),
         },
-        Ended::None(_) => {}
+        AttemptResult::None(_) => {}
     }
     Ok(())
 }
@@ -79,7 +79,7 @@ fn check_effect(call: &Call, actions: &[Logged], clocks: &Clocks) -> Result<(), 
     for attempt in &call.attempts {
         may_be_applied |= !is_unauthorized(attempt, clocks)
             && match &attempt.ended {
-                Ended::Result {
+                AttemptResult::Result {
                     value, revision, ..
                 } => {
                     let returned = Logged::deserialize(value).ok();
@@ -90,8 +90,8 @@ fn check_effect(call: &Call, actions: &[Logged], clocks: &Clocks) -> Result<(), 
                     }
                     true
                 }
-                Ended::Problem(problem) => problem.outcome != Outcome::NotApplied,
-                Ended::None(why) => *why == NoAnswer::Lost,
+                AttemptResult::Problem(problem) => problem.outcome != Outcome::NotApplied,
+                AttemptResult::None(why) => *why == NoAnswer::Lost,
             };
     }
     match stored {
@@ -111,13 +111,13 @@ mod tests {
 
     #[test]
     fn detects_wrong_users_wrong_refusals_and_effects_of_refused_calls() {
-        let result = |user: &str| Ended::Result {
+        let result = |user: &str| AttemptResult::Result {
             value: json!({ "user": user }),
             replayed: false,
             revision: 1,
         };
-        let refusal = |code| Ended::Problem(Box::new(Problem::new(401, code, "", "")));
-        let lost = Ended::None(NoAnswer::Lost);
+        let refusal = |code| AttemptResult::Problem(Box::new(Problem::new(401, code, "", "")));
+        let lost = AttemptResult::None(NoAnswer::Lost);
         for (writes, expires_ms, ended, expected) in [
             (false, Some(900), result("ada"), ""),
             (false, Some(900), result("bob"), "ran as another user"),

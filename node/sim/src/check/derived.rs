@@ -15,7 +15,7 @@ use flower_engine::{
 use serde_json::Value;
 
 /// The first violation among the cells in `view`.
-pub fn judge(view: &Arc<dyn View>) -> Option<String> {
+pub fn find_violation(view: &Arc<dyn View>) -> Option<String> {
     let wrong = match deploy::active(&**view) {
         Ok(None) => return None,
         Ok(Some((hash, ..))) => match deploy::load(&**view, &hash) {
@@ -157,7 +157,7 @@ mod tests {
         ] {
             let mut view = database(number);
             let intact: Arc<dyn View> = Arc::new(view.clone());
-            assert_eq!(judge(&intact), None, "application {number}");
+            assert_eq!(find_violation(&intact), None, "application {number}");
             let mut patch = PatchBuilder::new();
             for space in [Space::Data, Space::Cells] {
                 let all = std::ops::Bound::Unbounded;
@@ -174,7 +174,7 @@ mod tests {
                 intact.scan(space, all, all, forward, every).unwrap();
             }
             view.apply(&patch.seal());
-            let found = judge(&(Arc::new(view) as Arc<dyn View>)).unwrap();
+            let found = find_violation(&(Arc::new(view) as Arc<dyn View>)).unwrap();
             assert!(found.starts_with(&format!("{derived} of list")), "{found}");
         }
     }

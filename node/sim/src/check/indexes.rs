@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use flower_api::Revision;
-use flower_load::target::Ended;
+use flower_load::target::AttemptResult;
 use flower_store::sabotage::reach;
 use serde_json::{Value, json};
 
@@ -87,7 +87,7 @@ pub(crate) fn check_rows(rows: &Rows) -> Result<(), String> {
 pub(crate) fn check_reads(calls: &[Call], actions: &[Logged]) -> Result<(), String> {
     for call in calls.iter().filter(|call| call.action.is_none()) {
         for attempt in &call.attempts {
-            let Ended::Result {
+            let AttemptResult::Result {
                 value, revision, ..
             } = &attempt.ended
             else {

@@ -13,7 +13,7 @@ use super::{
     quorum::Quorum,
     states::States,
 };
-use crate::{kube::Kube, node::Live, operator::host, world::World};
+use crate::{kube::Kube, node::Live, operator::host, simulation::Simulation};
 
 /// The online checkers and their accumulated observations.
 #[derive(Default)]
@@ -41,37 +41,33 @@ pub struct Observer {
 
 impl Observer {
     /// Samples all nodes, and describes the first violation.
-    pub fn look(&mut self, world: &World) -> Option<String> {
+    pub fn look(&mut self, sim: &Simulation) -> Option<String> {
         self.steps += 1;
         let steps = self.steps;
-        world
-            .registry
-            .running()
-            .into_iter()
-            .find_map(|(host, live)| {
-                let place = world.places.get(&host);
-                let volume = place.map_or(0, |place| place.volumes);
-                if let Some(why) = &live.broken
-                    && place.is_some_and(|place| !place.rotten)
-                {
-                    return Some(format!(
-                        "{host}: its data is broken without an injected fault: {why}"
-                    ));
-                }
-                self.sample_node(world, &host, &live, volume)
-                    .or_else(|| check_bounds(world, &host, &live, steps))
-            })
+        sim.registry.running().into_iter().find_map(|(host, live)| {
+            let place = sim.places.get(&host);
+            let volume = place.map_or(0, |place| place.volumes);
+            if let Some(why) = &live.broken
+                && place.is_some_and(|place| !place.corrupted)
+            {
+                return Some(format!(
+                    "{host}: its data is broken without an injected fault: {why}"
+                ));
+            }
+            self.sample_node(sim, &host, &live, volume)
+                .or_else(|| check_bounds(sim, &host, &live, steps))
+        })
     }
 
     /// Checks the pods and claims that the operator has deleted, before the deletions take effect.
-    pub fn look_at_ends(&mut self, world: &World, kube: &Kube) -> Option<String> {
-        let running: BTreeMap<String, MemberId> = world
+    pub fn look_at_ends(&mut self, sim: &Simulation, kube: &Kube) -> Option<String> {
+        let running: BTreeMap<String, MemberId> = sim
             .registry
             .running()
             .into_iter()
             .filter_map(|(host, live)| Some((host, live.consensus.and(live.member)?)))
             .collect();
-        let now = world.elapsed();
+        let now = sim.elapsed();
         let voters = self.members.voters();
         let members = running.values().copied().collect();
         self.quorum.look(now, voters, &members);
@@ -124,7 +120,7 @@ impl Observer {
 
     fn sample_node(
         &mut self,
-        world: &World,
+        sim: &Simulation,
         host: &str,
         live: &Live,
         volume: u64,
@@ -172,8 +168,8 @@ impl Observer {
             let configuration = report.configuration?;
             if configuration.committed {
                 let intact = |host: &str, volume: u64| {
-                    let place = world.places.get(host);
-                    place.is_some_and(|place| place.volumes == volume && !place.rotten)
+                    let place = sim.places.get(host);
+                    place.is_some_and(|place| place.volumes == volume && !place.corrupted)
                 };
                 return self.members.configured(&configuration, &intact);
             }
@@ -183,7 +179,7 @@ impl Observer {
 }
 
 /// Periodically checks a node's resource bounds.
-fn check_bounds(world: &World, host: &str, live: &Live, steps: u64) -> Option<String> {
+fn check_bounds(sim: &Simulation, host: &str, live: &Live, steps: u64) -> Option<String> {
     let consensus = live
         .consensus
         .as_ref()
@@ -197,7 +193,7 @@ fn check_bounds(world: &World, host: &str, live: &Live, steps: u64) -> Option<St
         log_pages: log.page_cache_bytes,
         pages: state.page_cache.bytes,
         values: state.value_cache.bytes,
-        volume: world.places.get(host).map_or(0, |place| place.disk.used()),
+        volume: sim.places.get(host).map_or(0, |place| place.disk.used()),
     };
-    bounds::judge(host, &held, &world.limits)
+    bounds::find_violation(host, &held, &sim.limits)
 }

@@ -7,7 +7,7 @@ use flower_api::{
     Revision,
     backup::{Target, Window},
 };
-use flower_load::target::Ended;
+use flower_load::target::AttemptResult;
 use object_store::memory::InMemory;
 
 use super::{
@@ -50,7 +50,8 @@ impl Write {
         let committed = |call: &Call| {
             let serial = call.action.as_ref()?.serial;
             let mut attempts = call.attempts.iter();
-            let success = attempts.find(|attempt| matches!(attempt.ended, Ended::Result { .. }));
+            let success =
+                attempts.find(|attempt| matches!(attempt.ended, AttemptResult::Result { .. }));
             Some(Self {
                 revision: actions
                     .iter()

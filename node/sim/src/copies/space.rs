@@ -22,7 +22,7 @@ fn assert_no_space(problem: &Problem, phrase: &str) {
 }
 
 fn free_bytes(scenario: &Scenario, host: &str) -> u64 {
-    scenario.world.places[host].disk.space().unwrap().free
+    scenario.sim.places[host].disk.space().unwrap().free
 }
 
 #[test]
@@ -52,21 +52,21 @@ fn a_move_that_runs_out_of_space_stops_early_and_frees_its_copy() {
         scenario.create("acme", 0, 6);
         scenario.create("neighbour", 1, 0);
         scenario.leave_for_copies(FOLLOWER, 26);
-        let audit = scenario.world.audit.clone();
-        scenario.world.spawn("mover", async move {
+        let audit = scenario.sim.audit.clone();
+        scenario.sim.spawn("mover", async move {
             let result = relocate(&Cluster::new("mover", &audit), "acme", 1).await;
             assert_no_space(&result.unwrap_err(), "must stay free");
         });
-        scenario.world.until("half is copied", |world| {
-            matches!(state(world, LEADER, "acme")?, State::Incoming(12..)).then_some(())
+        scenario.sim.until("half is copied", |sim| {
+            matches!(state(sim, LEADER, "acme")?, State::Incoming(12..)).then_some(())
         });
         // Something else takes most of the space that the move was admitted for.
         scenario.leave_for_copies(FOLLOWER, 1);
-        scenario.world.until("the copy is discarded", |world| {
-            let free = world.places[FOLLOWER].disk.space().unwrap().free;
+        scenario.sim.until("the copy is discarded", |sim| {
+            let free = sim.places[FOLLOWER].disk.space().unwrap().free;
             assert!(free > 2 * RESERVE - 8 * MIB, "{free} bytes are free");
-            let view = world.registry.live(FOLLOWER)?.consensus?.view();
-            let is_gone = state(world, FOLLOWER, "acme")? == State::Elsewhere;
+            let view = sim.registry.live(FOLLOWER)?.consensus?.view();
+            let is_gone = state(sim, FOLLOWER, "acme")? == State::Elsewhere;
             (is_gone && view.totals().stored_bytes() < MIB / 8).then_some(())
         });
         let problem = scenario.relocate("acme", 1).unwrap_err();

@@ -13,7 +13,7 @@ use flower_api::{
     partitions::{PartitionRestore, RestorePhase, code, path},
     staging::{Deployments, path::DEPLOYMENTS},
 };
-use flower_load::target::Ended;
+use flower_load::target::AttemptResult;
 use flower_store::sabotage::reach;
 use http::Method;
 use serde::de::DeserializeOwned;
@@ -32,7 +32,7 @@ use crate::{
     cluster::Cluster,
     http::Http,
     node::{ADMIN, CLIENT},
-    world::ADMIN_TOKEN,
+    simulation::ADMIN_TOKEN,
 };
 
 const APP: &str = include_str!("../../tests/workflows/app.js");
@@ -55,14 +55,14 @@ struct AdminClient {
 }
 
 impl AdminClient {
-    async fn attempt(&self, path: &str, body: Option<&Value>) -> Ended {
+    async fn attempt(&self, path: &str, body: Option<&Value>) -> AttemptResult {
         let turn = self.turn.replace(self.turn.get() + 1);
         let at = format!("{}:{ADMIN}", self.hosts[turn % self.hosts.len()]);
         let method = body.map_or(Method::GET, |_| Method::POST);
         let body = body.map(Value::to_string).unwrap_or_default();
         let sent = self.http.send(&at, method, path, &[], body, REQUEST_LIMIT);
         sent.await
-            .map_or_else(Ended::None, |response| Ended::of(&response))
+            .map_or_else(AttemptResult::None, |response| AttemptResult::of(&response))
     }
 
     async fn wait_for(&self, obstacle: String) {
@@ -74,7 +74,9 @@ impl AdminClient {
     async fn request<T: DeserializeOwned>(&self, path: &str, body: Option<Value>) -> T {
         loop {
             match self.attempt(path, body.as_ref()).await {
-                Ended::Result { value, .. } => return serde_json::from_value(value).unwrap(),
+                AttemptResult::Result { value, .. } => {
+                    return serde_json::from_value(value).unwrap();
+                }
                 other => self.wait_for(format!("{path}: {other:?}")).await,
             }
         }
@@ -154,7 +156,7 @@ impl Administrator {
     }
 
     async fn perform_and_check(&mut self, operation: Operation) -> Result<(), String> {
-        self.audit.say(format!("administrator: {operation:?}"));
+        self.audit.log(format!("administrator: {operation:?}"));
         let work = async {
             self.perform(operation).await?;
             // Waiting for a read would delay the next operation past the outage or the move.
@@ -252,12 +254,13 @@ impl Administrator {
             let known: Deployments = self.admin.request(DEPLOYMENTS, None).await;
             let call = json!({ "fence": { "deployment": known.revision }, "source": source });
             match self.admin.attempt(path::DEPLOY_PARTIAL, Some(&call)).await {
-                Ended::Result { .. } => return,
-                Ended::Problem(problem) if problem.code == code::REJECTED => {
+                AttemptResult::Result { .. } => return,
+                AttemptResult::Problem(problem) if problem.code == code::REJECTED => {
                     return reach("tenant rejected a bundle");
                 }
                 other => {
-                    if matches!(&other, Ended::Problem(why) if why.code == MISSING_VARIABLE) {
+                    if matches!(&other, AttemptResult::Problem(why) if why.code == MISSING_VARIABLE)
+                    {
                         reach("deployment waited for a secret");
                     }
                     self.admin
@@ -352,7 +355,7 @@ impl Administrator {
             let call = json!({ "name": name, "id": id, "timeMs": time_ms });
             let mut ended = self.await_restore(path::RESTORE, call).await;
             if ended.phase == RestorePhase::Failed {
-                self.audit.say(format!("restore {id}: {:?}", ended.error));
+                self.audit.log(format!("restore {id}: {:?}", ended.error));
                 // A delayed request could start it again.
                 let call = json!({ "name": name, "id": id });
                 ended = self.await_restore(path::CANCEL_RESTORE, call).await;

@@ -6,7 +6,7 @@ use flower_store::{FileName, sabotage::reach};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
 use super::plan::{Kill, Victim};
-use crate::{audit::now, world::World};
+use crate::{audit::now, simulation::Simulation};
 
 const PAGE: usize = 4_096;
 /// Text in the rows of the application.
@@ -50,21 +50,21 @@ impl Outages {
     }
 
     /// Carries out the events that are due.
-    pub fn apply(&self, world: &mut World, groups: &[Vec<String>]) {
+    pub fn apply(&self, sim: &mut Simulation, groups: &[Vec<String>]) {
         let state = &mut *self.0.borrow_mut();
-        let elapsed = world.elapsed();
+        let elapsed = sim.elapsed();
         let due = Vec::from_iter(state.due.extract_if(.., |(at, _)| *at <= elapsed));
         for (_, event) in due {
             match event {
                 Event::Begin(kill) => {
                     state.has_begun = true;
                     let end = elapsed + Duration::from_millis(kill.down_ms);
-                    let repairs = begin(world, groups, kill, &mut state.damaged).into_iter();
+                    let repairs = begin(sim, groups, kill, &mut state.damaged).into_iter();
                     state.due.extend(repairs.map(|event| (end, event)));
                 }
-                Event::Restart(host) => world.start(&host),
+                Event::Restart(host) => sim.start(&host),
                 Event::Reconnect(host) => {
-                    others(groups, &host).for_each(|other| world.net().repair(&*host, other));
+                    others(groups, &host).for_each(|other| sim.net().repair(&*host, other));
                 }
             }
         }
@@ -78,17 +78,17 @@ fn others<'a>(groups: &'a [Vec<String>], host: &'a str) -> impl Iterator<Item = 
 
 /// Returns the events that end the outage.
 fn begin(
-    world: &mut World,
+    sim: &mut Simulation,
     groups: &[Vec<String>],
     kill: Kill,
     damaged: &mut Vec<String>,
 ) -> Vec<Event> {
     let leads = |host: &String| {
-        let live = world.registry.live(host);
+        let live = sim.registry.live(host);
         live.and_then(|live| live.consensus?.elected()).is_some()
     };
     let mut hosts = groups[kill.group].clone();
-    hosts.retain(|host| world.places[host].up);
+    hosts.retain(|host| sim.places[host].up);
     hosts.retain(|host| matches!(kill.victim, Victim::Group) || leads(host));
     if matches!(kill.victim, Victim::LeadersFile { .. }) {
         // A former leader may not know yet, and a majority must stay sound.
@@ -97,13 +97,13 @@ fn begin(
     let hit = |host: String| {
         reach("node lost");
         if matches!(kill.victim, Victim::LeadersLinks) {
-            world.audit.say(format!("{host}: isolated"));
-            others(groups, &host).for_each(|other| world.net().partition(&*host, other));
+            sim.audit.log(format!("{host}: isolated"));
+            others(groups, &host).for_each(|other| sim.net().partition(&*host, other));
             return Event::Reconnect(host);
         }
-        world.crash(&host, kill.power);
+        sim.crash(&host, kill.power);
         if let Victim::LeadersFile { seed } = kill.victim {
-            flip_bits(world, &host, seed);
+            flip_bits(sim, &host, seed);
             damaged.push(host.clone());
         }
         Event::Restart(host)
@@ -112,8 +112,8 @@ fn begin(
 }
 
 /// Flips a bit in a row of every page that has rows, because most pages are stale copies.
-fn flip_bits(world: &World, host: &str, seed: u64) {
-    let (disk, rng) = (&world.places[host].disk, &mut StdRng::seed_from_u64(seed));
+fn flip_bits(sim: &Simulation, host: &str, seed: u64) {
+    let (disk, rng) = (&sim.places[host].disk, &mut StdRng::seed_from_u64(seed));
     let file = disk.contents(FileName::State).expect("a state file");
     for (number, page) in file.chunks(PAGE).enumerate() {
         let mut windows = page.windows(ROW_TEXT.len());
@@ -122,6 +122,6 @@ fn flip_bits(world: &World, host: &str, seed: u64) {
             disk.flip(FileName::State, 8 * byte as u64 + rng.random_range(0..3));
         }
     }
-    world.audit.say(format!("{host}: bits flipped"));
+    sim.audit.log(format!("{host}: bits flipped"));
     reach("bits flipped");
 }

@@ -4,7 +4,7 @@
 use flower_store::sabotage::Fix;
 
 use super::{
-    Reached,
+    Coverage,
     plan::{Conditions, Operation, Operation::*, Plan},
     run,
 };
@@ -40,7 +40,7 @@ fn symptom(fix: Fix) -> &'static str {
     }
 }
 
-fn assert_passes(plan: &Plan) -> Reached {
+fn assert_passes(plan: &Plan) -> Coverage {
     run(plan, None).unwrap_or_else(|why| panic!("{why}"))
 }
 

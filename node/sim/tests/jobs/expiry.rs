@@ -2,7 +2,7 @@
 
 use flower_api::admin::{AdminApi, Deploy};
 use flower_sim::{
-    cluster::{Cluster, endpoint, fence},
+    cluster::{Cluster, endpoint, preconditions},
     entropy,
     stage::{HOSTS, Stage, hosts},
 };
@@ -26,11 +26,11 @@ export const counts = query({}, (db) => [db.sessions.count(), db.rings.count()])
 /// Leaves this much space on each disk, and returns the numbers of sessions and rings after a while.
 fn counts_with(stage: &mut Stage, free_mib: u64) -> Value {
     for host in HOSTS {
-        let disk = &stage.world.places[host].disk;
+        let disk = &stage.sim.places[host].disk;
         disk.set_capacity(disk.used() + (free_mib << 20));
     }
     pass(stage, 10_000);
-    stage.world.script(|name, audit| async move {
+    stage.sim.script(|name, audit| async move {
         let cluster = Cluster::new(&name, &audit);
         cluster.read(&hosts(), "counts", "fresh", &json!({})).await
     })
@@ -40,11 +40,11 @@ fn counts_with(stage: &mut Stage, free_mib: u64) -> Value {
 fn rows_expire_within_the_first_quarter_of_the_reserve() {
     entropy::with_seed(1, || {
         let mut stage = Stage::new(1);
-        stage.world.script(|name, audit| async move {
+        stage.sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             let (leader, report) = cluster.leader(&hosts()).await;
             let call = Deploy {
-                fence: fence(&report),
+                fence: preconditions(&report),
                 source: APP.into(),
                 managed_by: None,
             };

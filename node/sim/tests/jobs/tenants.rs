@@ -6,14 +6,14 @@ use std::{cell::Cell, rc::Rc, sync::atomic::Ordering, time::Duration};
 use flower_api::{
     admin::AdminError,
     partitions::path,
-    transport::{AdminRequest, AdminTransport, Patience},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_engine::{
     import::is_empty,
     partition::{Partition, catalog::State},
 };
 use flower_load::{
-    check::{Ending, judge},
+    check::{FinishedHistory, find_violation},
     last::settle,
     watcher::{self, Watched},
     workload::{Clients, MONEY, Workload},
@@ -23,8 +23,8 @@ use flower_sim::{
     cluster::{Cluster, endpoint},
     entropy,
     node::{ADMIN, CLIENT, NodeLimits},
+    simulation::{Shape, Simulation},
     stage::HOSTS,
-    world::{Shape, World},
 };
 use rand::{Rng, rngs::StdRng};
 use serde_json::{Value, json};
@@ -52,7 +52,7 @@ async fn post(
     body: Value,
 ) -> Result<Value, AdminError> {
     let at = endpoint(host);
-    let request = AdminRequest::with(&at, path, Patience::Long, &body)?;
+    let request = AdminRequest::with(&at, path, TimeoutClass::Long, &body)?;
     cluster.admin().exchange(&at, request).await?.decoded(&at)
 }
 
@@ -85,7 +85,7 @@ async fn form(cluster: Cluster) {
     }
 }
 
-fn start_tenant(world: &mut World, tenant: &'static str) -> (Clients, Watched) {
+fn start_tenant(sim: &mut Simulation, tenant: &'static str) -> (Clients, Watched) {
     let clients = Clients {
         workload: Workload {
             clients: 2,
@@ -104,15 +104,15 @@ fn start_tenant(world: &mut World, tenant: &'static str) -> (Clients, Watched) {
         stop: Default::default(),
     };
     let (all, watched) = (clients.clone(), Watched::default());
-    world.script(|name, audit| async move {
+    sim.script(|name, audit| async move {
         all.open(&Cluster::new(&name, &audit).in_partition(tenant))
             .await
     });
     for role in 0..6 {
         let name = format!("{tenant}-{role}");
-        let (audit, rng) = (world.audit.clone(), world.seeds.child(&name).rng());
+        let (audit, rng) = (sim.audit.clone(), sim.seeds.child(&name).rng());
         let (clients, watched) = (clients.clone(), watched.clone());
-        world.spawn(&name.clone(), async move {
+        sim.spawn(&name.clone(), async move {
             let cluster = Cluster::new(&name, &audit).in_partition(tenant);
             match role {
                 0 => watcher::run(0, cluster, rng, clients, watched).await,
@@ -180,10 +180,9 @@ async fn remove_group(cluster: Cluster) {
     }
 }
 
-fn leader(world: &World, group: usize) -> Option<&'static str> {
+fn leader(sim: &Simulation, group: usize) -> Option<&'static str> {
     let leads = |host: &&str| {
-        world
-            .registry
+        sim.registry
             .live(host)
             .and_then(|live| live.consensus?.elected())
             .is_some()
@@ -191,8 +190,8 @@ fn leader(world: &World, group: usize) -> Option<&'static str> {
     GROUPS[group].into_iter().find(leads)
 }
 
-fn state(world: &World, host: &str, tenant: &str) -> Option<State> {
-    let view = world.registry.live(host)?.consensus?.view();
+fn state(sim: &Simulation, host: &str, tenant: &str) -> Option<State> {
+    let view = sim.registry.live(host)?.consensus?.view();
     Some(
         Partition::new(tenant)
             .unwrap()
@@ -202,12 +201,12 @@ fn state(world: &World, host: &str, tenant: &str) -> Option<State> {
     )
 }
 
-fn interrupt(world: &mut World, rng: &mut StdRng, stage: fn(&State) -> bool) {
-    let leaders = world.until("a move reaches the stage", |world| {
-        let leaders = [leader(world, 0)?, leader(world, 1)?];
+fn interrupt(sim: &mut Simulation, rng: &mut StdRng, stage: fn(&State) -> bool) {
+    let leaders = sim.until("a move reaches the stage", |sim| {
+        let leaders = [leader(sim, 0)?, leader(sim, 1)?];
         let mut states = leaders
             .into_iter()
-            .flat_map(|host| TENANTS.map(|tenant| state(world, host, tenant)));
+            .flat_map(|host| TENANTS.map(|tenant| state(sim, host, tenant)));
         states
             .any(|state| state.as_ref().is_some_and(stage))
             .then_some(leaders)
@@ -220,90 +219,88 @@ fn interrupt(world: &mut World, rng: &mut StdRng, stage: fn(&State) -> bool) {
             .filter(|host| *host != leaders[group])
     };
     match rng.random_range(0..5) {
-        0 => others().for_each(|other| world.net().partition(leaders[group], other)),
-        1 => GROUPS[group]
-            .iter()
-            .for_each(|host| world.crash(host, power)),
-        2 => leaders.iter().for_each(|host| world.crash(host, power)),
-        _ => world.crash(leaders[group], power),
+        0 => others().for_each(|other| sim.net().partition(leaders[group], other)),
+        1 => GROUPS[group].iter().for_each(|host| sim.crash(host, power)),
+        2 => leaders.iter().for_each(|host| sim.crash(host, power)),
+        _ => sim.crash(leaders[group], power),
     }
-    (0..rng.random_range(100..3_000)).for_each(|_| world.step().unwrap());
-    others().for_each(|other| world.net().repair(leaders[group], other));
+    (0..rng.random_range(100..3_000)).for_each(|_| sim.step().unwrap());
+    others().for_each(|other| sim.net().repair(leaders[group], other));
     GROUPS
         .into_iter()
         .flatten()
-        .for_each(|host| world.start(host));
-    (0..1_500).for_each(|_| world.step().unwrap());
+        .for_each(|host| sim.start(host));
+    (0..1_500).for_each(|_| sim.step().unwrap());
 }
 
 /// Waits until one group serves the tenant and the other holds nothing of it.
-fn check_storage(world: &mut World, tenant: &str) {
+fn check_storage(sim: &mut Simulation, tenant: &str) {
     let partition = Partition::new(tenant).unwrap();
     let view =
-        |world: &World, host| Some(partition.view(world.registry.live(host)?.consensus?.view()));
-    let owner = world.until("the move is finished or undone", |world| {
-        let active = |host| matches!(state(world, host, tenant), Some(State::Active(_)));
+        |sim: &Simulation, host| Some(partition.view(sim.registry.live(host)?.consensus?.view()));
+    let owner = sim.until("the move is finished or undone", |sim| {
+        let active = |host| matches!(state(sim, host, tenant), Some(State::Active(_)));
         let gone = |host| {
-            state(world, host, tenant).is_none_or(|state| state.is_tombstone())
-                && view(world, host).is_some_and(|view| is_empty(&*view).unwrap())
+            state(sim, host, tenant).is_none_or(|state| state.is_tombstone())
+                && view(sim, host).is_some_and(|view| is_empty(&*view).unwrap())
         };
         (0..2).find(|group| {
             GROUPS[*group].into_iter().all(active) && GROUPS[1 - group].into_iter().all(gone)
         })
     });
     assert_eq!(
-        derived::judge(&view(world, GROUPS[owner][0]).unwrap()),
+        derived::find_violation(&view(sim, GROUPS[owner][0]).unwrap()),
         None
     );
 }
 
 fn simulate(seed: u64, reshapes: bool) {
     let hosts = names(GROUPS.as_flattened());
-    let mut world = World::new(&Shape {
+    let mut sim = Simulation::new(&Shape {
         seed,
         hosts,
         limits: NodeLimits::default(),
         latency_ms: 3,
         disk_bytes: 1 << 30,
     });
-    world.script(|name, audit| async move { form(Cluster::new(&name, &audit)).await });
-    let tenants = TENANTS.map(|tenant| (tenant, start_tenant(&mut world, tenant)));
+    sim.script(|name, audit| async move { form(Cluster::new(&name, &audit)).await });
+    let tenants = TENANTS.map(|tenant| (tenant, start_tenant(&mut sim, tenant)));
     let moving = Rc::new(Cell::new(true));
     let (audit, rng, flag) = (
-        world.audit.clone(),
-        world.seeds.child("moves").rng(),
+        sim.audit.clone(),
+        sim.seeds.child("moves").rng(),
         moving.clone(),
     );
-    world.spawn("mover", async move {
+    sim.spawn("mover", async move {
         keep_moving(Cluster::new("mover", &audit), rng, flag).await
     });
     if reshapes {
         let (audit, rng, flag) = (
-            world.audit.clone(),
-            world.seeds.child("groups").rng(),
+            sim.audit.clone(),
+            sim.seeds.child("groups").rng(),
             moving.clone(),
         );
-        world.spawn("reshaper", async move {
+        sim.spawn("reshaper", async move {
             keep_reshaping(Cluster::new("reshaper", &audit), rng, flag).await
         });
     }
-    let mut rng = world.seeds.child("faults").rng();
+    let mut rng = sim.seeds.child("faults").rng();
     for stage in STAGES {
-        interrupt(&mut world, &mut rng, stage);
+        interrupt(&mut sim, &mut rng, stage);
     }
     moving.set(false);
     if reshapes {
-        world.script(|name, audit| async move { remove_group(Cluster::new(&name, &audit)).await });
+        sim.script(|name, audit| async move { remove_group(Cluster::new(&name, &audit)).await });
     }
-    check(&mut world, tenants);
+    check(&mut sim, tenants);
 }
 
-fn check(world: &mut World, tenants: [(&'static str, (Clients, Watched)); 2]) {
+fn check(sim: &mut Simulation, tenants: [(&'static str, (Clients, Watched)); 2]) {
     tenants
         .iter()
         .for_each(|(_, (clients, _))| clients.stop.store(true, Ordering::Relaxed));
     for (tenant, (clients, watched)) in tenants {
-        world.script(|name, audit| async move {
+        sim.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit).in_partition(tenant);
             assert_eq!(violation(&settled_events(&cluster).await, JOBS), None);
             while clients.history.ops().iter().any(|op| op.ended.is_none()) {
@@ -311,22 +308,22 @@ fn check(world: &mut World, tenants: [(&'static str, (Clients, Watched)); 2]) {
             }
             settle(&cluster, &clients, &watched).await.unwrap();
             let traces = cluster.traces(&clients.hosts).await;
-            let ending = Ending {
+            let history = FinishedHistory {
                 ops: &clients.history.ops(),
                 traces: &traces,
                 each: MONEY,
             };
-            assert_eq!(judge(&ending).or(watched.wrong()), None);
+            assert_eq!(find_violation(&history).or(watched.wrong()), None);
             assert!(traces.len() > 10, "the clients made no progress");
         });
-        check_storage(world, tenant);
+        check_storage(sim, tenant);
     }
     for hosts in GROUPS {
         assert_eq!(
-            hosts.map(|host| world.registry.take_exit(host)),
+            hosts.map(|host| sim.registry.take_exit(host)),
             [None, None, None]
         );
-        world.same_state(&names(&hosts));
+        sim.same_state(&names(&hosts));
     }
 }
 

@@ -86,18 +86,18 @@ impl StorageBackend for Reader {
 #[derive(Debug)]
 pub(super) struct Probe {
     inner: Box<dyn StorageBackend>,
-    over: Mutex<Over>,
+    over: Mutex<OverlayWrites>,
 }
 
 #[derive(Debug)]
-struct Over {
+struct OverlayWrites {
     length: u64,
     writes: Vec<(u64, Vec<u8>)>,
 }
 
 impl Probe {
     pub fn over(inner: Box<dyn StorageBackend>) -> io::Result<Self> {
-        let over = Mutex::new(Over {
+        let over = Mutex::new(OverlayWrites {
             length: inner.len()?,
             writes: Vec::new(),
         });

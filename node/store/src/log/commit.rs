@@ -7,7 +7,7 @@ use redb::{Durability, WriteTransaction};
 use super::tail::{self, Changes};
 use crate::{
     backend::OpenFile,
-    sabotage::{Break, is_broken},
+    sabotage::{CoreBug, has_bug},
     tables::{FORMAT, JOURNALED_FORMAT, LOG, OWN, own},
 };
 
@@ -20,7 +20,7 @@ pub(super) fn write(
 ) -> Result<u64, redb::Error> {
     let mut bytes = changes.disk_bytes;
     let mut txn = open.db.begin_write()?;
-    txn.set_durability(match is_broken(Break::NoFlush) {
+    txn.set_durability(match has_bug(CoreBug::NoFlush) {
         false => Durability::Immediate,
         true => Durability::None,
     })?;

@@ -11,7 +11,7 @@ use crate::{
     error::Fatal,
     log::Flushed,
     record::LogPosition,
-    sabotage::{Break, is_broken},
+    sabotage::{CoreBug, has_bug},
     sizes::Sizes,
 };
 
@@ -72,7 +72,7 @@ impl State {
             return Ok(None);
         };
         assert!(
-            log.covers(position) || is_broken(Break::CheckpointAheadOfLog),
+            log.covers(position) || has_bug(CoreBug::CheckpointAheadOfLog),
             "a checkpoint at {position} with a log flushed up to {:?}",
             log.position()
         );
@@ -85,7 +85,7 @@ impl State {
             position,
             measure: self.checkpoints.is_multiple_of(MEASURED_EVERY) && small(),
             sizes: self.view().sizes().clone(),
-            checksum: self.standing.totals.checksum,
+            checksum: self.metadata.totals.checksum,
             _in_progress: self.checkpointing.clone(),
         }))
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flower_engine::{Patch, View, Write};
 use redb::{Durability, WriteTransaction};
 
-use super::{FILE, State, bulk::count, put_membership, put_standing, write_run};
+use super::{FILE, State, bulk::count, put_membership, put_metadata, write_run};
 use crate::{
     backend::OpenFile,
     damage, dense,
@@ -66,9 +66,9 @@ impl Commit {
         &self,
         write: impl FnOnce(&WriteTransaction, &mut Tally) -> Result<(), redb::Error>,
     ) -> Result<(Totals, Arc<Sizes>), redb::Error> {
-        let mut standing = self.view.standing().clone();
+        let mut metadata = self.view.metadata().clone();
         let mut tally = Tally {
-            totals: standing.totals,
+            totals: metadata.totals,
             changes: Changes::default(),
         };
         let mut txn = self.open.db.begin_write()?;
@@ -80,14 +80,14 @@ impl Commit {
         if let Some((position, bytes)) = &self.membership {
             put_membership(&txn, *position, bytes)?;
         }
-        standing.totals = tally.totals;
-        put_standing(&txn, &standing)?;
+        metadata.totals = tally.totals;
+        put_metadata(&txn, &metadata)?;
         txn.commit()?;
         let sizes = match tally.changes.is_empty() {
             true => self.view.sizes().clone(),
             false => Arc::new(self.view.sizes().with(tally.changes)),
         };
-        Ok((standing.totals, sizes))
+        Ok((metadata.totals, sizes))
     }
 
     fn write_tables(
@@ -176,12 +176,12 @@ impl State {
 
     fn publish(&mut self, CommitResult(result): CommitResult, what: &str) -> Result<(), Fatal> {
         let (totals, sizes) = result.map_err(|e| self.fail(what, e))?;
-        self.standing.totals = totals;
+        self.metadata.totals = totals;
         self.synced = false;
         let committed = self.committed_view(what, Some(sizes))?;
         let (patches, membership) = (self.buffer.patches.clone(), self.buffer.membership.clone());
         self.views
-            .publish(committed.with_patches(patches, &self.standing, membership));
+            .publish(committed.with_patches(patches, &self.metadata, membership));
         Ok(())
     }
 }

@@ -20,7 +20,7 @@ impl StateView {
     /// The bytes of a partition's rows, index entries and cells without the write buffer: an
     /// estimate that reads nothing. `None` until the state [is measured](Self::is_measured).
     pub fn committed_bytes_of(&self, partition: &Partition) -> Option<u64> {
-        let totals = COUNTED.map(|space| self.standing.totals.bytes_in(space));
+        let totals = COUNTED.map(|space| self.metadata.totals.bytes_in(space));
         self.sizes.of(partition, totals.iter().sum())
     }
 
@@ -71,7 +71,7 @@ impl StateView {
     pub(crate) fn measured(&self, Measurement { of, sizes }: Measurement) -> Option<Self> {
         Arc::ptr_eq(&of, &self.stored).then(|| Self {
             sizes,
-            ..self.with_patches([], &self.standing, None)
+            ..self.with_patches([], &self.metadata, None)
         })
     }
 

@@ -48,7 +48,7 @@ fn damaged(seed: u64, key: &'static [u8], valid: &[Vec<u8>]) {
 
 #[test]
 fn corrupt_metadata_does_not_panic() {
-    let full = Standing {
+    let full = StateMetadata {
         applied: Some(at(70_000)),
         revision: 900,
         totals: Totals {
@@ -59,7 +59,7 @@ fn corrupt_metadata_does_not_panic() {
         installed: Some(at(9)),
         images: 3,
     };
-    let valid = [Standing::default(), full].map(|one| postcard::to_stdvec(&one).unwrap());
+    let valid = [StateMetadata::default(), full].map(|one| postcard::to_stdvec(&one).unwrap());
     damaged(1, own::STANDING, &valid);
 }
 

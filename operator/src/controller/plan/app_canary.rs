@@ -1,4 +1,4 @@
-//! Judges a bundle by the error rates of its canaries. Pure.
+//! Assesses a bundle by the error rates of its canaries. Pure.
 
 use flower_api::partitions::CanaryInfo;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
@@ -10,7 +10,7 @@ const LEAST_ERRORS: f64 = 3.0;
 
 /// The state of a canary phase.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum CanaryState {
     /// A partition has not been given the bundle.
     Unstarted,
     Waiting(String),
@@ -27,7 +27,7 @@ struct Sample {
 }
 
 impl Sample {
-    /// Actions are also judged by themselves, because their own queries would hide their errors.
+    /// Actions are also assessed by themselves, because their own queries would hide their errors.
     fn all_and_actions(info: &CanaryInfo) -> [Self; 2] {
         let sample = |unit, calls, errors| Self {
             unit,
@@ -58,13 +58,13 @@ pub(crate) fn baseline(partitions: &[CanaryInfo]) -> Vec<CanaryStatus> {
     partitions.iter().map(status).collect()
 }
 
-/// Each partition is judged alone, so that a busy one cannot hide the errors of a quiet one.
-pub(crate) fn judge(
+/// Each partition is assessed alone, so that a busy one cannot hide the errors of a quiet one.
+pub(crate) fn assess(
     rollout: &mut AppRolloutStatus,
     policy: &AppPolicy,
     partitions: &[CanaryInfo],
     now: Timestamp,
-) -> Verdict {
+) -> CanaryState {
     let hash = Some(&rollout.hash);
     let mut doubtful = None;
     for known in &rollout.partitions {
@@ -78,7 +78,7 @@ pub(crate) fn judge(
             .as_ref()
             .filter(|one| is_canary && one.hash == rollout.hash)
         {
-            return Verdict::Failed(format!("partition '{name}' rejected it: {}", failed.why));
+            return CanaryState::Failed(format!("partition '{name}' rejected it: {}", failed.why));
         }
         let baselines = [
             known.baseline_errors_per_thousand,
@@ -93,7 +93,7 @@ pub(crate) fn judge(
             }
             if sample.errors >= LEAST_ERRORS {
                 let [before, rate] = [before, rate].map(|rate| f64::from(rate) / 10.0);
-                return Verdict::Failed(format!(
+                return CanaryState::Failed(format!(
                     "the error rate of partition '{name}' rose from {before}% to {rate}% (about {:.0} of {:.0} {} in a minute)",
                     sample.errors, sample.calls, sample.unit
                 ));
@@ -107,13 +107,13 @@ pub(crate) fn judge(
     {
         rollout.since = None;
         return match partitions.iter().all(|info| info.canary.as_ref() == hash) {
-            true => Verdict::Waiting(format!("partition '{}' is switching to it", info.name.0)),
-            false => Verdict::Unstarted,
+            true => CanaryState::Waiting(format!("partition '{}' is switching to it", info.name.0)),
+            false => CanaryState::Unstarted,
         };
     }
     let since = rollout.since.get_or_insert(Time(now)).0;
     let calls: f64 = partitions.iter().map(|info| info.calls).sum();
-    Verdict::Waiting(match doubtful {
+    CanaryState::Waiting(match doubtful {
         _ if now.as_second() - since.as_second() < policy.duration_seconds.into() => {
             format!(
                 "watching their error rates for {} seconds",
@@ -127,7 +127,7 @@ pub(crate) fn judge(
             "they have fewer than {} calls a minute; use them, or lower spec.rollout.app.minCallsPerMinute",
             policy.min_calls_per_minute
         ),
-        None => return Verdict::Passed,
+        None => return CanaryState::Passed,
     })
 }
 
@@ -218,7 +218,7 @@ mod tests {
             change(&mut partitions);
             let verdict = format!(
                 "{:?}",
-                judge(&mut rollout, &policy, &partitions, at(elapsed))
+                assess(&mut rollout, &policy, &partitions, at(elapsed))
             );
             assert!(verdict.contains(expected), "{verdict} lacks {expected}");
         }

@@ -10,8 +10,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     Hold,
-    app_canary::{self, Verdict},
-    cluster::{ClusterPlan, ClusterState, Inspection, Request},
+    app_canary::{self, CanaryState},
+    cluster::{ClusterPlan, ClusterRequest, ClusterState, Inspection},
 };
 use crate::{
     conditions::Reason,
@@ -167,7 +167,7 @@ impl<'a> Rollout<'a> {
     /// Returns the canaries to the cluster's bundle.
     fn stop(&self, state: &mut Option<AppRolloutStatus>, plan: &mut ClusterPlan) -> Option<Hold> {
         let Some(stopped) = &self.cluster.responses.stop else {
-            plan.ask(Request::StopCanaries);
+            plan.ask(ClusterRequest::StopCanaries);
             return None;
         };
         let state = state.get_or_insert_with(|| AppRolloutStatus {
@@ -186,19 +186,19 @@ impl<'a> Rollout<'a> {
         None
     }
 
-    /// Begins or judges the canary phase.
+    /// Begins or assesses the canary phase.
     fn check(&self, state: &mut Option<AppRolloutStatus>, plan: &mut ClusterPlan) -> Option<Hold> {
         let (hash, policy) = self.wanted.zip(self.policy)?;
         let (responses, now) = (&self.cluster.responses, self.cluster.now);
         let Some(Inspection { partitions, error }) = &responses.inspection else {
-            plan.ask(Request::InspectCanaries(policy.partitions.clone()));
+            plan.ask(ClusterRequest::InspectCanaries(policy.partitions.clone()));
             return None;
         };
         if let Some(error) = error {
             // A canary that is gone or unreachable must not keep a bad bundle in the others.
             if let Some(state) = state
-                && let Verdict::Failed(why) =
-                    app_canary::judge(&mut state.clone(), policy, partitions, now)
+                && let CanaryState::Failed(why) =
+                    app_canary::assess(&mut state.clone(), policy, partitions, now)
             {
                 (state.phase, state.failure) = (AppPhase::RolledBack, Some(why));
                 return None;
@@ -212,14 +212,14 @@ impl<'a> Rollout<'a> {
             since: None,
             failure: None,
         });
-        match app_canary::judge(state, policy, partitions, now) {
-            Verdict::Waiting(why) => return Some(waiting(hash, &why)),
-            Verdict::Passed => (state.phase, state.since) = (AppPhase::Passed, None),
-            Verdict::Failed(why) => {
+        match app_canary::assess(state, policy, partitions, now) {
+            CanaryState::Waiting(why) => return Some(waiting(hash, &why)),
+            CanaryState::Passed => (state.phase, state.since) = (AppPhase::Passed, None),
+            CanaryState::Failed(why) => {
                 (state.phase, state.failure) = (AppPhase::RolledBack, Some(why));
             }
-            Verdict::Unstarted => match &responses.start {
-                None => plan.ask(Request::StartCanaries(policy.partitions.clone())),
+            CanaryState::Unstarted => match &responses.start {
+                None => plan.ask(ClusterRequest::StartCanaries(policy.partitions.clone())),
                 Some(Ok(_)) => {}
                 Some(Err(error)) => return obstacle(hash, error, plan),
             },

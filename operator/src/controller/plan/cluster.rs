@@ -22,7 +22,7 @@ use super::{
     sources::SourceKeys,
     specs, spread, standby,
     tasks::{self, Task},
-    work::{self, Work},
+    work::{self, PendingChange},
 };
 use crate::{
     conditions::Reason,
@@ -62,7 +62,7 @@ impl ClusterState {
         }
     }
 
-    /// Whether some group cannot be judged or changed.
+    /// Whether some group cannot be assessed or changed.
     pub fn is_frozen(&self) -> bool {
         self.groups.iter().any(Group::is_frozen)
     }
@@ -70,7 +70,7 @@ impl ClusterState {
 
 /// A step that concerns the whole cluster. The planner asks for each at most once per state.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::controller) enum Request {
+pub(in crate::controller) enum ClusterRequest {
     /// Close, open and unregister groups, so that this many remain.
     Shrink(u32),
     /// Delete the objects of [`ClusterState::removed`].
@@ -116,7 +116,7 @@ pub(in crate::controller) struct ClusterPlan {
     /// The rest of the plan is empty.
     pub is_partial: bool,
     /// To be sent before the groups' steps. The cluster is then planned again, with the response.
-    pub request: Option<Request>,
+    pub request: Option<ClusterRequest>,
     /// The hash of a bundle that the canaries have refused, and the reason.
     pub refused_bundle: Option<(String, String)>,
     /// The holds of the operations that span groups. The groups' plans include these.
@@ -125,12 +125,12 @@ pub(in crate::controller) struct ClusterPlan {
     pub app: Option<Hold>,
     pub groups: Vec<GroupPlan>,
     /// All that remains to be done to pods and volumes.
-    pub work: Vec<Work>,
+    pub work: Vec<PendingChange>,
 }
 
 impl ClusterPlan {
     /// An earlier request goes first.
-    pub(super) fn ask(&mut self, request: Request) {
+    pub(super) fn ask(&mut self, request: ClusterRequest) {
         self.request.get_or_insert(request);
     }
 

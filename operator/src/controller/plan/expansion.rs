@@ -89,10 +89,10 @@ fn lower_request(facts: Facts<'_>, claim: &ClaimView, failure: Option<&Failure>)
         .capacity
         .auto_grow
         .map(|policy| policy.max_bytes);
-    let hopeless = failure.is_some_and(|one| one.infeasible) && claim.requested > max;
+    let infeasible = failure.is_some_and(|one| one.infeasible) && claim.requested > max;
     let corrected = storage::changes(facts, claim).contains(&Change::Lower);
     // Under the old template, the result could look like a volume that has to shrink.
-    ((corrected || hopeless) && storage::template_is_current(facts)).then_some(bytes)
+    ((corrected || infeasible) && storage::template_is_current(facts)).then_some(bytes)
 }
 
 /// The smallest request that satisfies the spec, if an unfinished expansion asks for more.

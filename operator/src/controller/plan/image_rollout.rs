@@ -8,7 +8,7 @@ use flower_api::backup::Phase;
 
 use super::{
     canary::{self, Check, Trial},
-    cluster::{ClusterPlan, ClusterState, Request},
+    cluster::{ClusterPlan, ClusterRequest, ClusterState},
     hibernation,
     limits::Limits,
 };
@@ -160,7 +160,9 @@ fn back_up(state: &ClusterState, rollout: &RolloutStatus, plan: &mut ClusterPlan
         return Check::Passed;
     }
     let Some(jobs) = &state.responses.backups else {
-        plan.ask(Request::BackUp(rollout.backup.clone().unwrap_or_default()));
+        plan.ask(ClusterRequest::BackUp(
+            rollout.backup.clone().unwrap_or_default(),
+        ));
         return Check::Pending("waiting for a backup".to_owned());
     };
     let checks = state.groups.iter().zip(jobs).map(|(group, job)| {

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{
     cluster::{ClusterPlan, ClusterState},
-    work::{Work, WorkKind},
+    work::{PendingChange, WorkKind},
 };
 use crate::{
     conditions::Reason,
@@ -113,7 +113,7 @@ fn decide(
 pub(super) fn report(
     state: &ClusterState,
     permission: &Permission,
-    governed: &[Work],
+    governed: &[PendingChange],
     plan: &mut ClusterPlan,
 ) {
     let mut pods = BTreeMap::<_, Vec<&str>>::new();

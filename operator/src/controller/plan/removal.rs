@@ -5,7 +5,7 @@ use flower_api::{ids::GroupId, report::Lifecycle};
 
 use super::{
     Hold,
-    cluster::{ClusterPlan, ClusterState, Request},
+    cluster::{ClusterPlan, ClusterRequest, ClusterState},
     standby,
 };
 use crate::{
@@ -62,7 +62,7 @@ fn shrink(state: &ClusterState, plan: &mut ClusterPlan) {
     let is_unused = registered(groups) <= Some(wanted as usize)
         && plan.status.restored_groups.unsigned_abs() <= wanted;
     let (kept, waiting) = match &state.responses.shrink {
-        None => return plan.ask(Request::Shrink(wanted)),
+        None => return plan.ask(ClusterRequest::Shrink(wanted)),
         Some(Ok(shrunk)) => (wanted.max(shrunk.groups), shrunk.waiting.as_ref()),
         // Groups that were added by mistake can go, even under a release that cannot unregister any.
         Some(Err(error)) if is_unsupported(error) && is_unused => (wanted, None),
@@ -112,7 +112,7 @@ fn delete(state: &ClusterState, plan: &mut ClusterPlan) {
         return adopt(plan, used.cluster.group.0 as usize + 1);
     }
     match &state.responses.deletion {
-        None => return plan.ask(Request::DeleteGroups),
+        None => return plan.ask(ClusterRequest::DeleteGroups),
         // A refusal must not keep the other groups from being repaired.
         Some(Err(refusal)) => return plan.holds.push(refusal.clone()),
         Some(Ok(())) => {}

@@ -13,7 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::{
     Facts, Hold, Step, Verdict,
-    cluster::{ClusterPlan, ClusterState, Request},
+    cluster::{ClusterPlan, ClusterRequest, ClusterState},
     rollout,
 };
 use crate::{
@@ -135,7 +135,7 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) -> Hold {
     match &state.responses.followers {
         Some(responses) => decide(mode, responses, state.now, plan),
         None => {
-            plan.ask(Request::Follow(kind));
+            plan.ask(ClusterRequest::Follow(kind));
             starting
         }
     }

@@ -11,7 +11,7 @@ use crate::controller::observe::raft_view::RaftView;
 
 /// One pending change of a pod or its volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::controller) struct Work {
+pub(in crate::controller) struct PendingChange {
     pub pod: String,
     pub kind: WorkKind,
 }
@@ -36,7 +36,11 @@ pub(in crate::controller) enum WorkKind {
     Refusal(&'static str),
 }
 
-pub(super) fn remaining(facts: Facts<'_>, view: Option<&RaftView>, limits: &Limits) -> Vec<Work> {
+pub(super) fn remaining(
+    facts: Facts<'_>,
+    view: Option<&RaftView>,
+    limits: &Limits,
+) -> Vec<PendingChange> {
     let (observed, replicas) = (facts.observed, facts.cluster.replicas);
     let all = |kind| (0..replicas).map(|ordinal| (ordinal, kind)).collect();
     let mut work: Vec<_> = match observed.statefulset_replicas() {
@@ -68,7 +72,7 @@ pub(super) fn remaining(facts: Facts<'_>, view: Option<&RaftView>, limits: &Limi
     }
     let compacted = view.and_then(|view| compaction::candidate(facts, view));
     work.extend(compacted.map(|at| (at, WorkKind::Restart("its state file needs a compaction"))));
-    let named = work.into_iter().map(|(ordinal, kind)| Work {
+    let named = work.into_iter().map(|(ordinal, kind)| PendingChange {
         pod: facts.pod(ordinal),
         kind,
     });

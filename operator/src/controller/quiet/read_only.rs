@@ -12,12 +12,16 @@ use super::responses::Responses;
 use crate::{
     backoff::Backoff,
     context::Ctx,
-    controller::pass::{self, End},
+    controller::reconciliation::{self, End},
     events::Events,
 };
 
 /// `None` or [`End::Stepped`] if the cluster needs a reconciliation on live state.
-pub(super) async fn pass(ctx: &Ctx, object: &ObjectMeta, cache: &Arc<Responses>) -> Option<End> {
+pub(super) async fn reconcile(
+    ctx: &Ctx,
+    object: &ObjectMeta,
+    cache: &Arc<Responses>,
+) -> Option<End> {
     let would_write = CancellationToken::new();
     let client = client(ctx.client.clone(), Arc::clone(cache), would_write.clone());
     let uid = object.uid.as_deref().unwrap_or_default();
@@ -33,7 +37,7 @@ pub(super) async fn pass(ctx: &Ctx, object: &ObjectMeta, cache: &Arc<Responses>)
         pod_monitors: Mutex::new(*ctx.pod_monitors.lock()),
         now: ctx.now,
     };
-    let checked = would_write.run_until_cancelled(pass::check(&reader, object));
+    let checked = would_write.run_until_cancelled(reconciliation::check(&reader, object));
     let end = checked.await?.ok()?;
     let mut discovered = ctx.pod_monitors.lock();
     *discovered = (*discovered).max(reader.pod_monitors.into_inner());

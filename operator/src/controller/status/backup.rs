@@ -5,7 +5,7 @@ use jiff::Timestamp;
 
 use super::{Inputs, footprint::INTERVAL_SECONDS, keys};
 use crate::{
-    conditions::{self, Reason, Type, Wanted},
+    conditions::{self, DesiredCondition, Reason, Type},
     controller::{
         build::mounts::{BACKUP_VARIABLE, sets},
         plan::hibernation,
@@ -71,7 +71,7 @@ pub(super) fn update(status: &mut FlowerClusterStatus, all: &[Inputs<'_>]) {
             .iter()
             .zip(&archives)
             .map(|(inputs, archive)| condition(type_, inputs, archive));
-        let failed = |one: &Wanted| FAILURES.contains(&one.reason);
+        let failed = |one: &DesiredCondition| FAILURES.contains(&one.reason);
         match each
             .min_by_key(|one| (one.status, !failed(one)))
             .filter(|_| shown)
@@ -179,7 +179,7 @@ pub(crate) fn new_gaps(old: &FlowerClusterStatus, new: &FlowerClusterStatus) -> 
     notes
 }
 
-fn condition(type_: Type, inputs: &Inputs<'_>, archive: &ArchiveStatus) -> Wanted {
+fn condition(type_: Type, inputs: &Inputs<'_>, archive: &ArchiveStatus) -> DesiredCondition {
     let (reason, message) = if type_ == Type::Archiving {
         match (&archive.error, &archive.last_snapshot_at) {
             _ if hibernation::is_active(inputs.cluster, inputs.observed) => {
@@ -215,7 +215,7 @@ fn condition(type_: Type, inputs: &Inputs<'_>, archive: &ArchiveStatus) -> Wante
         }
     };
     let status = matches!(reason, Reason::Archived | Reason::DrillPassed);
-    Wanted {
+    DesiredCondition {
         type_,
         status,
         reason,

@@ -3,10 +3,10 @@
 use flower_api::report::Lifecycle;
 
 use crate::{
-    conditions::{Reason, Type, Wanted},
+    conditions::{DesiredCondition, Reason, Type},
     context::PARTITIONS_REJECTED,
     controller::{
-        act::Acted,
+        act::StepOutcome,
         observe::observed::{AppView, AuthView, NodeView, PodView},
         plan::{Hold, Step, hibernation},
     },
@@ -25,7 +25,7 @@ pub fn conditions(
     inputs: &Inputs<'_>,
     status: &FlowerClusterStatus,
     hold: Option<&Hold>,
-) -> Vec<Wanted> {
+) -> Vec<DesiredCondition> {
     let mut all = match hold.filter(|_| lacks_reports(&inputs.observed.auth, status)) {
         Some(hold) => blind(hold),
         None => from_reports(inputs, status, hold),
@@ -47,7 +47,7 @@ pub fn conditions(
     }
     all.extend(app(inputs).map(|reported| (Type::AppDeployed, reported)));
     all.into_iter()
-        .map(|(type_, (status, reason, message))| Wanted {
+        .map(|(type_, (status, reason, message))| DesiredCondition {
             type_,
             status,
             reason,
@@ -453,7 +453,7 @@ fn app(inputs: &Inputs<'_>) -> Option<ConditionState> {
 /// The reason the deployment was deferred, in this reconciliation or a recent one.
 fn put_off<'a>(inputs: &Inputs<'a>) -> Option<&'a str> {
     match (&inputs.plan.step, inputs.acted) {
-        (Step::Deploy { .. }, Acted::Held(hold)) if hold.reason == Reason::NodeRefused => {
+        (Step::Deploy { .. }, StepOutcome::Held(hold)) if hold.reason == Reason::NodeRefused => {
             Some(&hold.message)
         }
         _ => inputs.observed.put_off.as_deref(),

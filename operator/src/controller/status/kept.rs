@@ -4,7 +4,7 @@ use flower_api::backup::{self, kept::KeptStatus};
 
 use super::{Inputs, backup::time};
 use crate::{
-    conditions::{self, Reason, Type, Wanted},
+    conditions::{self, DesiredCondition, Reason, Type},
     crd::{
         FlowerClusterStatus,
         kept::{CopyStatus, KeptSnapshots},
@@ -52,7 +52,7 @@ pub(super) fn update(status: &mut FlowerClusterStatus, all: &[Inputs<'_>]) {
             conditions::unset(&mut status.conditions, type_);
             continue;
         };
-        let wanted = Wanted {
+        let wanted = DesiredCondition {
             type_,
             status: matches!(reason, Reason::Kept | Reason::Copied),
             reason,
@@ -82,8 +82,8 @@ fn copy(report: &backup::CopyStatus, old: Option<&CopyStatus>) -> Option<CopySta
     let is_known = report.copied_to_ms.is_some() && report.pending_snapshots.is_some();
     // Every change of the status triggers a reconciliation.
     let lag_seconds = report.lag_ms / 60_000 * 60;
-    let is_news = is_known || report.error.is_some() || lag_seconds > 0 || old.is_none();
-    is_news.then(|| CopyStatus {
+    let is_worth_reporting = is_known || report.error.is_some() || lag_seconds > 0 || old.is_none();
+    is_worth_reporting.then(|| CopyStatus {
         lag_seconds,
         pending_snapshots: report.pending_snapshots.unwrap_or(0),
         restorable: report.copied_to_ms.is_some(),

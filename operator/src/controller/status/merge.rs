@@ -3,7 +3,7 @@
 
 use super::{Inputs, health, hold, plan_status};
 use crate::{
-    conditions::{Reason, Type, Wanted},
+    conditions::{DesiredCondition, Reason, Type},
     crd::{
         FlowerClusterStatus,
         status::{GroupStatus, PlanStatus},
@@ -30,8 +30,11 @@ pub(super) fn plan(all: &[Inputs<'_>]) -> Option<PlanStatus> {
         .map(|(_, plan)| plan)
 }
 
-pub(super) fn conditions(all: &[Inputs<'_>], status: &FlowerClusterStatus) -> Vec<Wanted> {
-    let each: Vec<Vec<Wanted>> = all
+pub(super) fn conditions(
+    all: &[Inputs<'_>],
+    status: &FlowerClusterStatus,
+) -> Vec<DesiredCondition> {
+    let each: Vec<Vec<DesiredCondition>> = all
         .iter()
         .zip(&status.groups)
         .map(|(inputs, group)| of_group(inputs, group))
@@ -61,7 +64,7 @@ pub(super) fn conditions(all: &[Inputs<'_>], status: &FlowerClusterStatus) -> Ve
     merged
 }
 
-fn of_group(inputs: &Inputs<'_>, group: &GroupStatus) -> Vec<Wanted> {
+fn of_group(inputs: &Inputs<'_>, group: &GroupStatus) -> Vec<DesiredCondition> {
     let alone = FlowerClusterStatus {
         leaders: group.leader.clone(),
         groups: vec![group.clone()],
@@ -82,7 +85,7 @@ fn of_group(inputs: &Inputs<'_>, group: &GroupStatus) -> Vec<Wanted> {
     list
 }
 
-fn severity(condition: &Wanted) -> u8 {
+fn severity(condition: &DesiredCondition) -> u8 {
     let good = matches!(
         condition.type_,
         Type::Ready | Type::Accepted | Type::Available | Type::AppDeployed
@@ -97,7 +100,7 @@ fn severity(condition: &Wanted) -> u8 {
 }
 
 /// A bundle counts as deployed only when every partition runs it.
-fn include_partitions(deployed: &mut Wanted, groups: &[GroupStatus]) {
+fn include_partitions(deployed: &mut DesiredCondition, groups: &[GroupStatus]) {
     let deploying: i32 = groups.iter().map(|one| one.deploying_partitions).sum();
     let failed: i32 = groups.iter().map(|one| one.failed_partitions).sum();
     let (reason, detail) = match (deploying, failed) {

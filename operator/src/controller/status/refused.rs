@@ -14,6 +14,9 @@ use crate::{
     },
 };
 
+#[doc(hidden)]
+pub use can_be_reported as can_be_told;
+
 /// The parts of the spec that are needed to find the running cluster; `None` if its name is
 /// invalid. Fields for the pod template keep their defaults, because they may be the invalid ones,
 /// so nothing may be built from the result.
@@ -64,7 +67,7 @@ pub fn as_made(
 
 /// Whether the cluster exists and can be queried. One that was never created must report only the
 /// rejection, not a lost quorum.
-pub fn can_be_told(cluster: &ValidatedCluster, observed: &Observed) -> bool {
+pub fn can_be_reported(cluster: &ValidatedCluster, observed: &Observed) -> bool {
     let known = observed.group(cluster.group);
     let made = observed.statefulset.is_some() || known.is_some_and(|group| group.bootstrapped);
     made && matches!(observed.auth, AuthView::Present(_))

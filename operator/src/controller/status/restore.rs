@@ -60,7 +60,7 @@ pub(in crate::controller) fn update(status: &mut FlowerClusterStatus, groups: &[
 }
 
 /// Notes about the groups that were restored since `old`, and the warnings that are new.
-pub(in crate::controller) fn news(
+pub(in crate::controller) fn event_notes(
     old: &FlowerClusterStatus,
     new: &FlowerClusterStatus,
 ) -> (Vec<String>, Vec<String>) {

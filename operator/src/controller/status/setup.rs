@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 
 use crate::{
     amount::Amount,
-    conditions::{self, Reason, Type, Wanted},
+    conditions::{self, DesiredCondition, Reason, Type},
     controller::{
         build::CONTAINER,
         groups::{Checks, Group},
@@ -52,7 +52,7 @@ pub(in crate::controller) fn update(
             conditions::unset(&mut status.conditions, type_);
             continue;
         };
-        let wanted = Wanted {
+        let wanted = DesiredCondition {
             type_,
             status: is,
             reason,

@@ -3,7 +3,7 @@
 
 use super::{Inputs, hold};
 use crate::{
-    conditions::{self, Reason, Type, Wanted},
+    conditions::{self, DesiredCondition, Reason, Type},
     controller::plan::standby,
     crd::FlowerClusterStatus,
 };
@@ -29,7 +29,7 @@ fn is_standby(all: &[Inputs<'_>]) -> bool {
 }
 
 /// Corrects the conditions that assume a serving cluster, and adds `Following`.
-pub(super) fn adjust(wanted: &mut Vec<Wanted>, all: &[Inputs<'_>]) {
+pub(super) fn adjust(wanted: &mut Vec<DesiredCondition>, all: &[Inputs<'_>]) {
     let holds = Vec::from_iter(all.iter().map(hold));
     if let Some(hold) = holds
         .iter()
@@ -77,12 +77,12 @@ pub(super) fn adjust(wanted: &mut Vec<Wanted>, all: &[Inputs<'_>]) {
 }
 
 fn replace(
-    wanted: &mut Vec<Wanted>,
+    wanted: &mut Vec<DesiredCondition>,
     type_: Type,
     (status, reason, message): (bool, Reason, String),
 ) {
     wanted.retain(|one| one.type_ != type_);
-    wanted.push(Wanted {
+    wanted.push(DesiredCondition {
         type_,
         status,
         reason,

@@ -13,7 +13,7 @@ pub struct Policy {
     pub(crate) bandwidth: Option<u64>,
     pub(crate) catch_up: Option<Lag>,
     pub(crate) auto_grow: Option<Growth>,
-    pub(crate) compaction: Option<Bloat>,
+    pub(crate) compaction: Option<CompactionThreshold>,
     pub(crate) format: Option<StorageFormat>,
     pub(crate) checksums: Option<bool>,
 }
@@ -31,7 +31,7 @@ pub(crate) struct Growth {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Bloat {
+pub(crate) struct CompactionThreshold {
     pub ratio: f64,
     pub min_file_bytes: u64,
 }
@@ -67,7 +67,7 @@ pub(super) fn policy(spec: &FlowerClusterSpec) -> Result<Policy, Refusal> {
             }),
             None => None,
         },
-        compaction: compaction.enabled.then_some(Bloat {
+        compaction: compaction.enabled.then_some(CompactionThreshold {
             ratio: compaction.ratio,
             min_file_bytes: bytes_within(
                 "storage.compaction.minFileSize",

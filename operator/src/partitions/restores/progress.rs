@@ -16,7 +16,7 @@ use crate::{
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Request {
+pub(super) enum RestoreRequest {
     Restore,
     Undo,
     Discard,
@@ -86,15 +86,18 @@ pub(super) fn has_ended(status: &FlowerRestoreStatus) -> bool {
     !conditions::is_true(&status.conditions, Type::Reconciling)
 }
 
-pub(super) fn request(spec: &FlowerRestoreSpec, status: &FlowerRestoreStatus) -> Option<Request> {
+pub(super) fn request(
+    spec: &FlowerRestoreSpec,
+    status: &FlowerRestoreStatus,
+) -> Option<RestoreRequest> {
     match status.phase {
         RestoreStage::Failed | RestoreStage::Undone | RestoreStage::Cancelled => None,
-        _ if spec.undo && !has_run(status) => Some(Request::Cancel),
-        _ if spec.undo => Some(Request::Undo),
+        _ if spec.undo && !has_run(status) => Some(RestoreRequest::Cancel),
+        _ if spec.undo => Some(RestoreRequest::Undo),
         RestoreStage::Completed => {
-            (spec.discard_undo && status.undoable).then_some(Request::Discard)
+            (spec.discard_undo && status.undoable).then_some(RestoreRequest::Discard)
         }
-        _ => Some(Request::Restore),
+        _ => Some(RestoreRequest::Restore),
     }
 }
 
@@ -129,8 +132,12 @@ fn running(message: impl Into<String>) -> Progress {
 }
 
 /// Only a failed restore changes the phase. After a failed undo, the partition stays restored.
-pub(super) fn fail(request: Request, status: &mut FlowerRestoreStatus, why: &str) -> Progress {
-    if request != Request::Restore {
+pub(super) fn fail(
+    request: RestoreRequest,
+    status: &mut FlowerRestoreStatus,
+    why: &str,
+) -> Progress {
+    if request != RestoreRequest::Restore {
         return Progress::Stalled(Reason::UndoFailed, why.to_owned());
     }
     status.phase = RestoreStage::Failed;
@@ -139,7 +146,7 @@ pub(super) fn fail(request: Request, status: &mut FlowerRestoreStatus, why: &str
 
 pub(super) fn record(
     spec: &FlowerRestoreSpec,
-    request: Request,
+    request: RestoreRequest,
     response: Result<PartitionRestore, AdminError>,
     status: &mut FlowerRestoreStatus,
 ) -> Progress {
@@ -173,12 +180,12 @@ pub(super) fn record(
 
 fn refused(
     spec: &FlowerRestoreSpec,
-    request: Request,
+    request: RestoreRequest,
     error: &AdminError,
     status: &mut FlowerRestoreStatus,
 ) -> Progress {
     match (error.code(), request) {
-        (code, Request::Cancel)
+        (code, RestoreRequest::Cancel)
             if is_unsupported(error) || code == Some(wire::code::UNKNOWN_PARTITION) =>
         {
             status.phase = RestoreStage::Cancelled
@@ -187,10 +194,10 @@ fn refused(
             let why = "the running version cannot restore a partition, or not from an earlier archive; upgrade spec.image, and create this FlowerRestore again";
             return fail(request, status, why);
         }
-        (Some(code::UNKNOWN_RESTORE | wire::code::UNKNOWN_PARTITION), Request::Discard) => {
+        (Some(code::UNKNOWN_RESTORE | wire::code::UNKNOWN_PARTITION), RestoreRequest::Discard) => {
             status.undoable = false
         }
-        (Some(wire::code::UNKNOWN_PARTITION), Request::Restore) if !has_run(status) => {
+        (Some(wire::code::UNKNOWN_PARTITION), RestoreRequest::Restore) if !has_run(status) => {
             let message = format!(
                 "partition '{}' does not exist; correct the name, or create it empty to restore a deleted one",
                 spec.partition_name

@@ -5,14 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{
-    admin::{AdminError, Done, Fence, code},
+    admin::{AdminError, Done, Preconditions, code},
     backup::{Archive, BackupStatus, Job},
     capacity::{Capacity, SNAPSHOT_BANDWIDTH_BYTES},
     ids::{ClusterId, GroupId, MemberId, Revision},
     partitions::Partitioning,
     report::{
         ConfigVersion, Configuration, CopiedData, DeploymentInfo, Disk, FollowerLag, Footprint,
-        Identity, ImageProgress, Lifecycle, Positions, Report, Role, StoredOwner,
+        Identity, Lifecycle, Positions, Report, Role, SnapshotProgress, StoredOwner,
     },
     tls::TlsStatus,
     wire::Problem,
@@ -60,7 +60,7 @@ pub struct Node {
     /// The TLS files that it has loaded.
     pub tls: Option<TlsStatus>,
     /// A snapshot in transit.
-    pub receiving: Option<ImageProgress>,
+    pub receiving: Option<SnapshotProgress>,
 }
 
 impl Node {
@@ -95,7 +95,7 @@ pub struct Group {
     /// Mutating calls that were executed, in order.
     pub log: Vec<String>,
     /// The next mutating call is executed, but its response is lost.
-    pub lose_next_answer: bool,
+    pub lose_next_response: bool,
     /// Addresses of nodes that reject the operator's tokens.
     pub locked: BTreeSet<String>,
     /// Learners receive nothing while this is set.
@@ -343,7 +343,11 @@ impl Group {
         }
     }
 
-    pub(super) fn fenced(&mut self, at: &str, fence: &Fence) -> Result<Configuration, AdminError> {
+    pub(super) fn check_preconditions(
+        &mut self,
+        at: &str,
+        fence: &Preconditions,
+    ) -> Result<Configuration, AdminError> {
         if self.leader.as_deref() != Some(at) {
             return Err(refuse(code::NOT_LEADER, "another node leads"));
         }

@@ -28,7 +28,7 @@ pub const NEVER: u16 = 0;
 
 /// A logged request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen {
+pub struct LoggedRequest {
     pub method: String,
     pub path: String,
 }
@@ -39,7 +39,7 @@ pub struct State {
     /// By path.
     pub objects: BTreeMap<Key, Value>,
     /// Requests since the last `take_log`.
-    pub log: Vec<Seen>,
+    pub log: Vec<LoggedRequest>,
     /// API groups whose CRDs exist.
     pub groups: Vec<String>,
     /// One-time injected failures: part of a path, method, and status code or `NEVER`.
@@ -89,11 +89,11 @@ impl ApiServer {
                 let (code, body) = if query.contains("watch=true") {
                     (200, state.lock().watch(parts.uri.path(), query))
                 } else {
-                    let (code, answer) = state.lock().serve(&parts, sent);
+                    let (code, reply) = state.lock().serve(&parts, sent);
                     if code == NEVER {
                         std::future::pending::<()>().await;
                     }
-                    let text = serde_json::to_vec(&answer).unwrap_or_default();
+                    let text = serde_json::to_vec(&reply).unwrap_or_default();
                     (code, Full::new(Bytes::from(text)).boxed_unsync())
                 };
                 let response = Response::builder()
@@ -107,7 +107,7 @@ impl ApiServer {
         Client::new(service, "shop")
     }
     /// Requests since the last call.
-    pub fn take_log(&self) -> Vec<Seen> {
+    pub fn take_log(&self) -> Vec<LoggedRequest> {
         std::mem::take(&mut self.0.lock().log)
     }
     /// Stores an object on behalf of another client.
@@ -130,7 +130,7 @@ fn failure(code: u16, reason: &str, message: &str) -> (u16, Value) {
 impl State {
     /// Streams all later changes to the collection, which the client has already listed.
     fn watch(&mut self, path: &str, query: &str) -> UnsyncBoxBody<Bytes, Infallible> {
-        self.log.push(Seen {
+        self.log.push(LoggedRequest {
             method: "WATCH".to_owned(),
             path: path.to_owned(),
         });
@@ -148,7 +148,7 @@ impl State {
         StreamBody::new(frames).boxed_unsync()
     }
 
-    fn tell(&mut self, key: &str, kind: &str, object: &Value) {
+    fn notify(&mut self, key: &str, kind: &str, object: &Value) {
         let plural = key.rsplit('/').nth(1).unwrap_or_default();
         self.watches.retain(|watch| {
             let wanted = watch.plural == plural
@@ -163,7 +163,7 @@ impl State {
     fn serve(&mut self, parts: &http::request::Parts, sent: Value) -> (u16, Value) {
         let method = parts.method.to_string();
         let path = parts.uri.path().to_owned();
-        self.log.push(Seen {
+        self.log.push(LoggedRequest {
             method: method.clone(),
             path: path.clone(),
         });
@@ -189,9 +189,9 @@ impl State {
                 |object| (200, object.clone()),
             ),
             "POST" if key.ends_with("/eviction") => {
-                let (code, answer) = self.delete(key.trim_end_matches("/eviction"), &sent);
+                let (code, response) = self.delete(key.trim_end_matches("/eviction"), &sent);
                 let done = json!({ "apiVersion": "v1", "kind": "Status", "status": "Success", "metadata": {} });
-                (code, if code == 200 { done } else { answer })
+                (code, if code == 200 { done } else { response })
             }
             "POST"
                 if parts
@@ -341,7 +341,7 @@ impl State {
         } else {
             "ADDED"
         };
-        self.tell(key, kind, &object);
+        self.notify(key, kind, &object);
         object
     }
 
@@ -349,7 +349,7 @@ impl State {
     pub fn remove(&mut self, key: &str) {
         if let Some(object) = self.objects.remove(key) {
             self.version += 1;
-            self.tell(key, "DELETED", &object);
+            self.notify(key, "DELETED", &object);
         }
     }
 

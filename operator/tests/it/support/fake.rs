@@ -6,8 +6,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flower_api::{
     admin::{
-        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence, Fork,
-        OfMember, code,
+        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fork,
+        OfMember, Preconditions, code,
     },
     backup::{
         self, Archives, Job, ListArchives, Phase, Restore, Schedules, Source, TakeBackup,
@@ -64,7 +64,7 @@ impl Fake {
         }
         let done = run(&mut group, &address)?;
         group.log.push(what);
-        if std::mem::take(&mut group.lose_next_answer) {
+        if std::mem::take(&mut group.lose_next_response) {
             return Err(unreachable(at));
         }
         Ok(done)
@@ -155,7 +155,7 @@ impl AdminApi for Fake {
     async fn catch_up(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
         self.change(at, format!("catch-up {}", call.member), |group, at| {
             assert!(group.reports_capacity);
-            group.fenced(at, &call.fence)?;
+            group.check_preconditions(at, &call.fence)?;
             if group
                 .nodes
                 .values()
@@ -214,14 +214,14 @@ impl AdminApi for Fake {
     }
     async fn add_learner(&self, at: &Endpoint, call: &AddLearner) -> Result<Done, AdminError> {
         self.change(at, format!("add {}", call.member), |group, at| {
-            let mut next = group.fenced(at, &call.fence)?;
+            let mut next = group.check_preconditions(at, &call.fence)?;
             next.members.insert(call.member, call.address.clone());
             group.commit(at, next)
         })
     }
     async fn promote(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
         self.change(at, format!("promote {}", call.member), |group, at| {
-            let mut next = group.fenced(at, &call.fence)?;
+            let mut next = group.check_preconditions(at, &call.fence)?;
             let learner = group.nodes.values().find(|node| node.member == call.member);
             if learner.is_none_or(|node| node.log < group.committed) {
                 return Err(refuse(code::NOT_CAUGHT_UP, "it has not caught up"));
@@ -232,7 +232,7 @@ impl AdminApi for Fake {
     }
     async fn remove(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
         self.change(at, format!("remove {}", call.member), |group, at| {
-            let mut next = group.fenced(at, &call.fence)?;
+            let mut next = group.check_preconditions(at, &call.fence)?;
             assert_ne!(
                 group.nodes[at].member, call.member,
                 "a leader is asked to remove itself"
@@ -244,7 +244,7 @@ impl AdminApi for Fake {
     }
     async fn transfer(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
         self.change(at, format!("transfer {}", call.member), |group, at| {
-            let configuration = group.fenced(at, &call.fence)?;
+            let configuration = group.check_preconditions(at, &call.fence)?;
             let to = group
                 .address_of(call.member)
                 .filter(|at| group.at(at).is_some_and(|node| !node.broken))
@@ -261,9 +261,9 @@ impl AdminApi for Fake {
             })
         })
     }
-    async fn formed(&self, at: &Endpoint, fence: &Fence) -> Result<Done, AdminError> {
+    async fn formed(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError> {
         self.change(at, "formed".to_owned(), |group, at| {
-            let configuration = group.fenced(at, fence)?;
+            let configuration = group.check_preconditions(at, fence)?;
             group.nodes.get_mut(at).expect("the leader").formed = true;
             group.committed += 1;
             group.replicate();
@@ -275,7 +275,7 @@ impl AdminApi for Fake {
     async fn set_groups(&self, at: &Endpoint, call: &SetGroups) -> Result<Done, AdminError> {
         self.change(at, format!("groups {}", call.groups.len()), |group, at| {
             assert!(!group.released && call.groups.len() >= group.partitioning.groups.len());
-            group.fenced(at, &call.fence)?;
+            group.check_preconditions(at, &call.fence)?;
             let known =
                 std::mem::replace(&mut group.partitioning.groups, call.groups.clone()).len();
             for (number, other) in (1..).zip(&group.others) {
@@ -359,9 +359,9 @@ impl AdminApi for Fake {
             archives.ok_or_else(|| refuse(backup::STORE_UNAVAILABLE, "503 Slow Down"))?;
         Ok(Archives { archives })
     }
-    async fn release_app(&self, at: &Endpoint, fence: &Fence) -> Result<Done, AdminError> {
+    async fn release_app(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError> {
         self.change(at, "release".to_owned(), |group, at| {
-            let configuration = group.fenced(at, fence)?;
+            let configuration = group.check_preconditions(at, fence)?;
             group.nodes.get_mut(at).expect("the leader").managed_by = None;
             group.committed += 1;
             group.replicate();
@@ -387,7 +387,7 @@ impl AdminApi for Fake {
     async fn deploy_partial(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
         let source = call.source.clone();
         self.change(at, "deploy".to_owned(), |group, at| {
-            let configuration = group.fenced(at, &call.fence)?;
+            let configuration = group.check_preconditions(at, &call.fence)?;
             if group.importing {
                 let why = "an export is being imported";
                 let problem =

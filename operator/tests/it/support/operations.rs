@@ -8,7 +8,7 @@ use flower_api::{
     partitions::{code, path},
     wire,
 };
-use flower_operator::controller::pass;
+use flower_operator::controller::reconciliation;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -17,7 +17,7 @@ use super::{
     admin::{hash, refuse},
     fake::Fake,
     tenants::{Catalog, Fleet, wait},
-    world::World,
+    test_env::TestEnv,
 };
 
 thread_local! {
@@ -194,19 +194,19 @@ impl Fleet {
     /// A ready cluster of single-replica groups with volumes of 10 GiB, whose clock runs.
     pub async fn operated(groups: u32, mut spec: Value) -> Self {
         spec["replicas"] = json!(1);
-        let mut world = World::new(spec);
-        world.bundle("first");
-        world.add_classes();
-        (1..groups).for_each(|_| world.add_group());
+        let mut env = TestEnv::new(spec);
+        env.bundle("first");
+        env.add_classes();
+        (1..groups).for_each(|_| env.add_group());
         let now = || {
             Timestamp::from_second(1_800_000_000 + START.with(Instant::elapsed).as_secs() as i64)
                 .expect("a time")
         };
-        Arc::get_mut(&mut world.ctx).expect("the one owner").now = now;
-        let mut fleet = Self::start(world).await;
+        Arc::get_mut(&mut env.ctx).expect("the one owner").now = now;
+        let mut fleet = Self::start(env).await;
         fleet.create("_", 0, 0);
         fleet.run(60).await;
-        assert!(fleet.world.is("Ready"), "{:#?}", fleet.world.status());
+        assert!(fleet.env.is("Ready"), "{:#?}", fleet.env.status());
         fleet
     }
 
@@ -214,7 +214,7 @@ impl Fleet {
     pub async fn run(&mut self, seconds: u64) {
         for _ in 0..seconds / 2 {
             self.report();
-            let result = pass::run(&self.world.ctx, &self.world.object().metadata).await;
+            let result = reconciliation::run(&self.env.ctx, &self.env.object().metadata).await;
             assert!(
                 result
                     .as_ref()
@@ -222,19 +222,19 @@ impl Fleet {
                     .is_none_or(|error| error.is_conflict()),
                 "{result:?}"
             );
-            self.world.turn();
+            self.env.turn();
             wait(2).await;
         }
     }
 
     /// Brings the members' reports and the claims in line with the catalog.
     fn report(&self) {
-        let (mut catalog, active) = (self.catalog.lock(), bundle(&self.world.nodes));
+        let (mut catalog, active) = (self.catalog.lock(), bundle(&self.env.nodes));
         catalog
             .operations
             .canaries
             .retain(|_, (_, base)| *base == active);
-        for (number, group) in (0..).zip(groups(&self.world.nodes)) {
+        for (number, group) in (0..).zip(groups(&self.env.nodes)) {
             let named = catalog
                 .partitions
                 .iter()
@@ -247,14 +247,14 @@ impl Fleet {
                 0
             };
         }
-        let claim = super::world::claim(0);
+        let claim = super::test_env::claim(0);
         if self
-            .world
+            .env
             .api
             .get(&claim)
             .is_some_and(|claim| claim["status"]["capacity"].is_null())
         {
-            self.world.change(&claim, |claim| {
+            self.env.change(&claim, |claim| {
                 claim["status"]["capacity"] = json!({ "storage": "10Gi" })
             });
         }
@@ -262,7 +262,7 @@ impl Fleet {
 
     /// The notes of the events with this reason.
     pub fn notes(&self, reason: &str) -> Vec<String> {
-        let state = self.world.api.0.lock();
+        let state = self.env.api.0.lock();
         let events = state
             .objects
             .values()

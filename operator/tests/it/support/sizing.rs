@@ -4,22 +4,22 @@ use serde_json::{Value, json};
 
 use super::{
     admin::Node,
-    world::{World, address, claim, pod},
+    test_env::{TestEnv, address, claim, pod},
 };
 
-/// Long before the world's fixed clock.
+/// Long before the fixed clock.
 pub const LONG_AGO: &str = "2026-06-01T00:00:00Z";
 
-impl World {
+impl TestEnv {
     /// A ready cluster whose nodes report capacity. The default class `elastic` can expand volumes,
     /// and `rigid` cannot.
     pub async fn sizable(spec: Value) -> Self {
-        let mut world = Self::new(spec);
-        world.nodes.0.lock().reports_capacity = true;
-        world.add_classes();
-        world.settle().await;
-        world.nodes.0.lock().log.clear();
-        world
+        let mut env = Self::new(spec);
+        env.nodes.0.lock().reports_capacity = true;
+        env.add_classes();
+        env.settle().await;
+        env.nodes.0.lock().log.clear();
+        env
     }
 
     pub fn add_classes(&self) {

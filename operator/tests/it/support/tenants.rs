@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::{task::JoinHandle, time::sleep};
 
-use super::{admin::refuse, fake::Fake, world::World};
+use super::{admin::refuse, fake::Fake, test_env::TestEnv};
 
 /// One partition on the nodes.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -194,7 +194,7 @@ impl AdminTransport for Nodes {
 
 /// A cluster with a running FlowerPartition controller. Tests reconcile the FlowerCluster by hand.
 pub struct Fleet {
-    pub world: World,
+    pub env: TestEnv,
     pub catalog: Arc<Mutex<Catalog>>,
     controller: Option<JoinHandle<Infallible>>,
 }
@@ -202,21 +202,21 @@ pub struct Fleet {
 impl Fleet {
     /// A ready cluster of single-replica groups.
     pub async fn with_groups(groups: u32) -> Self {
-        let mut world = World::new(json!({ "replicas": 1 }));
-        (1..groups).for_each(|_| world.add_group());
-        world.settle().await;
-        Self::start(world).await
+        let mut env = TestEnv::new(json!({ "replicas": 1 }));
+        (1..groups).for_each(|_| env.add_group());
+        env.settle().await;
+        Self::start(env).await
     }
 
-    pub async fn start(mut world: World) -> Self {
+    pub async fn start(mut env: TestEnv) -> Self {
         let catalog = Arc::<Mutex<Catalog>>::default();
         let nodes = Nodes {
-            members: world.nodes.clone(),
+            members: env.nodes.clone(),
             catalog: Arc::clone(&catalog),
         };
-        Arc::get_mut(&mut world.ctx).expect("the one owner").connect = Arc::new(nodes);
+        Arc::get_mut(&mut env.ctx).expect("the one owner").connect = Arc::new(nodes);
         let mut fleet = Self {
-            world,
+            env,
             catalog,
             controller: None,
         };
@@ -233,7 +233,7 @@ impl Fleet {
 
     pub async fn restart(&mut self) {
         self.kill();
-        let run = partitions::run(Arc::clone(&self.world.ctx), None);
+        let run = partitions::run(Arc::clone(&self.env.ctx), None);
         self.controller = Some(tokio::spawn(run));
         // The fake API server sends a watch only the changes after its start.
         sleep(Duration::from_millis(50)).await;
@@ -242,33 +242,33 @@ impl Fleet {
     /// Creates a FlowerPartition of the cluster, unless `spec` names another.
     pub fn declare(&self, name: &str, mut spec: Value) {
         if spec["clusterName"].is_null() {
-            spec["clusterName"] = json!(super::world::NAME);
+            spec["clusterName"] = json!(super::test_env::NAME);
         }
         let object = json!({
             "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerPartition",
             "metadata": { "name": name, "namespace": "shop" }, "spec": spec,
         });
-        self.world.api.put(&key(name), object);
+        self.env.api.put(&key(name), object);
     }
 
     pub fn edit(&self, name: &str, field: &str, value: Value) {
-        self.world
+        self.env
             .change(&key(name), |object| object["spec"][field] = value);
     }
 
     /// Deletes a FlowerPartition as the API server does, which waits for finalizers.
     pub fn delete(&self, name: &str) {
         if self.is_held(name) {
-            self.world.change(&key(name), |object| {
+            self.env.change(&key(name), |object| {
                 object["metadata"]["deletionTimestamp"] = json!("2026-01-03T00:00:00Z");
             });
         } else {
-            self.world.delete(&key(name));
+            self.env.delete(&key(name));
         }
     }
 
     pub fn object(&self, name: &str) -> Value {
-        self.world.api.get(&key(name)).expect("the FlowerPartition")
+        self.env.api.get(&key(name)).expect("the FlowerPartition")
     }
 
     /// Whether a FlowerPartition has a finalizer.
@@ -318,7 +318,7 @@ impl Fleet {
 
     /// The reasons and notes of the events that mention a partition.
     pub fn events(&self) -> Vec<String> {
-        let state = self.world.api.0.lock();
+        let state = self.env.api.0.lock();
         let events = state.objects.iter();
         events
             .filter(|(key, _)| key.starts_with("events.k8s.io/"))

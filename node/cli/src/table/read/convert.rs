@@ -5,7 +5,7 @@ use serde_json::{Number, Value};
 
 use super::{
     Options,
-    doubts::Doubts,
+    ambiguities::Ambiguities,
     number,
     options::{DateOrder, Decimal},
     references::{References, id_text},
@@ -34,14 +34,14 @@ const FALSE: [&str; 9] = [
 
 /// Evidence for one convention, from the unambiguous values of a file.
 #[derive(Clone, Copy, Default, PartialEq)]
-pub(super) enum Seen<T> {
+pub(super) enum Convention<T> {
     #[default]
     Nothing,
     Only(T),
     Mixed,
 }
 
-impl<T: Copy + PartialEq> Seen<T> {
+impl<T: Copy + PartialEq> Convention<T> {
     pub fn add(&mut self, value: T) {
         *self = match *self {
             Self::Nothing => Self::Only(value),
@@ -54,8 +54,8 @@ impl<T: Copy + PartialEq> Seen<T> {
 /// The conventions of a file.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Evidence {
-    pub decimal: Seen<Decimal>,
-    pub date_order: Seen<DateOrder>,
+    pub decimal: Convention<Decimal>,
+    pub date_order: Convention<DateOrder>,
     pub assumed_utc: bool,
     pub assumed_century: bool,
 }
@@ -81,7 +81,7 @@ pub(super) struct Converter<'a> {
     pub known: Evidence,
     /// From the values converted so far.
     pub found: Evidence,
-    pub doubts: Doubts,
+    pub ambiguities: Ambiguities,
 }
 
 impl<'a> Converter<'a> {
@@ -97,7 +97,7 @@ impl<'a> Converter<'a> {
             delimiter,
             known,
             found: Evidence::default(),
-            doubts: Doubts::default(),
+            ambiguities: Ambiguities::default(),
         }
     }
 
@@ -173,7 +173,7 @@ impl<'a> Converter<'a> {
                 time::from_number(self, n.as_f64().unwrap_or_default())?.into()
             }
             (FieldType::Time, Value::Number(n)) => {
-                self.doubts.time(n.as_f64().unwrap_or_default());
+                self.ambiguities.time(n.as_f64().unwrap_or_default());
                 n.into()
             }
             (FieldType::List { item, .. }, Value::Array(items)) => {

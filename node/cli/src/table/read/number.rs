@@ -3,7 +3,7 @@
 use serde_json::Number;
 
 use super::{
-    convert::{Converter, Seen},
+    convert::{Convention, Converter},
     options::{Decimal, Percent},
 };
 
@@ -102,11 +102,11 @@ fn resolve(
         (None, Some(point), Some(comma)) if point == comma => Decimal::Point,
         (None, Some(point), Some(comma)) => {
             let usual = usual_mark(converter.delimiter, digits, integer);
-            converter.doubts.number(digits, point, comma, usual);
+            converter.ambiguities.number(digits, point, comma, usual);
             let likely = match converter.known.decimal {
-                Seen::Only(mark) => Some(mark),
-                Seen::Mixed => None,
-                Seen::Nothing => usual,
+                Convention::Only(mark) => Some(mark),
+                Convention::Mixed => None,
+                Convention::Nothing => usual,
             };
             likely.ok_or_else(|| {
                 format!(

@@ -7,8 +7,8 @@ use jiff::{
 };
 
 use super::{
-    convert::{Converter, Seen},
-    doubts::PLAUSIBLE_MS,
+    ambiguities::PLAUSIBLE_MS,
+    convert::{Convention, Converter},
     number,
     options::{DateOrder, TimeUnit},
 };
@@ -69,13 +69,13 @@ pub(super) fn parse(converter: &mut Converter, text: &str) -> Result<i64, String
 
 pub(super) fn from_number(converter: &mut Converter, number: f64) -> Result<i64, String> {
     let mut checked = |ms: f64| {
-        converter.doubts.time_in_unit(number, ms);
+        converter.ambiguities.time_in_unit(number, ms);
         Ok(ms as i64)
     };
     match converter.options.time_unit {
         Some(TimeUnit::Ms) => Ok(number.round() as i64),
         None if number.abs() >= PLAUSIBLE_MS.start => {
-            converter.doubts.time(number);
+            converter.ambiguities.time(number);
             Ok(number.round() as i64)
         }
         Some(TimeUnit::Microseconds) => checked((number / 1e3).floor()),
@@ -193,11 +193,11 @@ fn year_last(converter: &mut Converter, text: &str, numbers: [&str; 3]) -> Resul
         (None, _, _) if year.len() == 2 && text.contains('-') => return Err(AMBIGUOUS.to_owned()),
         (None, Some(one), Some(other)) if one == other => return Ok(one),
         (None, Some(_), Some(_)) => {
-            converter.doubts.date(text);
+            converter.ambiguities.date(text);
             match converter.known.date_order {
-                Seen::Only(order) => order,
+                Convention::Only(order) => order,
                 // Dates with dots start with the day in every locale.
-                Seen::Nothing if text.contains('.') => DateOrder::Dmy,
+                Convention::Nothing if text.contains('.') => DateOrder::Dmy,
                 _ => return Err(AMBIGUOUS.to_owned()),
             }
         }

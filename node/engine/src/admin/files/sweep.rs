@@ -85,7 +85,7 @@ pub struct Sweep {
 
 /// The decision about a mark.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum SweepDecision {
     /// It stays.
     Wait,
     /// It is removed, and its objects stay.
@@ -121,9 +121,15 @@ impl Sweep {
     }
 
     /// `current` has those of the mark's objects that are unused at `now_ms`.
-    pub fn decide(&self, mark: &Mark, stored_ms: u64, current: &Unused, now_ms: u64) -> Verdict {
+    pub fn decide(
+        &self,
+        mark: &Mark,
+        stored_ms: u64,
+        current: &Unused,
+        now_ms: u64,
+    ) -> SweepDecision {
         if !self.is_due(mark, stored_ms) {
-            return Verdict::Wait;
+            return SweepDecision::Wait;
         }
         let ends = self.spans_with_rows(mark, stored_ms);
         let last_ms = ends.filter_map(|span| span.to_ms).max();
@@ -132,14 +138,14 @@ impl Sweep {
             |key: &&String| current.objects.contains(key) && created_ms(key).is_some_and(is_later);
         let objects = Vec::from_iter(mark.objects.iter().filter(is_garbage).cloned());
         if current.generation != mark.generation || objects.is_empty() {
-            return Verdict::Forget;
+            return SweepDecision::Forget;
         }
         let (stage, unused_ms) = match (mark.stage, &self.backups) {
-            (Stage::Expired, _) | (Stage::New, None) => return Verdict::Delete(objects),
+            (Stage::Expired, _) | (Stage::New, None) => return SweepDecision::Delete(objects),
             (Stage::New, Some(_)) => (Stage::Confirmed, now_ms),
             (Stage::Confirmed, _) => (Stage::Expired, mark.unused_ms.max(stored_ms)),
         };
-        Verdict::Replace(Mark {
+        SweepDecision::Replace(Mark {
             generation: mark.generation.clone(),
             unused_ms,
             written_ms: now_ms,

@@ -118,7 +118,7 @@ mod tests {
         );
         let limits = Limits::default();
         let manifest = js::inspect(&source, &limits, &js::Deadline::never()).unwrap();
-        let found = super::super::look(&source, &manifest, &limits).unwrap();
+        let found = super::super::run(&source, &manifest, &limits).unwrap();
         let missing = found.missing.into_iter();
         missing.map(|m| (m.line - 3, m.what)).collect()
     }

@@ -2,7 +2,7 @@
 
 use flower_api::{limits, plain};
 
-use super::{CellId, Generation, Outcome};
+use super::{CellId, CellOutcome, Generation};
 use crate::data::{codec, record};
 
 /// The kind of change log entry for a cell that a suspended evaluation stored.
@@ -22,7 +22,7 @@ pub(crate) fn entry_key(
     of: Generation,
     id: &CellId,
     index: &str,
-    outcome: &Outcome,
+    outcome: &CellOutcome,
 ) -> Result<Vec<u8>, String> {
     let name = id.name();
     let physical = of.named(index);

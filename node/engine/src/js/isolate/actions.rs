@@ -11,10 +11,10 @@ use super::Isolate;
 use crate::{
     Deadline, Limits, Stamp,
     js::{
-        action::{Failed, Run, Step},
+        action::{ActionStep, Failed, Run},
         calls::{self, Failure},
         console,
-        engine::{self, Outcome},
+        engine::{self, JsOutcome},
     },
 };
 
@@ -29,8 +29,8 @@ impl Isolate {
     /// Delivers an action's new events. Unless this isolate ran its previous step and nothing since,
     /// `resumes` must be false, and the earlier events are replayed. All steps of an action share the
     /// gas of one call, which bounds a replay. Once it cannot be replayed, each step has that much.
-    pub fn act(&mut self, run: &mut Run, resumes: bool, deadline: &Deadline) -> Step {
-        let mut step = Step::default();
+    pub fn act(&mut self, run: &mut Run, resumes: bool, deadline: &Deadline) -> ActionStep {
+        let mut step = ActionStep::default();
         run.identity = Arc::default();
         if let Err(failure) = self.advance(run, resumes, deadline, &mut step) {
             step.outcome = Some(Err(self.failed(failure)));
@@ -58,7 +58,7 @@ impl Isolate {
         run: &mut Run,
         resumes: bool,
         deadline: &Deadline,
-        step: &mut Step,
+        step: &mut ActionStep,
     ) -> Result<(), Failure> {
         if resumes {
             self.meter.resume(deadline);
@@ -140,9 +140,9 @@ impl Isolate {
         }
         let outcome = match engine::outcome(outcome) {
             // The server limits the body of a response.
-            Outcome::Result(json) if run.endpoint => return Ok(json),
-            Outcome::Fault(json) => Outcome::Fault(run.redactor().apply_to_json(&json)),
-            Outcome::Error(json) => Outcome::Error(run.redactor().apply_to_json(&json)),
+            JsOutcome::Result(json) if run.endpoint => return Ok(json),
+            JsOutcome::Fault(json) => JsOutcome::Fault(run.redactor().apply_to_json(&json)),
+            JsOutcome::Error(json) => JsOutcome::Error(run.redactor().apply_to_json(&json)),
             outcome => outcome,
         };
         calls::result(name, &run.signature, outcome, false, &self.limits).map_err(|failure| {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::{
     Stamp,
     data::record::Row,
-    js::engine::{Engine, Outcome},
+    js::engine::{Engine, JsOutcome},
     txn::transaction::Transaction,
 };
 
@@ -24,10 +24,10 @@ pub(super) struct Inserted {
 
 impl Inserted {
     /// Runs the handler without writes, which checks the table and updates the derived values.
-    pub fn finish(self, engine: &Engine, stamp: Stamp) -> Outcome {
+    pub fn finish(self, engine: &Engine, stamp: Stamp) -> JsOutcome {
         let args = json!({ "table": self.table, "writes": [] }).to_string();
         match engine.invoke(FunctionKind::Mutation, FUNCTION, &args, stamp) {
-            Outcome::Result(_) => Outcome::Result(Value::from(self.ids).to_string()),
+            JsOutcome::Result(_) => JsOutcome::Result(Value::from(self.ids).to_string()),
             failure => failure,
         }
     }

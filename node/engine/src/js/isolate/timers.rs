@@ -16,7 +16,7 @@ use crate::{
         migration::{self, Batch, Visited},
         rejected,
     },
-    js::{calls, engine::Outcome},
+    js::{calls, engine::JsOutcome},
     problem,
     txn::transaction::Transaction,
 };
@@ -135,8 +135,8 @@ impl Isolate {
         }
     }
 
-    fn check(&self, name: &str, outcome: Outcome) -> Result<String, CallError> {
-        if let Outcome::Fault(fault) = outcome {
+    fn check(&self, name: &str, outcome: JsOutcome) -> Result<String, CallError> {
+        if let JsOutcome::Fault(fault) = outcome {
             return Err(failed(&format!(
                 "the handler threw the fault {fault:.1000}"
             )));

@@ -10,7 +10,7 @@ use super::Isolate;
 use crate::{
     Deadline,
     js::{
-        action::{Run, Step},
+        action::{ActionStep, Run},
         engine::Suspended,
     },
 };
@@ -55,7 +55,7 @@ impl Actions {
 impl Isolate {
     /// Delivers an action's new events, after whichever action ran last. The states of those that
     /// wait meanwhile take at most `room` bytes.
-    pub fn take_turn(&mut self, run: &mut Run, room: u64, deadline: &Deadline) -> Step {
+    pub fn take_turn(&mut self, run: &mut Run, room: u64, deadline: &Deadline) -> ActionStep {
         let previous = self.waiting.current.take();
         let resumes = match previous {
             Some(previous) if previous.is_of(run) => true,

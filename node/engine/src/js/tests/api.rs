@@ -84,20 +84,20 @@ const handlers = {
 };
 ";
 
-fn filled() -> World {
-    let mut world = world(APP);
-    let ids = world.mutate("run", json!({"code": "fill"}));
+fn filled() -> TestDb {
+    let mut db = database(APP);
+    let ids = db.mutate("run", json!({"code": "fill"}));
     assert_eq!(ids.as_array().unwrap().len(), 12);
-    world
+    db
 }
 
-fn look(world: &mut World, code: &str) -> Value {
-    world.query("look", json!({ "code": code }))
+fn look(db: &mut TestDb, code: &str) -> Value {
+    db.query("look", json!({ "code": code }))
 }
 
 #[test]
 fn ranges_return_the_expected_rows() {
-    let mut world = filled();
+    let mut db = filled();
     for (code, expected) in [
         ("prefix", json!(["a-", "a1", "a2", "a3"])),
         ("range", json!(["a1", "a2"])),
@@ -115,13 +115,13 @@ fn ranges_return_the_expected_rows() {
         ("caught", json!("RangeError")),
         ("log", json!(1)),
     ] {
-        assert_eq!(look(&mut world, code), expected, "{code}");
+        assert_eq!(look(&mut db, code), expected, "{code}");
     }
 }
 
 #[test]
 fn api_misuse_is_reported() {
-    let mut world = filled();
+    let mut db = filled();
     for (code, expected) in [
         ("undef", "'owner' is undefined"),
         ("gap", "a prefix of the fields owner, age, id"),
@@ -131,15 +131,15 @@ fn api_misuse_is_reported() {
         ("frozen", "TypeError"),
         ("write", "a query cannot write"),
     ] {
-        let error = world.query_fails("look", json!({ "code": code }));
+        let error = db.query_fails("look", json!({ "code": code }));
         assert_eq!(error.code, "internal");
         assert!(error.detail.contains(expected), "{code}: {}", error.detail);
     }
     for (code, expected) in [("missing", "pets has no row"), ("nan", "'age' is NaN")] {
-        let error = world.fails("run", json!({ "code": code }));
+        let error = db.fails("run", json!({ "code": code }));
         assert!(error.detail.contains(expected), "{code}: {}", error.detail);
     }
-    let error = problem(world.query_raw("look", "{\"code\":\"badcursor\"}"));
+    let error = problem(db.query_raw("look", "{\"code\":\"badcursor\"}"));
     assert_eq!((error.status, error.code.as_str()), (400, "invalid-args"));
 }
 
@@ -149,18 +149,18 @@ fn any_invalid_cursor_is_reported() {
         import { query, table } from '@flower/sdk';
         table('pets', {});
         export const page = query({}, (db, { cursor }) => db.pets.range().page({ cursor }));";
-    let mut world = world(source);
+    let mut db = database(source);
     for cursor in ["AAAA", "\0", "a\0b", &"\u{1f331}".repeat(64)] {
-        let error = world.query_fails("page", json!({ "cursor": cursor }));
+        let error = db.query_fails("page", json!({ "cursor": cursor }));
         assert_eq!(error.code, "invalid-args", "{cursor:?}: {}", error.detail);
     }
 }
 
 #[test]
 fn rows_change_and_iteration_sees_own_writes() {
-    let mut world = filled();
-    let before = world.view.entries().count();
-    let edit = world.mutate("run", json!({"code": "edit"}));
+    let mut db = filled();
+    let before = db.view.entries().count();
+    let edit = db.mutate("run", json!({"code": "edit"}));
     assert_eq!(edit[0], "f");
     assert_eq!(edit[1], "absent");
     assert_eq!(edit[2], json!(["x"]));
@@ -170,17 +170,14 @@ fn rows_change_and_iteration_sees_own_writes() {
         [&edit[4], &edit[5], &edit[6]],
         [&json!(true), &json!([true, false, null]), &json!(0)]
     );
-    assert_eq!(world.view.entries().count(), before);
-    assert_eq!(
-        world.mutate("run", json!({"code": "own"})),
-        json!([0, 1, 2])
-    );
+    assert_eq!(db.view.entries().count(), before);
+    assert_eq!(db.mutate("run", json!({"code": "own"})), json!([0, 1, 2]));
 }
 
 /// A loop must not visit rows that it moves or inserts ahead of its position.
 #[test]
 fn a_loop_sees_the_rows_as_of_its_start() {
-    let mut world = world(
+    let mut db = database(
         "
 import { derived, mutation, query, t, table } from '@flower/sdk';
 table('items', { pos: t.int() }, { indexes: { byPos: ['pos'] } });
@@ -214,26 +211,26 @@ export const taken = mutation({}, (tx) => {
 export const list = query({}, (db) => db.items.byPos.range().all().map(({ pos }) => pos));
 ",
     );
-    world.mutate("add", json!({"many": 40}));
-    world.mutate("shift", json!({"by": 100}));
+    db.mutate("add", json!({"many": 40}));
+    db.mutate("shift", json!({"by": 100}));
     let moved: Vec<i64> = [0].into_iter().chain(101..140).collect();
-    assert_eq!(world.query("list", json!({})), json!(moved));
-    world.mutate("shift", json!({"by": -100}));
+    assert_eq!(db.query("list", json!({})), json!(moved));
+    db.mutate("shift", json!({"by": -100}));
     let back: Vec<i64> = (0..40).collect();
-    assert_eq!(world.query("list", json!({})), json!(back));
+    assert_eq!(db.query("list", json!({})), json!(back));
     let met: Vec<i64> = (0..40).map(|pos| 2 * pos).collect();
-    assert_eq!(world.mutate("ranked", json!({})), json!(met));
-    assert_eq!(world.query("list", json!({})), json!(met));
-    world.mutate("double", json!({}));
-    assert_eq!(world.mutate("taken", json!({})), 0);
-    let rest = world.query("list", json!({}));
+    assert_eq!(db.mutate("ranked", json!({})), json!(met));
+    assert_eq!(db.query("list", json!({})), json!(met));
+    db.mutate("double", json!({}));
+    assert_eq!(db.mutate("taken", json!({})), 0);
+    let rest = db.query("list", json!({}));
     assert_eq!(rest.as_array().unwrap().len(), 77);
 }
 
 #[test]
 fn a_count_is_charged_for_its_range() {
-    let mut world = filled();
-    let done = world.query_raw("look", "{\"code\":\"counts\"}").unwrap();
+    let mut db = filled();
+    let done = db.query_raw("look", "{\"code\":\"counts\"}").unwrap();
     assert_eq!(done.cost.rows_read, 12 + 8 + 5);
     assert_eq!(done.cost.ranges, 4);
     assert!(done.patch.is_none());
@@ -241,16 +238,16 @@ fn a_count_is_charged_for_its_range() {
         rows_read: 24,
         ..Limits::default()
     };
-    let (view, revision) = (world.view, world.revision);
-    let mut world = world_with(APP, limits);
-    (world.view, world.revision) = (view, revision);
-    let error = problem(world.query_raw("look", "{\"code\":\"counts\"}"));
+    let (view, revision) = (db.view, db.revision);
+    let mut db = database_with(APP, limits);
+    (db.view, db.revision) = (view, revision);
+    let error = problem(db.query_raw("look", "{\"code\":\"counts\"}"));
     assert_eq!(error.setting.as_deref(), Some("FLOWER_LIMIT_ROWS_READ"));
 }
 
 #[test]
 fn ranges_do_not_retain_long_bounds() {
-    let mut world = world(
+    let mut db = database(
         "import { query, t, table } from '@flower/sdk';
         table('items', { shop: t.int(), name: t.text() }, { indexes: { byShop: ['shop', 'name'] } });
         export const find = query({}, (db, { name }) => {
@@ -263,7 +260,7 @@ fn ranges_do_not_retain_long_bounds() {
         });",
     );
     let args = format!("{{\"name\":\"{}\"}}", "x".repeat(500_000));
-    let done = world.query_raw("find", &args).unwrap();
+    let done = db.query_raw("find", &args).unwrap();
     assert_eq!(done.result, "0");
     assert!(done.reads.bytes() < 4 << 20, "{}", done.reads.bytes());
 }
@@ -272,7 +269,7 @@ fn ranges_do_not_retain_long_bounds() {
 /// entry would be left behind.
 #[test]
 fn numbers_are_stable_across_rereads() {
-    let mut world = world(
+    let mut db = database(
         "import { mutation, t, table } from '@flower/sdk';
         table('points', { n: t.number() }, { indexes: { byN: ['n'] } });
         export const go = mutation({}, (tx, { n }) => {
@@ -291,20 +288,18 @@ fn numbers_are_stable_across_rereads() {
         "1.7976931348623155e+307",
         "8.589973e+39",
     ] {
-        let done = world
-            .mutate_raw("go", &format!("{{\"n\":{text}}}"))
-            .unwrap();
+        let done = db.mutate_raw("go", &format!("{{\"n\":{text}}}")).unwrap();
         let reported: Value = serde_json::from_str(&done.result).unwrap();
-        world.view.apply(&done.patch.unwrap().seal());
+        db.view.apply(&done.patch.unwrap().seal());
         assert_eq!(reported[1], true, "{text}");
-        let left = world.mutate("end", json!({ "id": reported[0] }));
+        let left = db.mutate("end", json!({ "id": reported[0] }));
         assert_eq!(left, json!([]), "{text}");
     }
 }
 
 #[test]
 fn writing_to_each_row_that_is_read_reads_each_twice() {
-    let mut world = world(
+    let mut db = database(
         "import { mutation, t, table } from '@flower/sdk';
         table('points', { n: t.int() });
         export const fill = mutation({}, (tx) => {
@@ -315,8 +310,8 @@ fn writing_to_each_row_that_is_read_reads_each_twice() {
           return tx.points.range().sum('n');
         });",
     );
-    world.mutate("fill", json!({}));
-    let done = world.mutate_raw("raise", "{}").unwrap();
+    db.mutate("fill", json!({}));
+    let done = db.mutate_raw("raise", "{}").unwrap();
     assert_eq!(done.result, (500 * 501 / 2).to_string());
     assert_eq!(
         done.cost.rows_read,

@@ -1,8 +1,8 @@
 //! Tests of storing, recomputing and rejecting derived values. The fixture verifies the whole graph
 //! after every mutation.
 
+mod backfills;
 mod budgets;
-mod builds;
 mod limits;
 mod random;
 mod shapes;
@@ -51,7 +51,7 @@ export const subtotalOf = query({}, (db, { order }) => db.subtotal.get({ order }
 export const spentBy = query({}, (db, { customer }) => db.spent.get({ customer }));
 ";
 
-impl World {
+impl TestDb {
     /// The number of records in a space.
     fn count(&self, space: Space) -> usize {
         self.view.entries().filter(|(s, ..)| *s == space).count()
@@ -72,60 +72,60 @@ impl World {
 
 #[test]
 fn cells_follow_the_rows_that_they_read() {
-    let mut world = world(ORDERS);
-    let a = world.mutate("place", json!({"customer": "ann", "lines": [1000, 2000]}));
-    let b = world.mutate("place", json!({"customer": "ann", "lines": [7000]}));
-    assert_eq!(world.cells(), 4);
-    assert_eq!(world.query("totalOf", json!({"order": a})), 3490);
-    assert_eq!(world.query("subtotalOf", json!({"order": a})), 3000);
-    let ranked = |world: &mut World| {
-        let rows = world.query("ranking", json!({}));
+    let mut db = database(ORDERS);
+    let a = db.mutate("place", json!({"customer": "ann", "lines": [1000, 2000]}));
+    let b = db.mutate("place", json!({"customer": "ann", "lines": [7000]}));
+    assert_eq!(db.cells(), 4);
+    assert_eq!(db.query("totalOf", json!({"order": a})), 3490);
+    assert_eq!(db.query("subtotalOf", json!({"order": a})), 3000);
+    let ranked = |db: &mut TestDb| {
+        let rows = db.query("ranking", json!({}));
         let rows = rows.as_array().unwrap().iter();
         rows.map(|r| (r["order"].clone(), r["value"].as_i64().unwrap()))
             .collect::<Vec<_>>()
     };
-    assert_eq!(ranked(&mut world), [(b.clone(), 7000), (a.clone(), 3490)]);
+    assert_eq!(ranked(&mut db), [(b.clone(), 7000), (a.clone(), 3490)]);
     assert_eq!(
-        world.mutate("add", json!({"order": a, "cents": 9000})),
+        db.mutate("add", json!({"order": a, "cents": 9000})),
         json!([12000, 12000])
     );
-    assert_eq!(ranked(&mut world), [(a.clone(), 12000), (b.clone(), 7000)]);
+    assert_eq!(ranked(&mut db), [(a.clone(), 12000), (b.clone(), 7000)]);
     // Its lines are deleted and the cell is no longer stored, but it can still be read.
-    assert_eq!(world.mutate("drop", json!({"order": a})), 490);
-    assert_eq!(ranked(&mut world), [(b, 7000)]);
-    assert_eq!(world.cells(), 2);
-    assert_eq!(world.query("totalOf", json!({"order": a})), 490);
+    assert_eq!(db.mutate("drop", json!({"order": a})), 490);
+    assert_eq!(ranked(&mut db), [(b, 7000)]);
+    assert_eq!(db.cells(), 2);
+    assert_eq!(db.query("totalOf", json!({"order": a})), 490);
 }
 
 #[test]
 fn always_cells_stay_from_their_first_read_until_their_inputs_are_gone() {
-    let mut world = world(ORDERS);
-    let a = world.mutate("place", json!({"customer": "ann", "lines": [6000]}));
-    let b = world.mutate("place", json!({"customer": "bob", "lines": [100]}));
-    assert_eq!(world.query("spentBy", json!({"customer": "ann"})), 6000);
-    assert_eq!(world.count(Space::Cells), 0, "a query stores nothing");
-    assert_eq!(world.mutate("watch", json!({"customer": "ann"})), 6000);
-    assert_eq!(world.count(Space::Cells), 1);
+    let mut db = database(ORDERS);
+    let a = db.mutate("place", json!({"customer": "ann", "lines": [6000]}));
+    let b = db.mutate("place", json!({"customer": "bob", "lines": [100]}));
+    assert_eq!(db.query("spentBy", json!({"customer": "ann"})), 6000);
+    assert_eq!(db.count(Space::Cells), 0, "a query stores nothing");
+    assert_eq!(db.mutate("watch", json!({"customer": "ann"})), 6000);
+    assert_eq!(db.count(Space::Cells), 1);
     let b = json!({"order": b, "customer": "ann"});
-    let cost = world.cost("rename", b.clone());
+    let cost = db.cost("rename", b.clone());
     assert_eq!(cost.cells, 1, "only the sum is recomputed");
-    assert_eq!(world.query("spentBy", json!({"customer": "ann"})), 6590);
-    world.mutate("drop", json!({"order": a}));
-    assert_eq!(world.query("spentBy", json!({"customer": "ann"})), 590);
-    world.mutate("drop", json!({"order": b["order"]}));
-    assert_eq!(world.count(Space::Cells), 0);
-    assert_eq!(world.count(Space::Readers), 0);
-    assert_eq!(world.query("spentBy", json!({"customer": "ann"})), 0);
+    assert_eq!(db.query("spentBy", json!({"customer": "ann"})), 6590);
+    db.mutate("drop", json!({"order": a}));
+    assert_eq!(db.query("spentBy", json!({"customer": "ann"})), 590);
+    db.mutate("drop", json!({"order": b["order"]}));
+    assert_eq!(db.count(Space::Cells), 0);
+    assert_eq!(db.count(Space::Readers), 0);
+    assert_eq!(db.query("spentBy", json!({"customer": "ann"})), 0);
 }
 
 #[test]
 fn unchanged_values_stop_propagation() {
-    let mut world = world(ORDERS);
-    let order = world.mutate("place", json!({"customer": "ann", "lines": [6000]}));
-    world.mutate("watch", json!({"customer": "ann"}));
+    let mut db = database(ORDERS);
+    let order = db.mutate("place", json!({"customer": "ann", "lines": [6000]}));
+    db.mutate("watch", json!({"customer": "ann"}));
     // A free line: the subtotal is recomputed but does not change.
     let args = json!({"order": order, "cents": 0}).to_string();
-    let done = world.mutate_raw("add", &args).unwrap();
+    let done = db.mutate_raw("add", &args).unwrap();
     assert_eq!(done.cost.cells, 1);
     let written = done.patch.unwrap().seal();
     let cells: Vec<_> = written
@@ -140,13 +140,13 @@ fn unchanged_values_stop_propagation() {
 
 #[test]
 fn maintenance_cost_is_independent_of_unrelated_data() {
-    let mut world = world(ORDERS);
+    let mut db = database(ORDERS);
     let mut costs = Vec::new();
     for n in 0..40 {
         let customer = format!("c{}", n % 20);
-        let order = world.mutate("place", json!({"customer": customer, "lines": [100, 200]}));
+        let order = db.mutate("place", json!({"customer": customer, "lines": [100, 200]}));
         if n == 0 || n == 39 {
-            let mut cost = world.cost("add", json!({"order": order, "cents": 1}));
+            let mut cost = db.cost("add", json!({"order": order, "cents": 1}));
             cost.bytes_read = 0;
             cost.gas = 0;
             costs.push(cost);
@@ -158,14 +158,13 @@ fn maintenance_cost_is_independent_of_unrelated_data() {
 #[test]
 fn the_same_calls_write_the_same_bytes() {
     let run = || {
-        let mut world = world(ORDERS);
+        let mut db = database(ORDERS);
         for n in 0..5 {
-            let order = world.mutate("place", json!({"customer": "ann", "lines": [n * 1000]}));
-            world.mutate("watch", json!({"customer": "ann"}));
-            world.mutate("add", json!({"order": order, "cents": 77}));
+            let order = db.mutate("place", json!({"customer": "ann", "lines": [n * 1000]}));
+            db.mutate("watch", json!({"customer": "ann"}));
+            db.mutate("add", json!({"order": order, "cents": 77}));
         }
-        world
-            .view
+        db.view
             .entries()
             .map(|(s, k, v)| (s, k.clone(), v.clone()))
             .collect::<Vec<_>>()
@@ -190,11 +189,11 @@ fn reverted_writes_leave_no_trace() {
          });
          export const add",
     );
-    let mut world = world(&source);
-    let order = world.mutate("place", json!({"customer": "ann", "lines": [1]}));
-    world.mutate("watch", json!({"customer": "ann"}));
+    let mut db = database(&source);
+    let order = db.mutate("place", json!({"customer": "ann", "lines": [1]}));
+    db.mutate("watch", json!({"customer": "ann"}));
     let args = json!({"order": order, "customer": "ann"}).to_string();
-    let done = world.mutate_raw("nothing", &args).unwrap();
+    let done = db.mutate_raw("nothing", &args).unwrap();
     assert_eq!(done.result, "[495,496,1]");
     let patch = done.patch.unwrap().seal();
     let derived = patch

@@ -28,7 +28,7 @@ fn clock_and_random_numbers_come_from_the_stamp() {
 
 #[test]
 fn dates_ignore_the_local_time_zone() {
-    let mut world = function(
+    let mut db = function(
         "const d = new Date(2024, 1, 29, 12, 30);
          const e = new Date('2024-02-29T12:30');
          return [d.toISOString(), e.toISOString(), Date.parse('2024-02-29'),
@@ -40,7 +40,7 @@ fn dates_ignore_the_local_time_zone() {
     );
     let day = 1_709_164_800_000u64;
     assert_eq!(
-        world.f(),
+        db.f(),
         json!([
             "2024-02-29T12:30:00.000Z",
             "2024-02-29T12:30:00.000Z",
@@ -64,12 +64,12 @@ fn dates_ignore_the_local_time_zone() {
 
 #[test]
 fn ambient_names_are_gone() {
-    let mut world = function(
+    let mut db = function(
         "return ['eval', 'WeakRef', 'FinalizationRegistry', 'SharedArrayBuffer',
            'Atomics', 'performance', 'queueMicrotask', 'setTimeout',
            'DisposableStack', 'require', 'process', 'fetch', 'std', 'os', 'print'].filter((n) => n in globalThis)",
     );
-    assert_eq!(world.f(), json!([]));
+    assert_eq!(db.f(), json!([]));
 }
 
 #[test]
@@ -97,8 +97,8 @@ fn changes_to_builtins_do_not_persist() {
         "Symbol.prototype.leak = 1",
         "tx.__proto__.leak = 1",
     ] {
-        let mut world = function(&format!("{attempt}; return 'done'"));
-        let error = world.fails("f", json!({}));
+        let mut db = function(&format!("{attempt}; return 'done'"));
+        let error = db.fails("f", json!({}));
         assert_eq!(error.code, "internal", "{attempt}");
         assert!(
             error.detail.contains("TypeError"),
@@ -110,7 +110,7 @@ fn changes_to_builtins_do_not_persist() {
 
 #[test]
 fn objects_may_shadow_inherited_builtins() {
-    let mut world = function(
+    let mut db = function(
         "class Sold extends Error { constructor() { super('sold'); this.name = 'Sold'; } }
          const e = new Sold(); e.message = 'out';
          const o = {}; o.toString = () => 'mine'; o.constructor = 1;
@@ -121,7 +121,7 @@ fn objects_may_shadow_inherited_builtins() {
            (() => 1) instanceof Function, new Set([1, 1, 2]).size]",
     );
     assert_eq!(
-        world.f(),
+        db.f(),
         json!([
             "Sold: out",
             "mine",
@@ -140,7 +140,7 @@ fn objects_may_shadow_inherited_builtins() {
 
 #[test]
 fn long_strings_are_found_regardless_of_representation() {
-    let mut world = function(
+    let mut db = function(
         "const made = (i) => 'a' + 'x'.repeat(600 + i);
          const whole = (text) => JSON.parse(JSON.stringify(text));
          const range = Array.from({ length: 50 }, (_, i) => i);
@@ -152,12 +152,12 @@ fn long_strings_are_found_regardless_of_representation() {
            set.add(made(1)).size, map.set(whole(made(1)), 2).size, set.delete(made(2)),
            new Set([made(1)]).isSubsetOf(set), new Map([[1, 2]]).get(1), new Set([NaN]).has(NaN)]",
     );
-    assert_eq!(world.f(), json!([50, 50, 8, 50, 50, true, true, 2, true]));
+    assert_eq!(db.f(), json!([50, 50, 8, 50, 50, true, true, 2, true]));
 }
 
 #[test]
 fn set_methods_reject_operands_without_a_size() {
-    let mut world = function(
+    let mut db = function(
         "const set = new Set(['admin']);
          const ways = ['union', 'intersection', 'difference', 'symmetricDifference',
            'isSubsetOf', 'isSupersetOf', 'isDisjointFrom'];
@@ -165,7 +165,7 @@ fn set_methods_reject_operands_without_a_size() {
            try { set[way](['admin']); return 'taken'; } catch (e) { return e.name; }
          }), set.isDisjointFrom(new Map([['admin', 1]])), set.union(new Set([1])).size];",
     );
-    let reported = world.f();
+    let reported = db.f();
     assert_eq!(reported, json!([vec!["TypeError"; 7], false, 2]));
 }
 
@@ -277,13 +277,13 @@ fn code_from_text_is_not_run() {
 
 #[test]
 fn promises_are_refused_and_their_jobs_never_run() {
-    let mut world = function("return Promise.resolve(1)");
-    assert!(world.fails("f", json!({})).detail.contains("synchronous"));
-    let mut world = function("Promise.resolve().then(() => tx.now); return 1");
-    assert!(world.fails("f", json!({})).detail.contains("pending"));
-    assert!(world.isolate.must_recycle(), "a promise job is pending");
-    let mut world = function("import('x').catch(() => 0); return 2");
-    assert!(world.fails("f", json!({})).detail.contains("pending"));
+    let mut db = function("return Promise.resolve(1)");
+    assert!(db.fails("f", json!({})).detail.contains("synchronous"));
+    let mut db = function("Promise.resolve().then(() => tx.now); return 1");
+    assert!(db.fails("f", json!({})).detail.contains("pending"));
+    assert!(db.isolate.must_recycle(), "a promise job is pending");
+    let mut db = function("import('x').catch(() => 0); return 2");
+    assert!(db.fails("f", json!({})).detail.contains("pending"));
 }
 
 /// Libraries queue promise jobs while they load. Those run during loading and are not blamed on a
@@ -299,9 +299,9 @@ fn promise_jobs_of_a_module_run_during_loading() {
              export const f = mutation({{}}, () => ready);"
         )
     };
-    let mut world = world(&source("() => { ready += 1 }"));
-    assert_eq!([world.f(), world.f()], [1, 1]);
-    assert!(!world.isolate.must_recycle());
+    let mut db = database(&source("() => { ready += 1 }"));
+    assert_eq!([db.f(), db.f()], [1, 1]);
+    assert!(!db.isolate.must_recycle());
     let tight = Limits {
         gas: 200,
         ..Limits::default()
@@ -315,7 +315,7 @@ fn promise_jobs_of_a_module_run_during_loading() {
 fn handlers_cannot_make_declarations() {
     let source = "import { mutation, table } from '@flower/sdk';
         export const f = mutation({}, () => { table('late', {}); });";
-    let error = world(source).fails("f", json!({}));
+    let error = database(source).fails("f", json!({}));
     assert!(
         error.detail.contains("at the top level"),
         "{}",
@@ -379,9 +379,9 @@ fn reading_the_clock_or_a_random_number_is_recorded() {
             "import {{ query }} from '@flower/sdk';
              export const q = query({{}}, (db) => {code});"
         );
-        let mut world = world(&source);
+        let mut db = database(&source);
         for _ in 0..2 {
-            let done = world.query_raw("q", "{}").unwrap();
+            let done = db.query_raw("q", "{}").unwrap();
             assert_eq!(done.reads.clock, expected, "{code}");
         }
     }
@@ -394,39 +394,39 @@ fn a_failed_call_reports_its_read_set() {
         export const f = mutation({ errors: { gone: 404 } }, (tx, { id }) => {
           tx.pets.get(id) ?? fault.throw('gone');
         });";
-    let mut world = world(source);
+    let mut db = database(source);
     let id = "0".repeat(16);
-    let error = world.fails("f", json!({ "id": id }));
+    let error = db.fails("f", json!({ "id": id }));
     assert_eq!(error.code, "fault:gone");
-    let reads = world.isolate.take_failed_reads().unwrap();
+    let reads = db.isolate.take_failed_reads().unwrap();
     let row = crate::data::record::row_key("pets", &id);
     assert!(reads.touched_by_key(crate::data::key::Space::Data, &row));
 }
 
 #[test]
 fn a_date_keeps_the_zone_that_it_names() {
-    let mut world = function(
+    let mut db = function(
         "return ['2024-01-02 10:00:00+02:00', 'Tue, 02 Jan 2024 10:00:00 +0200',
            'Tue Jan 02 2024 10:00:00 GMT+0200 (CEST)', '2024-01-02T10:00:00.5+02:00',
            '2024-01-02 8:00:00 AM', 'Jan 2 2024 08:00', 'Tue Jan 02 08:00:00 2024',
            '2024-01-02T08:00:00Z', 'Tue, 02 Jan 2024 03:00:00 EST']
            .map((text) => new Date(text).getUTCHours())",
     );
-    assert_eq!(world.f(), json!([8, 8, 8, 8, 8, 8, 8, 8, 8]));
+    assert_eq!(db.f(), json!([8, 8, 8, 8, 8, 8, 8, 8, 8]));
 }
 
 #[test]
 fn an_unpaired_surrogate_in_a_message_does_not_fail_the_call() {
-    let mut world = function("console.log('a\u{1f331}'.slice(0, 2)); return 1");
-    assert_eq!(world.f(), json!(1));
-    let mut world = world_of_fault();
-    let error = world.fails("f", json!({}));
+    let mut db = function("console.log('a\u{1f331}'.slice(0, 2)); return 1");
+    assert_eq!(db.f(), json!(1));
+    let mut db = database_with_fault();
+    let error = db.fails("f", json!({}));
     assert_eq!((error.status, &*error.detail), (409, "a\u{fffd}"));
     assert_eq!(error.data, Some(json!({ "title": "\u{fffd}" })));
 }
 
-fn world_of_fault() -> World {
-    world(
+fn database_with_fault() -> TestDb {
+    database(
         "import { fault, mutation } from '@flower/sdk';
         export const f = mutation({ errors: { bad: 409 } }, () => {
           throw fault('bad', { message: 'a\\u{1f331}'.slice(0, 2), data: { title: '\\ud83c' } });

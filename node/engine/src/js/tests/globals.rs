@@ -26,11 +26,11 @@ fn each_global_works_when_it_is_the_only_one_named() {
 
 #[test]
 fn work_on_part_of_a_typed_array_is_charged_for_that_part() {
-    let mut world = function(
+    let mut db = function(
         "const a = new Uint8Array(1e6);
          for (let i = 0; i < 200; i++) a.fill(1, i, i + 1).set(a.slice(-4), a.indexOf(1, i));",
     );
-    assert!(world.mutate_raw("f", "{}").unwrap().cost.gas < 30);
+    assert!(db.mutate_raw("f", "{}").unwrap().cost.gas < 30);
 }
 
 #[test]
@@ -49,9 +49,9 @@ fn everything_reachable_from_the_global_object_is_frozen() {
 fn crypto_depends_on_its_own_seed_and_not_on_the_stamp() {
     let body = "return crypto.randomUUID()";
     let draw = |seed| {
-        let mut world = function(body);
-        world.isolate.seed_crypto([seed; 32]);
-        [world.f(), world.f()]
+        let mut db = function(body);
+        db.isolate.seed_crypto([seed; 32]);
+        [db.f(), db.f()]
     };
     // The ChaCha20 key stream for a zero key, with the version and variant bits set.
     assert_eq!(
@@ -72,22 +72,20 @@ fn crypto_depends_on_its_own_seed_and_not_on_the_stamp() {
 
 #[test]
 fn crypto_is_refused_outside_mutations() {
-    let mut world = world(
+    let mut db = database(
         "import { derived, mutation, query, t } from '@flower/sdk';
          const d = derived('d', { n: t.int() }, t.text(), () => crypto.randomUUID());
          export const q = query({}, () => crypto.randomUUID());
          export const m = mutation({}, (tx) => tx.get(d, { n: 1 }));",
     );
-    world.isolate.seed_crypto([1; 32]);
+    db.isolate.seed_crypto([1; 32]);
     assert!(
-        world
-            .query_fails("q", json!({}))
+        db.query_fails("q", json!({}))
             .detail
             .contains("only available in mutations")
     );
     assert!(
-        world
-            .fails("m", json!({}))
+        db.fails("m", json!({}))
             .detail
             .contains("cannot use random numbers")
     );
@@ -127,9 +125,9 @@ fn proxies_encode_as_json_and_binary_data_is_refused() {
 
 #[test]
 fn a_broken_source_map_leaves_the_stack_as_it_is() {
-    let mut world = world(
+    let mut db = database(
         "import { mutation } from '@flower/sdk';\nexport const f = mutation({}, () => missing());\n\
          //# sourceMappingURL=data:application/json;base64,e3",
     );
-    assert!(world.fails("f", json!({})).detail.contains("app.js:2:"));
+    assert!(db.fails("f", json!({})).detail.contains("app.js:2:"));
 }

@@ -41,9 +41,9 @@ enum Outcome<'a> {
 /// Runs a body, which must end as expected. Only `Time` involves a clock, and such a body never ends
 /// by itself. For the others, the deadline only keeps a broken limit from hanging the test.
 fn check(gas: u64, body: &str, expected: Outcome) {
-    let mut world = function_with(body, Limits { gas, ..tight() });
+    let mut db = function_with(body, Limits { gas, ..tight() });
     let flag = Arc::new(AtomicBool::new(false));
-    world.deadline = Deadline::new(Arc::clone(&flag));
+    db.deadline = Deadline::new(Arc::clone(&flag));
     let time = match expected {
         Time => Duration::from_millis(250),
         _ => Duration::from_secs(120),
@@ -52,8 +52,8 @@ fn check(gas: u64, body: &str, expected: Outcome) {
         thread::sleep(time);
         flag.store(true, Ordering::Relaxed);
     });
-    let ended = match world.mutate_raw("f", "{}") {
-        Err(CallError::Refused(problem)) => Err(world.with_thrown(problem)),
+    let ended = match db.mutate_raw("f", "{}") {
+        Err(CallError::Refused(problem)) => Err(db.with_thrown(problem)),
         other => Ok(other
             .unwrap_or_else(|error| panic!("{body}: {error}"))
             .result),
@@ -69,7 +69,7 @@ fn check(gas: u64, body: &str, expected: Outcome) {
     };
     assert_eq!(outcome, expected, "{body}");
     if matches!(outcome, Gas | Heap | Time) {
-        assert!(world.isolate.must_recycle(), "{body}");
+        assert!(db.isolate.must_recycle(), "{body}");
     }
 }
 
@@ -144,34 +144,34 @@ fn an_interrupted_script_cannot_resume() {
 #[test]
 fn scripts_cannot_change_error_reporting() {
     // Regression test: a value set here leaked, and dropping the isolate aborted the process.
-    let mut world = world(
+    let mut db = database(
         "import { mutation } from '@flower/sdk';
          Error.stackTraceLimit = {}; Error.stackTraceLimit = {};
          Error.prepareStackTrace = (error, sites) => sites;
          export const f = mutation({}, () => new Error('x').stack);",
     );
-    let stack = world.f();
+    let stack = db.f();
     assert!(stack.as_str().unwrap().contains("app.js:4"), "{stack}");
 }
 
 #[test]
 fn the_deadline_stops_scripts_that_have_gas_left() {
     let flag = Arc::new(AtomicBool::new(false));
-    let mut world = function("for (;;) {}");
-    world.deadline = Deadline::new(Arc::clone(&flag));
+    let mut db = function("for (;;) {}");
+    db.deadline = Deadline::new(Arc::clone(&flag));
     flag.store(true, Ordering::Relaxed);
-    let error = world.fails("f", json!({}));
+    let error = db.fails("f", json!({}));
     assert_eq!(error.setting.as_deref(), Some("FLOWER_LIMIT_WALL_MS"));
-    assert!(world.isolate.must_recycle());
+    assert!(db.isolate.must_recycle());
     // Growing a result also checks the deadline.
     for body in [
         "return 'x'.repeat(1e6).split('')",
         "return new Array(1e5).fill(1).join()",
         "const big = (1n << 40000n) - 1n; for (;;) String(big)",
     ] {
-        let mut world = function(body);
-        world.deadline = Deadline::new(Arc::clone(&flag));
-        let error = world.fails("f", json!({}));
+        let mut db = function(body);
+        db.deadline = Deadline::new(Arc::clone(&flag));
+        let error = db.fails("f", json!({}));
         let setting = error.setting.as_deref();
         assert_eq!(setting, Some("FLOWER_LIMIT_WALL_MS"), "{body}");
     }
@@ -557,17 +557,17 @@ fn typed_arrays_proxies_and_web_apis_use_gas() {
         "crypto.getRandomValues(a.subarray(0, 65536))",
     ] {
         let body = format!("{setup} for (let i = 0; i < 100; i++) try {{ {work} }} catch {{}}");
-        let mut world = function_with(
+        let mut db = function_with(
             &body,
             Limits {
                 gas: 100,
                 ..tight()
             },
         );
-        world.isolate.seed_crypto([0; 32]);
+        db.isolate.seed_crypto([0; 32]);
         println!("{work}");
         assert_eq!(
-            world.fails("f", json!({})).setting.as_deref(),
+            db.fails("f", json!({})).setting.as_deref(),
             Some("FLOWER_LIMIT_GAS")
         );
     }
@@ -633,13 +633,13 @@ fn a_script_that_catches_its_budget_fails_all_the_same() {
         gas: 200,
         ..Limits::default()
     };
-    let mut world = world_with(source, limits);
-    let error = world.fails("add", json!({}));
+    let mut db = database_with(source, limits);
+    let error = db.fails("add", json!({}));
     assert_eq!(error.setting.as_deref(), Some("FLOWER_LIMIT_ROWS_WRITTEN"));
-    assert_eq!(world.view.entries().count(), 0);
-    let error = problem(world.query_raw("ranges", "{}"));
+    assert_eq!(db.view.entries().count(), 0);
+    let error = problem(db.query_raw("ranges", "{}"));
     assert_eq!(error.setting.as_deref(), Some("FLOWER_LIMIT_RANGES"));
-    let error = problem(world.query_raw("scan", "{}"));
+    let error = problem(db.query_raw("scan", "{}"));
     assert_eq!(error.code, "budget");
 }
 
@@ -652,11 +652,11 @@ fn a_long_scan_checks_the_deadline() {
           for (let i = 0; i < 600; i++) tx.rows.insert({ n: i });
         });
         export const count = query({}, (db) => db.rows.count());";
-    let mut world = world(source);
-    world.mutate("fill", json!({}));
-    assert_eq!(world.query("count", json!({})), 600);
-    world.deadline = Deadline::new(Arc::new(AtomicBool::new(true)));
-    let error = problem(world.query_raw("count", "{}"));
+    let mut db = database(source);
+    db.mutate("fill", json!({}));
+    assert_eq!(db.query("count", json!({})), 600);
+    db.deadline = Deadline::new(Arc::new(AtomicBool::new(true)));
+    let error = problem(db.query_raw("count", "{}"));
     assert_eq!(error.setting.as_deref(), Some("FLOWER_LIMIT_WALL_MS"));
 }
 
@@ -697,12 +697,12 @@ fn prototype_tampering_has_no_effect() {
 
 #[test]
 fn many_calls_neither_grow_an_isolate_nor_reload_it() {
-    let mut world = function("return 1");
+    let mut db = function("return 1");
     let mut heaps = Vec::new();
     for _ in 0..100_001 {
-        world.mutate_raw("f", "{}").unwrap();
-        heaps.push(world.isolate.heap_bytes());
+        db.mutate_raw("f", "{}").unwrap();
+        heaps.push(db.isolate.heap_bytes());
     }
     assert_eq!(heaps[1_000], heaps[100_000]);
-    assert!(!world.isolate.must_recycle());
+    assert!(!db.isolate.must_recycle());
 }

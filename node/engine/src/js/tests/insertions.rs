@@ -3,7 +3,7 @@
 use flower_api::access::Caller;
 use serde_json::json;
 
-use super::world;
+use super::database;
 
 const APP: &str = r#"
 import { derived, mutation, t, table } from "@flower/sdk";
@@ -21,7 +21,7 @@ fn args(rows: &[&str]) -> String {
 
 #[test]
 fn a_batch_has_the_result_and_the_writes_of_a_mutation() {
-    let (mut import, mut mutation) = (world(APP), world(APP));
+    let (mut import, mut mutation) = (database(APP), database(APP));
     for rows in [
         &[
             r#"{"tag":"é\n","n":1}"#,
@@ -44,11 +44,11 @@ fn a_batch_has_the_result_and_the_writes_of_a_mutation() {
 
 #[test]
 fn an_invalid_row_is_reported_by_its_index() {
-    let mut world = world(APP);
+    let mut db = database(APP);
     for bad in [r#"{"n":1}"#, r#"{"n":"x"}"#, r#"{"n":2,"id":"a"}"#] {
         let args = serde_json::from_str(&args(&[r#"{"n":1}"#, bad])).unwrap();
-        world.isolate.set_caller(Caller::Admin);
-        let problem = world.fails("__tables.write", args);
+        db.isolate.set_caller(Caller::Admin);
+        let problem = db.fails("__tables.write", args);
         assert_eq!(problem.code, "fault:invalid-row");
         assert_eq!(problem.data, Some(json!({ "index": 1 })), "{bad}");
     }

@@ -27,13 +27,13 @@ const JOBS: &str = "
       try { mail.ack(tx, lease); } catch {}
     });";
 
-fn app(declarations: &str) -> World {
-    let mut world = world(HEAD);
-    world.deploy_jobs(declarations).unwrap();
-    world
+fn app(declarations: &str) -> TestDb {
+    let mut db = database(HEAD);
+    db.deploy_jobs(declarations).unwrap();
+    db
 }
 
-impl World {
+impl TestDb {
     fn deploy_jobs(&mut self, declarations: &str) -> Result<Vec<String>, String> {
         let (source, limits) = (format!("{HEAD}{declarations}"), Limits::default());
         let manifest = inspect(&source, &limits, &self.deadline).map_err(|e| e.to_string())?;
@@ -211,7 +211,7 @@ fn cron_collapses_missed_runs_and_survives_failures() {
 #[test]
 fn a_stale_lease_rejects_the_whole_mutation() {
     let mut w = app(JOBS);
-    let stale = |w: &mut World, message: &Value| {
+    let stale = |w: &mut TestDb, message: &Value| {
         for name in ["mail.ack", "mail.extend", "mail.release", "swallow"] {
             let problem = w.fails(name, json!({"lease": message["lease"]}));
             assert_eq!((problem.status, &*problem.code), (409, "stale-lease"));
@@ -392,7 +392,7 @@ fn invalid_calls_are_rejected() {
 
 #[test]
 fn the_reservations_example_works() {
-    let mut w = world(include_str!("../../../../../docs/examples/reservations.js"));
+    let mut w = database(include_str!("../../../../../docs/examples/reservations.js"));
     let [id, _] = ["A", "B"].map(|seat| w.mutate("hold", json!({"seat": seat, "email": "e"})));
     w.mutate("pay", json!({ "id": id }));
     w.fire_next("expire");
@@ -408,7 +408,7 @@ fn the_reservations_example_works() {
 
 #[test]
 fn a_replacement_is_delivered_after_the_leased_message() {
-    let send = |w: &mut World, n| {
+    let send = |w: &mut TestDb, n| {
         w.job(json!(["mail", "send", { "n": n }, { "key": "k", "replace": true }]))
     };
     for end in ["ack", "release", "expire"] {

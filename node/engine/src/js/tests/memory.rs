@@ -36,13 +36,13 @@ fn fail_everywhere(mut run: impl FnMut(u64) -> bool) -> u64 {
 
 /// Runs `f` with all allocations from the nth on failing, then drops the isolate and checks for
 /// leaks.
-fn fail_at(mut world: World, n: u64, why: Stop) -> (Result<Evaluated, CallError>, bool) {
-    world.isolate.meter().fail_from(Some((n, why)));
-    let result = world.mutate_raw("f", "{}");
-    let recycle = world.isolate.must_recycle();
-    let meter = world.isolate.meter_handle();
+fn fail_at(mut db: TestDb, n: u64, why: Stop) -> (Result<Evaluated, CallError>, bool) {
+    db.isolate.meter().fail_from(Some((n, why)));
+    let result = db.mutate_raw("f", "{}");
+    let recycle = db.isolate.must_recycle();
+    let meter = db.isolate.meter_handle();
     meter.fail_from(None);
-    drop(world.isolate);
+    drop(db.isolate);
     assert_eq!(meter.heap(), 0, "all memory is freed after failing at {n}");
     (result, recycle)
 }
@@ -55,7 +55,7 @@ fn any_allocation_may_fail() {
         (Stop::Time, "FLOWER_LIMIT_WALL_MS"),
     ] {
         let failed = fail_everywhere(|n| {
-            let (result, recycle) = fail_at(world(BUSY), n, why);
+            let (result, recycle) = fail_at(database(BUSY), n, why);
             let failed = result.is_err();
             if failed {
                 assert_eq!(problem(result).setting.as_deref(), Some(setting), "{n}");
@@ -98,11 +98,11 @@ fn any_large_allocation_may_fail() {
 
 #[test]
 fn a_dropped_isolate_gives_back_its_memory() {
-    let mut world = world(BUSY);
-    world.mutate("f", json!({}));
-    let meter = world.isolate.meter_handle();
+    let mut db = database(BUSY);
+    db.mutate("f", json!({}));
+    let meter = db.isolate.meter_handle();
     assert!(meter.heap() > 100_000);
-    drop(world.isolate);
+    drop(db.isolate);
     assert_eq!(meter.heap(), 0);
     assert_eq!(std::rc::Rc::strong_count(&meter), 1, "nothing is abandoned");
 }
@@ -121,15 +121,15 @@ fn a_heap_too_small_for_the_engine_is_reported() {
 
 #[test]
 fn the_heap_does_not_grow_from_call_to_call() {
-    let mut world = world(BUSY);
+    let mut db = database(BUSY);
     for _ in 0..20 {
-        world.mutate("f", json!({}));
+        db.mutate("f", json!({}));
     }
-    let before = world.isolate.heap_bytes();
+    let before = db.isolate.heap_bytes();
     for _ in 0..200 {
-        world.mutate("f", json!({}));
+        db.mutate("f", json!({}));
     }
-    let after = world.isolate.heap_bytes();
+    let after = db.isolate.heap_bytes();
     assert!(after < before + (256 << 10), "{before} then {after}");
 }
 
@@ -137,7 +137,7 @@ fn the_heap_does_not_grow_from_call_to_call() {
 #[test]
 fn each_single_allocation_may_fail() {
     let failing = (0..)
-        .find(|&n| fail_at(world(BUSY), n, Stop::Heap).0.is_ok())
+        .find(|&n| fail_at(database(BUSY), n, Stop::Heap).0.is_ok())
         .expect("one that no longer fails");
     assert!(failing > 100, "only {failing} allocations could fail");
 }
@@ -148,16 +148,16 @@ fn each_single_allocation_may_fail() {
 fn when_the_time_is_up(body: &str) {
     let mut ended = 0;
     for n in 0..200 {
-        let mut world = function(body);
-        world.deadline = Deadline::new(Arc::new(AtomicBool::new(true)));
-        let result = world.mutate_raw("f", &json!({ "n": n }).to_string());
+        let mut db = function(body);
+        db.deadline = Deadline::new(Arc::new(AtomicBool::new(true)));
+        let result = db.mutate_raw("f", &json!({ "n": n }).to_string());
         if result.is_err() {
             let setting = problem(result).setting;
             assert_eq!(setting.as_deref(), Some("FLOWER_LIMIT_WALL_MS"), "{n}");
             ended += 1;
         }
-        let meter = world.isolate.meter_handle();
-        drop(world.isolate);
+        let meter = db.isolate.meter_handle();
+        drop(db.isolate);
         assert_eq!(meter.heap(), 0, "all memory is freed after {n}");
     }
     assert!(ended > 0, "memory was never refused");

@@ -6,7 +6,7 @@ use flower_api::access::Caller;
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::{World, world, world_with};
+use super::{TestDb, database, database_with};
 use crate::{
     Isolate, Limits, PatchBuilder, Space,
     data::{key::meta, partition::Partition},
@@ -59,25 +59,25 @@ fn user(name: &str) -> Caller {
 }
 
 /// The result or the exception of a call.
-fn step(world: &mut World, partition: &str, caller: &Caller, change: usize, n: u32) -> String {
+fn step(db: &mut TestDb, partition: &str, caller: &Caller, change: usize, n: u32) -> String {
     let partition = Partition::new(partition).unwrap();
-    let (view, stamp) = (partition.view(Arc::new(world.view.clone())), world.stamp());
+    let (view, stamp) = (partition.view(Arc::new(db.view.clone())), db.stamp());
     let args = json!({ "change": change, "n": n }).to_string();
-    world.isolate.set_caller(caller.clone());
-    let done = (world.isolate).mutate("step", &args, view, stamp, &world.deadline);
+    db.isolate.set_caller(caller.clone());
+    let done = (db.isolate).mutate("step", &args, view, stamp, &db.deadline);
     done.map_or_else(
-        |_| world.isolate.thrown().unwrap().to_owned(),
+        |_| db.isolate.thrown().unwrap().to_owned(),
         |done| done.result,
     )
 }
 
-fn sees_secret(world: &mut World, partition: &str, caller: &Caller) -> bool {
-    step(world, partition, caller, 0, 1).contains(r#"[["secret"#)
+fn sees_secret(db: &mut TestDb, partition: &str, caller: &Caller) -> bool {
+    step(db, partition, caller, 0, 1).contains(r#"[["secret"#)
 }
 
 #[test]
 fn state_lasts_only_while_the_partition_and_the_user_stay_the_same() {
-    let mut world = world(APP);
+    let mut db = database(APP);
     let owners = [
         ("_", Caller::Service, true),
         ("acme", Caller::Service, true),
@@ -90,33 +90,33 @@ fn state_lasts_only_while_the_partition_and_the_user_stay_the_same() {
         ("_", Caller::Admin, true),
     ];
     for (partition, caller, lasts) in owners {
-        let seen = [(); 2].map(|()| sees_secret(&mut world, partition, &caller));
+        let seen = [(); 2].map(|()| sees_secret(&mut db, partition, &caller));
         assert_eq!(seen, [false, lasts], "{partition} {caller:?}");
     }
 }
 
 #[test]
 fn a_new_partition_does_not_inherit_the_state_of_a_deleted_one() {
-    let mut world = world(APP);
+    let mut db = database(APP);
     for revision in ["1", "2"] {
         let mut patch = PatchBuilder::new();
         patch.put(Space::Meta, meta::ACTIVE, revision.as_bytes().to_vec());
         let patch = Partition::new("acme")
             .unwrap()
-            .patch(&world.view, &patch.seal())
+            .patch(&db.view, &patch.seal())
             .unwrap();
-        world.view.apply(&patch);
-        assert!(!sees_secret(&mut world, "acme", &Caller::Service));
+        db.view.apply(&patch);
+        assert!(!sees_secret(&mut db, "acme", &Caller::Service));
     }
 }
 
 #[test]
 fn a_reset_does_not_repeat_random_numbers() {
-    let mut world = world(APP);
-    world.isolate.seed_crypto([7; 32]);
+    let mut db = database(APP);
+    db.isolate.seed_crypto([7; 32]);
     let [first, second] = [(); 2].map(|()| {
-        world.isolate.set_caller(Caller::Anonymous);
-        world.mutate("random", json!({}))
+        db.isolate.set_caller(Caller::Anonymous);
+        db.mutate("random", json!({}))
     });
     assert_ne!(first, second);
 }
@@ -128,16 +128,16 @@ fn the_snapshot_yields_its_memory_to_a_call_and_the_isolate_is_then_replaced() {
         heap_bytes,
         ..Limits::default()
     };
-    let mut world = world_with(APP, limits);
-    world.mutate("allocate", json!({ "kib": 1024 }));
-    assert!(!world.isolate.must_recycle());
-    assert!(world.isolate.memory_bytes() > world.isolate.heap_bytes());
+    let mut db = database_with(APP, limits);
+    db.mutate("allocate", json!({ "kib": 1024 }));
+    assert!(!db.isolate.must_recycle());
+    assert!(db.isolate.memory_bytes() > db.isolate.heap_bytes());
 
-    let free = heap_bytes - world.isolate.heap_bytes() - (128 << 10);
-    world.mutate("allocate", json!({ "kib": free >> 10 }));
-    assert!(world.isolate.must_recycle());
-    world.isolate.set_caller(Caller::Admin);
-    let problem = world.fails("allocate", json!({ "kib": 1 }));
+    let free = heap_bytes - db.isolate.heap_bytes() - (128 << 10);
+    db.mutate("allocate", json!({ "kib": free >> 10 }));
+    assert!(db.isolate.must_recycle());
+    db.isolate.set_caller(Caller::Admin);
+    let problem = db.fails("allocate", json!({ "kib": 1 }));
     assert!(problem.detail.contains("cannot be reset"), "{problem}");
 }
 
@@ -157,14 +157,14 @@ fn a_large_bundle_shares_its_pages_with_the_snapshot_and_is_not_reloaded() {
         heap_bytes: 8 << 20,
         ..Limits::default()
     };
-    let mut world = world_with(&with_library(4), limits);
-    assert!(world.isolate.heap_bytes() > limits.heap_bytes / 2);
+    let mut db = database_with(&with_library(4), limits);
+    assert!(db.isolate.heap_bytes() > limits.heap_bytes / 2);
     for n in 0..2_500 {
         let caller = user(&n.to_string());
-        assert!(!sees_secret(&mut world, "_", &caller));
-        assert!(!world.isolate.must_recycle(), "after {n} calls");
+        assert!(!sees_secret(&mut db, "_", &caller));
+        assert!(!db.isolate.must_recycle(), "after {n} calls");
     }
-    let extra = world.isolate.memory_bytes() - world.isolate.heap_bytes();
+    let extra = db.isolate.memory_bytes() - db.isolate.heap_bytes();
     assert!(extra < 1 << 20, "{extra}");
 }
 
@@ -179,10 +179,10 @@ fn garbage_beside_a_large_bundle_does_not_cause_a_reload() {
         const cycle = { bytes: new Uint8Array(100_000) };
         cycle.self = cycle;
     });";
-    let mut world = world_with(&(with_library(3) + litter), limits);
+    let mut db = database_with(&(with_library(3) + litter), limits);
     for n in 0..100 {
-        world.mutate("litter", json!({}));
-        assert!(!world.isolate.must_recycle(), "after {n} calls");
+        db.mutate("litter", json!({}));
+        assert!(!db.isolate.must_recycle(), "after {n} calls");
     }
 }
 
@@ -195,7 +195,7 @@ proptest! {
         untracked: bool,
     ) {
         UNTRACKED.set(untracked);
-        let (mut reused, mut fresh) = (world(APP), world(APP));
+        let (mut reused, mut fresh) = (database(APP), database(APP));
         for (owner, calls) in owners.into_iter().enumerate() {
             fresh.isolate = Isolate::new(fresh.deployment.clone(), &Limits::default()).unwrap();
             let caller = user(&owner.to_string());
@@ -214,18 +214,18 @@ proptest! {
 #[test]
 fn gaps_in_a_loaded_heap_do_not_spread_a_calls_writes() {
     let written = |gap_every: u32| {
-        let mut world = world(&format!(
+        let mut db = database(&format!(
             "import {{ mutation }} from '@flower/sdk';
              const objects = (length) => Array.from({{ length }}, (_, id) => ({{ id }}));
              const kept = objects(20000).filter(({{ id }}) => id % {gap_every});
              export const f = mutation({{}}, () => objects(30).length + Math.sign(kept.length));"
         ));
-        let loaded = world.isolate.memory_bytes();
+        let loaded = db.isolate.memory_bytes();
         for caller in [Caller::Service, Caller::Admin] {
-            world.isolate.set_caller(caller);
-            assert_eq!(world.f(), 31);
+            db.isolate.set_caller(caller);
+            assert_eq!(db.f(), 31);
         }
-        world.isolate.memory_bytes() - loaded
+        db.isolate.memory_bytes() - loaded
     };
     let (packed, fragmented) = (written(20_000), written(200));
     assert!(fragmented <= packed + packed / 4, "{packed} {fragmented}");

@@ -179,13 +179,13 @@ fn load_errors_have_a_source_location() {
 
 #[test]
 fn a_fault_that_no_receipt_can_keep_is_refused() {
-    let mut world = world(
+    let mut db = database(
         "import { fault, mutation, t } from '@flower/sdk';
         export const f = mutation({ args: { n: t.int(0) }, errors: { big: 409 } },
           (tx, { n }) => { throw fault('big', { data: 'x'.repeat(n) }); });",
     );
-    assert_eq!(world.fails("f", json!({ "n": 60_000 })).code, "fault:big");
-    let refused = world.fails("f", json!({ "n": 65_536 }));
+    assert_eq!(db.fails("f", json!({ "n": 60_000 })).code, "fault:big");
+    let refused = db.fails("f", json!({ "n": 65_536 }));
     assert_eq!((refused.status, &refused.code[..]), (413, "too-large"));
     assert!(refused.detail.contains("the limit is 65536"), "{refused}");
 }
@@ -202,12 +202,12 @@ export const store = mutation({ args: { row: t.json() } }, (tx, { row }) => tx.r
 
 #[test]
 fn arguments_are_checked_with_pointers() {
-    let mut world = world(TYPED);
-    let bad = world.fails("put", json!({"n": 10, "list": [true, 1], "x": 0}));
+    let mut db = database(TYPED);
+    let bad = db.fails("put", json!({"n": 10, "list": [true, 1], "x": 0}));
     assert_eq!((bad.status, bad.code.as_str()), (400, "invalid-args"));
     let pointers: Vec<_> = bad.errors.iter().map(|e| e.pointer.as_str()).collect();
     assert_eq!(pointers, ["/n", "/list/1", "/x"]);
-    let half = world.fails("put", json!({"n": 1.5}));
+    let half = db.fails("put", json!({"n": 1.5}));
     assert_eq!(half.errors[0].detail, "must be an integer from 0 to 9");
     for text in [
         "",
@@ -217,20 +217,20 @@ fn arguments_are_checked_with_pointers() {
         "{\"n\":\"\\ud800\"}",
         "null",
     ] {
-        let error = problem(world.mutate_raw("put", text));
+        let error = problem(db.mutate_raw("put", text));
         assert_eq!(error.code, "invalid-args", "{text}");
     }
     let deep = format!("{}{}", "[".repeat(100_000), "]".repeat(100_000));
     assert_eq!(
-        problem(world.mutate_raw("any", &format!("{{\"a\":{deep}}}"))).code,
+        problem(db.mutate_raw("any", &format!("{{\"a\":{deep}}}"))).code,
         "invalid-args"
     );
     assert_eq!(
-        world.mutate("any", json!({"__proto__": 1, "b": 2})),
+        db.mutate("any", json!({"__proto__": 1, "b": 2})),
         json!(["__proto__", "b"])
     );
     let large = format!("{{\"s\":\"{}\"}}", "x".repeat(2 << 20));
-    let error = problem(world.mutate_raw("any", &large));
+    let error = problem(db.mutate_raw("any", &large));
     assert_eq!(
         (error.status, error.setting.as_deref()),
         (413, Some("FLOWER_LIMIT_ARGS"))
@@ -239,12 +239,12 @@ fn arguments_are_checked_with_pointers() {
 
 #[test]
 fn arguments_of_too_many_values_are_refused() {
-    let mut world = world(TYPED);
+    let mut db = database(TYPED);
     let most = flower_api::limits::ARGS_VALUES;
     let args = |items: usize| format!("{{\"a\":[0{}]}}", ",0".repeat(items - 1));
     // The object and the list are values too.
-    assert!(world.mutate_raw("any", &args(most - 2)).is_ok());
-    let error = problem(world.mutate_raw("any", &args(most - 1)));
+    assert!(db.mutate_raw("any", &args(most - 2)).is_ok());
+    let error = problem(db.mutate_raw("any", &args(most - 1)));
     assert_eq!(error.code, "invalid-args");
     assert!(error.detail.contains("100000 values"), "{}", error.detail);
 }
@@ -256,10 +256,10 @@ fn odd(text: &str) -> String {
 
 #[test]
 fn scripts_get_the_value_that_was_validated_and_stored() {
-    let mut typed = world(TYPED);
+    let mut typed = database(TYPED);
     let error = problem(typed.mutate_raw("put", &format!("{{\"n\":{}}}", odd("5"))));
     assert_eq!(error.errors[0].pointer, "/n", "{error}");
-    let mut world = world(
+    let mut db = database(
         "import { fault, mutation, t, table } from '@flower/sdk';
         table('notes', { n: t.int(), body: t.json() });
         export const put = mutation({}, (tx, { body }) => tx.notes.insert({ n: 1, body }));
@@ -274,10 +274,10 @@ fn scripts_get_the_value_that_was_validated_and_stored() {
     let lists = |n: usize, within: &str| format!("{}{within}{}", "[".repeat(n), "]".repeat(n));
     let body = lists(60, &odd(&lists(100, "")));
     let args = format!("{{\"body\":{body}}}");
-    let id = world.mutate_raw("put", &args).unwrap().result;
-    let touched = world.mutate_raw("touch", &format!("{{\"id\":{id}}}"));
+    let id = db.mutate_raw("put", &args).unwrap().result;
+    let touched = db.mutate_raw("touch", &format!("{{\"id\":{id}}}"));
     assert_eq!(touched.unwrap().result, body);
-    let fault = problem(world.mutate_raw("refuse", &args));
+    let fault = problem(db.mutate_raw("refuse", &args));
     let kept = serde_json::to_string(&fault).unwrap();
     let read: Problem = serde_json::from_str(&kept).unwrap();
     assert_eq!(read.data.unwrap().to_string(), body);
@@ -285,7 +285,7 @@ fn scripts_get_the_value_that_was_validated_and_stored() {
 
 #[test]
 fn an_unpaired_surrogate_is_rejected_and_its_field_named() {
-    let mut world = world(
+    let mut db = database(
         r"import { mutation, t, table } from '@flower/sdk';
         table('rows', { name: t.text(), more: t.json() });
         export const store = mutation({ args: {} }, (tx) => [
@@ -296,7 +296,7 @@ fn an_unpaired_surrogate_is_rejected_and_its_field_named() {
           try { tx.rows.insert(row); return 'stored'; } catch (e) { return e.message; }
         }));",
     );
-    let reported = world.mutate("store", json!({}));
+    let reported = db.mutate("store", json!({}));
     assert_eq!(reported[0], "stored");
     for (at, field) in [(1, "name"), (2, "more")] {
         let text = reported[at].as_str().unwrap();
@@ -309,36 +309,24 @@ fn an_unpaired_surrogate_is_rejected_and_its_field_named() {
 
 #[test]
 fn unknown_functions_and_wrong_kinds_are_404() {
-    let mut world = world(TYPED);
-    let error = world.fails("nothing", json!({}));
+    let mut db = database(TYPED);
+    let error = db.fails("nothing", json!({}));
     assert_eq!(
         (error.status, error.code.as_str()),
         (404, "unknown-function")
     );
     assert!(error.detail.contains("put"), "{}", error.detail);
-    assert!(
-        world
-            .fails("wrong", json!({}))
-            .detail
-            .contains("is a query")
-    );
-    assert_eq!(
-        problem(world.query_raw("put", "{}")).code,
-        "unknown-function"
-    );
+    assert!(db.fails("wrong", json!({})).detail.contains("is a query"));
+    assert_eq!(problem(db.query_raw("put", "{}")).code, "unknown-function");
     for name in ["__proto__", "constructor", "toString", ""] {
-        assert_eq!(
-            world.fails(name, json!({})).code,
-            "unknown-function",
-            "{name}"
-        );
+        assert_eq!(db.fails(name, json!({})).code, "unknown-function", "{name}");
     }
 }
 
 #[test]
 fn results_and_rows_that_do_not_fit_are_the_applications_fault() {
-    let mut world = world(TYPED);
-    let error = world.query_fails("wrong", json!({}));
+    let mut db = database(TYPED);
+    let error = db.query_fails("wrong", json!({}));
     assert_eq!((error.status, error.code.as_str()), (500, "internal"));
     assert!(
         error.detail.contains("/x: must be an integer"),
@@ -353,7 +341,7 @@ fn results_and_rows_that_do_not_fit_are_the_applications_fault() {
         (json!({"n": 1, "id": "x"}), "ids are generated"),
         (json!([1]), "the row must be an object"),
     ] {
-        let error = world.fails("store", json!({ "row": row }));
+        let error = db.fails("store", json!({ "row": row }));
         assert_eq!(error.code, "internal");
         assert!(
             error.detail.contains(expected),
@@ -361,5 +349,5 @@ fn results_and_rows_that_do_not_fit_are_the_applications_fault() {
             error.detail
         );
     }
-    assert_eq!(world.view.entries().count(), 0);
+    assert_eq!(db.view.entries().count(), 0);
 }

@@ -21,30 +21,30 @@ export const list = query({}, (db, { skip, ...paging }) => {
   return { words: rows.map(({ text }) => text).join(''), cursor };
 });";
 
-fn words(all: impl IntoIterator<Item = impl ToString>) -> World {
-    let mut world = world(APP);
+fn words(all: impl IntoIterator<Item = impl ToString>) -> TestDb {
+    let mut db = database(APP);
     for text in all {
-        world.mutate("add", json!({ "text": text.to_string() }));
+        db.mutate("add", json!({ "text": text.to_string() }));
     }
-    world
+    db
 }
 
 #[test]
 fn arguments_and_results_are_converted() {
-    let mut world = world(APP);
-    let paid = world.query("pay", json!({ "with": { "kind": "cash", "cents": 9 } }));
+    let mut db = database(APP);
+    let paid = db.query("pay", json!({ "with": { "kind": "cash", "cents": 9 } }));
     assert_eq!(
         paid,
         json!({ "with": { "kind": "cash", "cents": 9, "change": 0 }, "at": 5 })
     );
     let card = json!({ "kind": "card", "digits": "1234" });
-    let paid = world.query(
+    let paid = db.query(
         "pay",
         json!({ "with": card, "at": "1970-01-01T01:00:02+01:00" }),
     );
     assert_eq!(paid["at"], 2000);
-    assert_eq!(world.query("epoch", json!({})), 1000);
-    let problem = world.query_fails(
+    assert_eq!(db.query("epoch", json!({})), 1000);
+    let problem = db.query_fails(
         "pay",
         json!({ "with": { "kind": "cash", "cents": "9" }, "at": "1970-01-01" }),
     );
@@ -58,37 +58,37 @@ fn arguments_and_results_are_converted() {
         ("cash", "/with/cents: is missing"),
         ("gold", "/with/kind: must be one of card, cash"),
     ] {
-        let problem = world.query_fails("pay", json!({ "with": { "kind": kind } }));
+        let problem = db.query_fails("pay", json!({ "with": { "kind": kind } }));
         assert!(problem.detail.contains(error), "{problem:?}");
     }
 }
 
 #[test]
 fn a_pinned_page_neither_loses_nor_repeats_rows() {
-    let mut world = words("bcde".chars());
-    let boundary = world.query("list", json!({ "size": 2 }))["cursor"].clone();
-    let pages = |world: &mut World| {
-        let first = world.query("list", json!({ "size": 2, "endCursor": boundary }));
-        let second = world.query("list", json!({ "size": 2, "cursor": first["cursor"] }));
+    let mut db = words("bcde".chars());
+    let boundary = db.query("list", json!({ "size": 2 }))["cursor"].clone();
+    let pages = |db: &mut TestDb| {
+        let first = db.query("list", json!({ "size": 2, "endCursor": boundary }));
+        let second = db.query("list", json!({ "size": 2, "cursor": first["cursor"] }));
         json!([first["words"], second["words"]])
     };
-    assert_eq!(pages(&mut world), json!(["bc", "de"]));
-    world.mutate("add", json!({ "text": "a" }));
-    assert_eq!(pages(&mut world), json!(["abc", "de"]));
-    world.mutate("remove", json!({ "text": "c" }));
-    assert_eq!(pages(&mut world), json!(["ab", "de"]));
+    assert_eq!(pages(&mut db), json!(["bc", "de"]));
+    db.mutate("add", json!({ "text": "a" }));
+    assert_eq!(pages(&mut db), json!(["abc", "de"]));
+    db.mutate("remove", json!({ "text": "c" }));
+    assert_eq!(pages(&mut db), json!(["ab", "de"]));
     assert_eq!(
-        world.query_fails("list", json!({ "endCursor": "x" })).code,
+        db.query_fails("list", json!({ "endCursor": "x" })).code,
         "invalid-args"
     );
 }
 
 #[test]
 fn a_filtered_page_fills_across_chunks() {
-    let mut world = words(100..400);
-    let first = world.query("list", json!({ "skip": "[1-9].$|[1-9]$", "size": 2 }));
+    let mut db = words(100..400);
+    let first = db.query("list", json!({ "skip": "[1-9].$|[1-9]$", "size": 2 }));
     assert_eq!(first["words"], "100200");
-    let rest = world.query(
+    let rest = db.query(
         "list",
         json!({ "skip": "[1-9].$|[1-9]$", "size": 2, "cursor": first["cursor"] }),
     );
@@ -97,7 +97,7 @@ fn a_filtered_page_fills_across_chunks() {
 
 #[test]
 fn an_indexed_list_has_a_limit() {
-    let problem = world(APP).fails("add", json!({ "text": "a", "tags": vec![1; 1001] }));
+    let problem = database(APP).fails("add", json!({ "text": "a", "tags": vec![1; 1001] }));
     assert!(
         problem
             .detail
@@ -108,30 +108,26 @@ fn an_indexed_list_has_a_limit() {
 
 #[test]
 fn table_functions_need_the_admin_token_and_are_atomic() {
-    let mut world = words(["a"]);
+    let mut db = words(["a"]);
     let insert = |text| json!({ "op": "insert", "row": { "text": text } });
     let writes =
         |texts: [&'static str; 2]| json!({ "table": "words", "writes": texts.map(insert) });
+    assert_eq!(db.fails("__tables.write", writes(["b", "c"])).status, 403);
     assert_eq!(
-        world.fails("__tables.write", writes(["b", "c"])).status,
-        403
-    );
-    assert_eq!(
-        world
-            .query_fails("__tables.page", json!({ "table": "words" }))
+        db.query_fails("__tables.page", json!({ "table": "words" }))
             .status,
         403
     );
-    world.isolate.set_caller(Caller::Admin);
-    let problem = world.fails("__tables.write", writes(["b", "a"]));
+    db.isolate.set_caller(Caller::Admin);
+    let problem = db.fails("__tables.write", writes(["b", "a"]));
     assert_eq!(
         (&problem.code[..], problem.data),
         ("fault:invalid-row", Some(json!({ "index": 1 })))
     );
-    world.isolate.set_caller(Caller::Admin);
-    world.mutate("__tables.write", writes(["b", "c"]));
-    world.isolate.set_caller(Caller::Admin);
-    let page = world.query(
+    db.isolate.set_caller(Caller::Admin);
+    db.mutate("__tables.write", writes(["b", "c"]));
+    db.isolate.set_caller(Caller::Admin);
+    let page = db.query(
         "__tables.page",
         json!({ "table": "words", "desc": true, "size": 1 }),
     );
@@ -141,16 +137,15 @@ fn table_functions_need_the_admin_token_and_are_atomic() {
         { "op": "patch", "id": id, "row": { "tags": [1] } },
         { "op": "patch", "id": id, "row": { "text": "d" }, "remove": ["tags"] },
     ]);
-    world.isolate.set_caller(Caller::Admin);
-    world.mutate(
+    db.isolate.set_caller(Caller::Admin);
+    db.mutate(
         "__tables.write",
         json!({ "table": "words", "writes": patches }),
     );
-    assert_eq!(world.query("list", json!({}))["words"], "abd");
-    world.isolate.set_caller(Caller::Admin);
+    assert_eq!(db.query("list", json!({}))["words"], "abd");
+    db.isolate.set_caller(Caller::Admin);
     assert_eq!(
-        world
-            .query_fails("__tables.page", json!({ "table": "now" }))
+        db.query_fails("__tables.page", json!({ "table": "now" }))
             .status,
         404
     );

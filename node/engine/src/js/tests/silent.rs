@@ -2,15 +2,15 @@
 
 use serde_json::{Value, json};
 
-use super::{World, problem, world};
+use super::{TestDb, database, problem};
 use crate::js::{Deadline, Limits, inspect, inspect_stored};
 
 const HEAD: &str = "import { derived, fault, mutation, query, t, table } from '@flower/sdk';
     table('notes', { text: t.text(), j: t.json().optional() }, { indexes: { byText: ['text'] } });";
 
 /// An application whose mutation `f` inserts the row `id` and then runs `body`.
-fn app(body: &str) -> World {
-    world(&format!(
+fn app(body: &str) -> TestDb {
+    database(&format!(
         "{HEAD} export const f = mutation({{ errors: {{ no: 409 }} }}, (tx, args) => {{
            const id = tx.notes.insert({{ text: 'é' }}), range = tx.notes.range(); {body}
          }});"
@@ -24,15 +24,15 @@ fn assert_fails(body: &str, cause: &str) {
 
 #[test]
 fn unfinished_asynchronous_work_fails_the_call() {
-    let mut world = world(include_str!("apps/async-helper.js"));
-    let half = world.fails("half", json!({})).detail;
+    let mut db = database(include_str!("apps/async-helper.js"));
+    let half = db.fails("half", json!({})).detail;
     assert!(half.contains("still pending"), "{half}");
-    let guarded = world.fails("guarded", json!({})).detail;
+    let guarded = db.fails("guarded", json!({})).detail;
     assert!(
         guarded.contains("rejection: Error: not allowed"),
         "{guarded}"
     );
-    assert_eq!(world.query("all", json!({})), json!([]));
+    assert_eq!(db.query("all", json!({})), json!([]));
     assert_fails(
         "return range.all().map(async (r) => r.text)",
         "element 0 is a promise",
@@ -71,11 +71,11 @@ fn a_derived_function_gets_the_error_instead_of_its_reader() {
         ("throw fault('no', { data: new Set() })", "a Set"),
         ("return db.notes.find(1)", "db.notes.find is not a function"),
     ] {
-        let mut world = world(&format!(
+        let mut db = database(&format!(
             "{HEAD} derived('d', {{ n: t.int() }}, t.json(), (db) => {{ {body} }}, {{ materialize: 'always' }});
              export const f = mutation((tx) => {{ try {{ tx.d.get({{ n: 1 }}) }} catch (e) {{ return e.message }} }});"
         ));
-        let message = world.f().to_string();
+        let message = db.f().to_string();
         assert!(message.contains(cause), "{body}: {message}");
     }
 }
@@ -200,13 +200,13 @@ fn ignored_declaration_arguments_fail_only_new_deployments() {
 
 #[test]
 fn integers_are_kept_or_rejected() {
-    let mut world = app("tx.notes.patch(id, { j: args }); return tx.notes.get(id).j");
+    let mut db = app("tx.notes.patch(id, { j: args }); return tx.notes.get(id).j");
     for n in [
         "1234567890123456789",
         "-9007199254740993",
         "123456789012345678901234",
     ] {
-        let refused = problem(world.mutate_raw("f", &format!(r#"{{"a\\":[{n}]}}"#)));
+        let refused = problem(db.mutate_raw("f", &format!(r#"{{"a\\":[{n}]}}"#)));
         assert_eq!(refused.code, "invalid-args");
         assert!(refused.detail.contains(n), "{refused}");
     }
@@ -218,7 +218,7 @@ fn integers_are_kept_or_rejected() {
         r#""\"1234567890123456789""#,
     ] {
         let args = format!(r#"{{"n":{n}}}"#);
-        assert_eq!(world.mutate_raw("f", &args).unwrap().result, args);
+        assert_eq!(db.mutate_raw("f", &args).unwrap().result, args);
     }
 }
 

@@ -4,7 +4,7 @@ use flower_api::access::Caller;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::{World, world};
+use super::{TestDb, database};
 use crate::{
     Limits,
     js::{
@@ -41,7 +41,7 @@ struct Walker {
 }
 
 impl Walker {
-    fn new(world: &World, number: u8, waits: u8) -> Self {
+    fn new(db: &TestDb, number: u8, waits: u8) -> Self {
         let input = json!({ "name": format!("user {number}"), "waits": waits }).to_string();
         let start = Start {
             name: "walk",
@@ -55,14 +55,14 @@ impl Walker {
             entropy: [number; 32],
         };
         Self {
-            run: Run::new(&world.deployment.manifest, &Limits::default(), start).unwrap(),
+            run: Run::new(&db.deployment.manifest, &Limits::default(), start).unwrap(),
             output: Vec::new(),
             ended: false,
         }
     }
 
-    fn step(&mut self, world: &mut World, room: u64) {
-        let step = (world.isolate).take_turn(&mut self.run, room, &world.deadline);
+    fn step(&mut self, db: &mut TestDb, room: u64) {
+        let step = (db.isolate).take_turn(&mut self.run, room, &db.deadline);
         for request in &step.requests {
             (self.run).settle(request["id"].as_u64().unwrap(), Ok(Value::Null), 2);
         }
@@ -76,28 +76,28 @@ impl Walker {
 #[test]
 fn a_waiting_action_is_not_replayed_if_there_is_room() {
     for (room, replays) in [(u64::MAX, false), (0, true)] {
-        let mut world = world(APP);
-        let [mut first, mut second] = [1, 2].map(|number| Walker::new(&world, number, 1));
-        first.step(&mut world, room);
-        second.step(&mut world, room);
-        assert_eq!(world.isolate.waiting_bytes() == 0, replays);
+        let mut db = database(APP);
+        let [mut first, mut second] = [1, 2].map(|number| Walker::new(&db, number, 1));
+        first.step(&mut db, room);
+        second.step(&mut db, room);
+        assert_eq!(db.isolate.waiting_bytes() == 0, replays);
         // Only a replay checks this hash.
         first.run.effects ^= 1;
-        let step = (world.isolate).take_turn(&mut first.run, room, &world.deadline);
+        let step = (db.isolate).take_turn(&mut first.run, room, &db.deadline);
         assert_eq!(step.outcome.unwrap().is_err(), replays);
     }
 }
 
 #[test]
 fn the_state_of_an_abandoned_action_is_freed() {
-    let mut world = world(APP);
-    let [mut first, mut second, mut third] = [1, 2, 3].map(|number| Walker::new(&world, number, 1));
-    first.step(&mut world, u64::MAX);
-    second.step(&mut world, u64::MAX);
-    assert!(world.isolate.waiting_bytes() > 0);
+    let mut db = database(APP);
+    let [mut first, mut second, mut third] = [1, 2, 3].map(|number| Walker::new(&db, number, 1));
+    first.step(&mut db, u64::MAX);
+    second.step(&mut db, u64::MAX);
+    assert!(db.isolate.waiting_bytes() > 0);
     drop((first, second));
-    third.step(&mut world, u64::MAX);
-    assert_eq!(world.isolate.waiting_bytes(), 0);
+    third.step(&mut db, u64::MAX);
+    assert_eq!(db.isolate.waiting_bytes(), 0);
 }
 
 #[test]
@@ -107,14 +107,14 @@ fn a_waiting_action_keeps_only_what_it_has_changed() {
         "for (let i = 0; i < rows.length; i += 100) rows[i].id++;
          await new Promise((resolve) => setTimeout(resolve, 1));",
     );
-    let mut world = world(&source);
-    let [mut first, mut second] = [1, 2].map(|number| Walker::new(&world, number, 1));
-    first.step(&mut world, u64::MAX);
-    second.step(&mut world, u64::MAX);
-    let bytes = world.isolate.waiting_bytes();
+    let mut db = database(&source);
+    let [mut first, mut second] = [1, 2].map(|number| Walker::new(&db, number, 1));
+    first.step(&mut db, u64::MAX);
+    second.step(&mut db, u64::MAX);
+    let bytes = db.isolate.waiting_bytes();
     assert!((1..200_000).contains(&bytes), "{bytes}");
-    world.isolate.free_waiting(1);
-    assert_eq!(world.isolate.waiting_bytes(), 0);
+    db.isolate.free_waiting(1);
+    assert_eq!(db.isolate.waiting_bytes(), 0);
 }
 
 #[test]
@@ -125,20 +125,20 @@ fn garbage_does_not_keep_a_waiting_action_from_fitting() {
          await new Promise((resolve) => setTimeout(resolve, 1));",
     );
     let [roomy, tight] = [u64::MAX, 500_000].map(|room| {
-        let mut world = world(&source);
-        let mut walkers = [1, 2].map(|number| Walker::new(&world, number, 1));
-        (walkers.iter_mut()).for_each(|walker| walker.step(&mut world, room));
-        world.isolate.waiting_bytes()
+        let mut db = database(&source);
+        let mut walkers = [1, 2].map(|number| Walker::new(&db, number, 1));
+        (walkers.iter_mut()).for_each(|walker| walker.step(&mut db, room));
+        db.isolate.waiting_bytes()
     });
     assert!(roomy > 1_000_000 && tight > 0, "{roomy} {tight}");
 }
 
 #[test]
 fn an_action_without_its_events_goes_on_but_is_never_replayed() {
-    let (mut world, mut other) = (world(APP), world(APP));
-    let [mut forgetful, mut expected] = [1, 1].map(|number| Walker::new(&world, number, 3));
+    let (mut db, mut other) = (database(APP), database(APP));
+    let [mut forgetful, mut expected] = [1, 1].map(|number| Walker::new(&db, number, 3));
     for _ in 0..3 {
-        forgetful.step(&mut world, 0);
+        forgetful.step(&mut db, 0);
         forgetful.run.forget_events();
         expected.step(&mut other, 0);
     }
@@ -154,14 +154,14 @@ fn only_an_action_that_cannot_be_replayed_gets_new_gas_for_each_step() {
         "for (let i = 0; i < 500_000; i++);",
     );
     for forgets in [false, true] {
-        let mut world = world(&source);
-        let mut walker = Walker::new(&world, 1, 4);
+        let mut db = database(&source);
+        let mut walker = Walker::new(&db, 1, 4);
         let gas = [(); 4].map(|()| {
-            walker.step(&mut world, 0);
+            walker.step(&mut db, 0);
             if forgets {
                 walker.run.forget_events();
             }
-            world.isolate.gas()
+            db.isolate.gas()
         });
         assert_eq!(gas[3] < 2 * gas[0], forgets, "{gas:?}");
     }
@@ -169,11 +169,11 @@ fn only_an_action_that_cannot_be_replayed_gets_new_gas_for_each_step() {
 
 #[test]
 fn an_action_that_has_run_elsewhere_does_not_resume_its_old_state() {
-    let mut worlds = [(); 3].map(|()| world(APP));
-    let [mut moving, mut expected] = [1, 1].map(|number| Walker::new(&worlds[0], number, 5));
+    let mut dbs = [(); 3].map(|()| database(APP));
+    let [mut moving, mut expected] = [1, 1].map(|number| Walker::new(&dbs[0], number, 5));
     for turn in 0..6 {
-        moving.step(&mut worlds[turn % 2], u64::MAX);
-        expected.step(&mut worlds[2], u64::MAX);
+        moving.step(&mut dbs[turn % 2], u64::MAX);
+        expected.step(&mut dbs[2], u64::MAX);
     }
     assert!(moving.ended);
     assert_eq!(moving.output, expected.output);
@@ -189,7 +189,7 @@ proptest! {
         untracked: bool,
     ) {
         UNTRACKED.set(untracked);
-        let mut shared = world(APP);
+        let mut shared = database(APP);
         let mut walkers = [0, 1, 2, 3].map(|number| Walker::new(&shared, number, 6));
         for turn in turns.into_iter().chain((0..28).map(|turn| turn % 4)) {
             if !walkers[turn].ended {
@@ -198,7 +198,7 @@ proptest! {
             }
         }
         for (number, walker) in (0..).zip(walkers) {
-            let mut own = world(APP);
+            let mut own = database(APP);
             let mut alone = Walker::new(&own, number, 6);
             while !alone.ended {
                 alone.step(&mut own, 0);

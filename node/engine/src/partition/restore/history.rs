@@ -6,11 +6,11 @@ use std::ops::Bound;
 use flower_api::Revision;
 use serde::{Deserialize, Serialize};
 
-use super::{Past, Record, remember};
+use super::{PastRestore, Record, remember};
 use crate::{
     CallError, Direction, Space, View, ViewError,
     data::partition::Partition,
-    partition::{Change, catalog, command::Step},
+    partition::{Change, catalog, command::Execution},
 };
 
 /// The bounds of the group's keys that hold a [`History`].
@@ -20,7 +20,7 @@ const END: &[u8] = b"#z\x01";
 /// The restores that must not run again under a partition's name, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    ran: Vec<Past>,
+    ran: Vec<PastRestore>,
     cancelled: Vec<String>,
 }
 
@@ -99,7 +99,7 @@ impl History {
     }
 }
 
-impl Step<'_> {
+impl Execution<'_> {
     /// Keeps the restores of a partition that is being deleted.
     pub fn keep_history(&mut self, partition: &Partition) -> Result<(), ViewError> {
         let record = Record::of(self.view, partition)?;

@@ -24,7 +24,7 @@ use crate::{
     deploy::{self, layout, walk},
     partition::{
         canary, catalog,
-        command::Step,
+        command::Execution,
         quota,
         records::{BATCH_BYTES, BATCH_KEYS, bundle_feature_level, row_feature_level},
     },
@@ -257,7 +257,7 @@ fn slot_key(partition: &Partition, slot: u64, flat: &[u8]) -> Vec<u8> {
     partition.prefixed(Space::Meta, &key)
 }
 
-impl Step<'_> {
+impl Execution<'_> {
     pub(super) fn put_spare(&mut self, partition: &Partition, spare: &mut Spare, batch: &Batch) {
         for (flat, value) in &batch.records {
             spare.bytes += (flat.len() + value.len()) as u64;

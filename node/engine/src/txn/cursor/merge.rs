@@ -11,7 +11,7 @@ use std::{
 use flower_api::limits::KEY_BYTES;
 use serde_json::Value;
 
-use super::{Cursor, Scan, Wanted, refs};
+use super::{Cursor, RangeRequest, Scan, refs};
 use crate::{
     Deployment, Direction,
     data::{
@@ -90,7 +90,7 @@ impl Transaction {
     pub(super) fn merge(
         &mut self,
         deployment: &Deployment,
-        wanted: &Wanted,
+        wanted: &RangeRequest,
         ranges: &[Value],
     ) -> Result<Merge> {
         let wrong =

@@ -86,7 +86,7 @@ const INDEXES: [(&str, &[&str]); 4] = [
 ];
 
 #[derive(Debug, Clone)]
-struct Ask {
+struct RangeSpec {
     index: usize,
     equal: Vec<Value>,
     ops: Vec<(&'static str, Value)>,
@@ -104,7 +104,7 @@ fn value_for(field: &'static str) -> BoxedStrategy<Value> {
     }
 }
 
-fn ask() -> impl Strategy<Value = Ask> {
+fn spec() -> impl Strategy<Value = RangeSpec> {
     let ops = prop_oneof![
         Just(vec![]),
         Just(vec!["gt"]),
@@ -129,7 +129,7 @@ fn ask() -> impl Strategy<Value = Ask> {
                 .map_or_else(|| Just(Value::Null).boxed(), |f| value_for(f));
             let bounds: Vec<_> = ops.iter().map(|op| (Just(*op), bound.clone())).collect();
             let on_id = (equal == fields.len()).then_some(pick);
-            (given, bounds).prop_map(move |(equal, ops)| Ask {
+            (given, bounds).prop_map(move |(equal, ops)| RangeSpec {
                 index,
                 equal,
                 ops,
@@ -155,7 +155,7 @@ fn compare(a: &Value, b: &Value) -> Ordering {
 
 type Rows = BTreeMap<String, Value>;
 
-impl Ask {
+impl RangeSpec {
     /// The id bound that `on_id` selects.
     fn id(&self, rows: &Rows) -> String {
         let pick = self.on_id.unwrap_or(0);
@@ -296,16 +296,16 @@ impl Twins {
         }
     }
 
-    fn check(&mut self, ask: &Ask) {
-        let range = ask.json(&self.rows);
-        let wanted = Wanted {
+    fn check(&mut self, spec: &RangeSpec) {
+        let range = spec.json(&self.rows);
+        let wanted = RangeRequest {
             table: "rows",
-            index: INDEXES[ask.index].0,
+            index: INDEXES[spec.index].0,
             range: &range,
-            descending: ask.descending,
-            limit: ask.limit,
+            descending: spec.descending,
+            limit: spec.limit,
         };
-        let expected = ask.naive(&self.rows);
+        let expected = spec.naive(&self.rows);
         let tx = &mut self.tx;
         assert_eq!(
             ids(&collect(tx, &wanted, 3)),
@@ -326,7 +326,7 @@ impl Twins {
             sum as f64,
             "sum of {wanted:?}"
         );
-        if ask.limit.is_none() {
+        if spec.limit.is_none() {
             assert_eq!(ids(&paged(tx, &wanted)), expected, "pages of {wanted:?}");
         }
     }
@@ -342,7 +342,7 @@ fn ids(rows: &[Value]) -> Vec<String> {
         .collect()
 }
 
-fn collect(tx: &mut Transaction, wanted: &Wanted, chunk: u64) -> Vec<Value> {
+fn collect(tx: &mut Transaction, wanted: &RangeRequest, chunk: u64) -> Vec<Value> {
     let cursor = tx.open(wanted).unwrap();
     let mut rows = Vec::new();
     loop {
@@ -355,7 +355,7 @@ fn collect(tx: &mut Transaction, wanted: &Wanted, chunk: u64) -> Vec<Value> {
     }
 }
 
-fn paged(tx: &mut Transaction, wanted: &Wanted) -> Vec<Value> {
+fn paged(tx: &mut Transaction, wanted: &RangeRequest) -> Vec<Value> {
     let (mut rows, mut after) = (Vec::new(), String::new());
     loop {
         let text = tx.page(wanted, &after, 2).unwrap();
@@ -378,14 +378,14 @@ proptest! {
     #[test]
     fn ranges_and_indexes_agree_with_the_model(
         ops in prop::collection::vec(op(), 1..60),
-        asks in prop::collection::vec(ask(), 12),
+        asks in prop::collection::vec(spec(), 12),
     ) {
         let mut twins = Twins::new();
         for op in ops {
             twins.run(op);
         }
-        for ask in &asks {
-            twins.check(ask);
+        for spec in &asks {
+            twins.check(spec);
         }
         // After the commit there is exactly one entry per row and index, and results are unchanged.
         twins.run(Op::Commit);
@@ -393,30 +393,30 @@ proptest! {
             *space == Space::Index && key.starts_with(&record::table_prefix("rows"))
         });
         prop_assert_eq!(entries.count(), twins.rows.len() * 3);
-        for ask in &asks {
-            twins.check(ask);
+        for spec in &asks {
+            twins.check(spec);
         }
     }
 
     /// An arbitrary cursor from a client is either rejected or within the range.
     #[test]
-    fn foreign_cursors_never_leave_the_range(cursor in "[A-Za-z0-9_-]{0,40}", ask in ask()) {
+    fn foreign_cursors_never_leave_the_range(cursor in "[A-Za-z0-9_-]{0,40}", spec in spec()) {
         let mut twins = Twins::new();
         for n in 0..6 {
             twins.run(Op::Insert(json!({"a": "a", "b": n, "c": n})));
         }
-        let range = ask.json(&twins.rows);
-        let wanted = Wanted {
+        let range = spec.json(&twins.rows);
+        let wanted = RangeRequest {
             table: "rows",
-            index: INDEXES[ask.index].0,
+            index: INDEXES[spec.index].0,
             range: &range,
-            descending: ask.descending,
+            descending: spec.descending,
             limit: None,
         };
         match twins.tx.page(&wanted, &cursor, 10) {
             Ok(page) => {
                 let page: Value = serde_json::from_str(&page).unwrap();
-                let allowed = Ask { limit: None, ..ask }.naive(&twins.rows);
+                let allowed = RangeSpec { limit: None, ..spec }.naive(&twins.rows);
                 for id in ids(page["rows"].as_array().unwrap()) {
                     prop_assert!(allowed.contains(&id));
                 }
@@ -433,7 +433,7 @@ fn a_cursor_of_one_range_is_refused_by_another() {
         let a = if n < 3 { "a" } else { "b" };
         twins.run(Op::Insert(json!({"a": a, "b": n, "c": null})));
     }
-    let wanted = |range| Wanted {
+    let wanted = |range| RangeRequest {
         table: "rows",
         index: "one",
         range,

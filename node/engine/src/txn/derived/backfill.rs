@@ -1,4 +1,4 @@
-//! Backfills derived values in batches (`page` in identifiers).
+//! Backfills derived values in batches.
 //!
 //! A batch replays the change log that mutations wrote since the last batch, takes the next roots,
 //! and evaluates cells by ascending height until its budget is spent. It logs the cells that are
@@ -14,14 +14,14 @@ use flower_api::{
     plain,
 };
 
-use super::{evaluate::Step, suspension::NestedProgress};
+use super::{evaluate::HostAction, suspension::NestedProgress};
 use crate::{
     data::{
         cell::{Cell, CellId, target},
         key::Space,
         record::{self, Row},
     },
-    deploy::{self, Build, Deployment, PageTask, walk},
+    deploy::{self, Backfill, BatchTask, Deployment, walk},
     limits::{Cost, Limits},
     problem,
     txn::{
@@ -60,7 +60,7 @@ pub struct Roots(pub(crate) Vec<CellId>);
 /// The state of the batch being evaluated.
 #[derive(Debug)]
 pub(crate) struct Building {
-    build: Build,
+    backfill: Backfill,
     running: Arc<Deployment>,
     /// The number of roots that the batch may take, and has taken.
     rows: u64,
@@ -84,11 +84,11 @@ pub(crate) struct Building {
 
 impl Building {
     /// `limits` are those of a call, so that a batch blocks mutations no longer than a call does.
-    pub fn new(task: &PageTask, limits: &Limits) -> Self {
+    pub fn new(task: &BatchTask, limits: &Limits) -> Self {
         let rows = task.rows.clamp(1, PAGE_ROWS);
         let part = |limit: u64| (limit / 4).saturating_mul(rows) / PAGE_ROWS;
         Self {
-            build: task.build.clone(),
+            backfill: task.build.clone(),
             running: Arc::clone(&task.running),
             rows,
             fed: 0,
@@ -128,17 +128,17 @@ impl Building {
 
 impl Transaction {
     /// Returns the batch's patch, the updated backfill, and whether the change log is empty.
-    pub(crate) fn finish_page(mut self) -> Option<deploy::Evaluated> {
+    pub(crate) fn finish_page(mut self) -> Option<deploy::EvaluatedBatch> {
         let building = self.building.take()?;
         let (_, patch) = self.finish();
-        Some((patch, building.build, building.followed))
+        Some((patch, building.backfill, building.followed))
     }
 
     /// Whether this is a backfill batch, and the active deployment maintains this value's cells.
     pub(super) fn is_shared(&self, name: &str) -> bool {
         self.building
             .as_ref()
-            .is_some_and(|b| b.build.kept.contains(name))
+            .is_some_and(|b| b.backfill.kept.contains(name))
     }
 
     pub(super) fn note_key(&self, kind: u8, rest: &[u8]) -> Vec<u8> {
@@ -149,10 +149,10 @@ impl Transaction {
     }
 
     /// Selects the next cell for the batch to evaluate.
-    pub(crate) fn next_built(&mut self) -> Result<Step> {
+    pub(crate) fn next_built(&mut self) -> Result<HostAction> {
         if self.graph.evaluating() {
             // Called from inside a derived function; the batch continues when that returns.
-            return Ok(Step::Done);
+            return Ok(HostAction::Done);
         }
         if let Some(step) = self.unfinished()? {
             return Ok(step);
@@ -193,7 +193,7 @@ impl Transaction {
             }
             self.failing()?;
             if self.is_spent() || !self.feed()? {
-                return Ok(Step::Done);
+                return Ok(HostAction::Done);
             }
         }
     }
@@ -308,12 +308,12 @@ impl Transaction {
     }
 
     /// Removes up to `most` log entries of one kind and returns them without the key prefix.
-    pub(super) fn take_logged(&mut self, kind: u8, most: usize) -> Result<walk::Stretch> {
+    pub(super) fn take_logged(&mut self, kind: u8, most: usize) -> Result<walk::ScanChunk> {
         let prefix = self.note_key(kind, &[]);
         let every = |_: &[u8]| true;
         let view = Arc::clone(&self.view);
         let most = (most, usize::MAX);
-        let mut found = walk::stretch(&*view, Space::Readers, &prefix, &[], most, &every)?;
+        let mut found = walk::scan_chunk(&*view, Space::Readers, &prefix, &[], most, &every)?;
         for (key, _) in &mut found.found {
             self.patch.delete(Space::Readers, key.clone());
             *key = key.slice(prefix.len()..);
@@ -401,17 +401,17 @@ impl Transaction {
             return Ok(false);
         };
         let most = building.rows.saturating_sub(building.fed).min(FEED);
-        let Some(step) = building.build.steps.front().cloned() else {
+        let Some(step) = building.backfill.steps.front().cloned() else {
             return Ok(false);
         };
         if most == 0 {
             return Ok(false);
         }
-        let (after, running) = (building.build.after(), Arc::clone(&building.running));
+        let (after, running) = (building.backfill.after(), Arc::clone(&building.running));
         let view = Arc::clone(&self.view);
         let found = match &step {
-            deploy::Step::Indexes { .. } => return Ok(false),
-            deploy::Step::Each { table } => {
+            deploy::BackfillStep::Indexes { .. } => return Ok(false),
+            deploy::BackfillStep::Each { table } => {
                 let found = walk::rows(&*view, table, &after, most as usize)?;
                 for (key, _) in &found.found {
                     let id = record::id_of_row_key(key).ok_or_else(|| damaged(table, "?"))?;
@@ -419,7 +419,7 @@ impl Transaction {
                 }
                 found
             }
-            deploy::Step::Always { name } => {
+            deploy::BackfillStep::Always { name } => {
                 let (space, found) = walk::cells(&*view, &running, name, &after, most as usize)?;
                 for (key, value) in &found.found {
                     let root = Cell::decode(value).is_some_and(|cell| cell.root);
@@ -433,13 +433,13 @@ impl Transaction {
             }
         };
         if let Some(building) = &mut self.building {
-            building.fed += building.build.walked(&found);
+            building.fed += building.backfill.walked(&found);
         }
         Ok(true)
     }
 
     /// Logs the dirty cells for the next batch.
-    fn yield_batch(&mut self) -> Result<Step> {
+    fn yield_batch(&mut self) -> Result<HostAction> {
         let dirty: Vec<CellId> = self.graph.dirty.iter().map(|(_, id)| id.clone()).collect();
         // An import resends its roots with each step. If they were logged as well, a step with
         // fewer roots would be no shorter.
@@ -470,7 +470,7 @@ impl Transaction {
             self.patch.put(Space::Readers, key, Bytes::new());
         }
         self.graph.deferred.clear();
-        Ok(Step::Done)
+        Ok(HostAction::Done)
     }
 
     /// Records that a stored cell was evaluated.

@@ -15,7 +15,7 @@ use crate::{
         view::PatchBuilder,
     },
     deploy::{
-        self, Build,
+        self, Backfill,
         fill::{FillError, Filler},
     },
     limits::setting,
@@ -27,18 +27,18 @@ use crate::{
 pub(crate) struct BackfillWrites {
     patch: PatchBuilder,
     bytes: u64,
-    build: Option<Option<Arc<Build>>>,
+    backfill: Option<Option<Arc<Backfill>>>,
     /// Rows that the new deployment cannot accept, by table and id, with the reason.
-    misfits: BTreeMap<Vec<u8>, String>,
+    row_errors: BTreeMap<Vec<u8>, String>,
 }
 
 impl BackfillWrites {
     /// Returns the writes. Only the final state of a row can fail the backfill.
     pub fn into_patch(mut self) -> PatchBuilder {
-        let misfit = self.misfits.pop_first();
-        if let (Some((_, why)), Some(Some(build))) = (misfit, &self.build) {
+        let row_error = self.row_errors.pop_first();
+        if let (Some((_, why)), Some(Some(backfill))) = (row_error, &self.backfill) {
             let key = meta::BUILD.to_vec();
-            self.patch.put(Space::Meta, key, ended(build, why));
+            self.patch.put(Space::Meta, key, ended(backfill, why));
         }
         self.patch
     }
@@ -53,24 +53,24 @@ impl BackfillWrites {
 }
 
 /// Encodes the backfill's record with a failure reason.
-fn ended(build: &Build, why: String) -> Bytes {
-    let failed = Build {
+fn ended(backfill: &Backfill, why: String) -> Bytes {
+    let failed = Backfill {
         failed: Some(why),
-        ..build.clone()
+        ..backfill.clone()
     };
     failed.encode()
 }
 
 impl Transaction {
     /// The current backfill, unless it has failed.
-    fn pending(&mut self) -> Result<Option<Arc<Build>>> {
-        if let Some(known) = &self.backfill_writes.build {
+    fn pending(&mut self) -> Result<Option<Arc<Backfill>>> {
+        if let Some(known) = &self.backfill_writes.backfill {
             return Ok(known.clone());
         }
         self.reads.record(Space::Meta, meta::BUILD);
-        let found = deploy::pending(&*self.view)?.filter(|build| build.failed.is_none());
+        let found = deploy::pending(&*self.view)?.filter(|backfill| backfill.failed.is_none());
         let found = found.map(Arc::new);
-        self.backfill_writes.build = Some(found.clone());
+        self.backfill_writes.backfill = Some(found.clone());
         Ok(found)
     }
 
@@ -86,29 +86,34 @@ impl Transaction {
         if self.building.is_some() {
             return Ok(());
         }
-        let Some(build) = self.pending()? else {
+        let Some(backfill) = self.pending()? else {
             return Ok(());
         };
-        let fitting = build.fitting.iter().find(|fitting| fitting.table == table);
-        let mut misfit = fitting.zip(new).and_then(|(all, new)| all.misfit(id, new));
+        let fitting = backfill
+            .fitting
+            .iter()
+            .find(|fitting| fitting.table == table);
+        let mut row_error = fitting
+            .zip(new)
+            .and_then(|(all, new)| all.row_error(id, new));
         let (patch, reads) = (&mut self.backfill_writes.patch, Some(&mut self.reads));
         let mut filler = Filler::new(&*self.view, patch, reads, self.stamp.revision);
-        for index in build.indexes.iter().filter(|index| index.table == table) {
+        for index in backfill.indexes.iter().filter(|index| index.table == table) {
             match filler.row(index.stored(), id, old, new) {
                 Ok(()) => {}
-                Err(FillError::Misfit(why)) => misfit = Some(why),
+                Err(FillError::Misfit(why)) => row_error = Some(why),
                 Err(FillError::Storage(error)) => return Err(error.into()),
             }
         }
         self.backfill_writes.bytes += filler.bytes as u64;
         let key = [table.as_bytes(), b"\0", id.as_bytes()].concat();
-        match misfit {
-            Some(why) => self.backfill_writes.misfits.insert(key.clone(), why),
-            None => self.backfill_writes.misfits.remove(&key),
+        match row_error {
+            Some(why) => self.backfill_writes.row_errors.insert(key.clone(), why),
+            None => self.backfill_writes.row_errors.remove(&key),
         };
-        if build.logging && !record::same(old, new) {
+        if backfill.logging && !record::same(old, new) {
             let before = old.map(|row| serde_json::to_vec(row).unwrap_or_default());
-            self.note(&build, ROW, &key, before.unwrap_or_default().into())?;
+            self.note(&backfill, ROW, &key, before.unwrap_or_default().into())?;
         }
         if self.backfill_writes.bytes > self.limits.patch_bytes {
             let (setting, most) = (setting::BYTES_WRITTEN, self.limits.patch_bytes);
@@ -116,7 +121,7 @@ impl Transaction {
                 "a mutation during the backfill needed more than {most} bytes of additional writes \
              for the new deployment ({setting})"
             );
-            return self.fail_build(&build, why);
+            return self.fail_build(&backfill, why);
         }
         Ok(())
     }
@@ -127,7 +132,9 @@ impl Transaction {
             return Ok(());
         }
         match self.pending()? {
-            Some(build) if build.logging => self.note(&build, ALWAYS, id.as_bytes(), Bytes::new()),
+            Some(backfill) if backfill.logging => {
+                self.note(&backfill, ALWAYS, id.as_bytes(), Bytes::new())
+            }
             _ => Ok(()),
         }
     }
@@ -138,16 +145,16 @@ impl Transaction {
             return Ok(());
         }
         match self.pending()? {
-            Some(build) if build.logging && build.kept.contains(id.name()) => {
-                self.note(&build, SHARED, id.as_bytes(), Bytes::new())
+            Some(backfill) if backfill.logging && backfill.kept.contains(id.name()) => {
+                self.note(&backfill, SHARED, id.as_bytes(), Bytes::new())
             }
             _ => Ok(()),
         }
     }
 
     /// Adds an entry to the backfill's change log, unless it is already there.
-    fn note(&mut self, build: &Build, kind: u8, what: &[u8], value: Bytes) -> Result<()> {
-        let key = [&build.generation.log()[..], &[kind], what].concat();
+    fn note(&mut self, backfill: &Backfill, kind: u8, what: &[u8], value: Bytes) -> Result<()> {
+        let key = [&backfill.generation.log()[..], &[kind], what].concat();
         let known = self
             .backfill_writes
             .patch
@@ -163,11 +170,11 @@ impl Transaction {
         Ok(())
     }
 
-    fn fail_build(&mut self, build: &Build, why: String) -> Result<()> {
+    fn fail_build(&mut self, backfill: &Backfill, why: String) -> Result<()> {
         let key = meta::BUILD.to_vec();
         self.backfill_writes
-            .put(Space::Meta, key, Some(ended(build, why)));
-        self.backfill_writes.build = Some(None);
+            .put(Space::Meta, key, Some(ended(backfill, why)));
+        self.backfill_writes.backfill = Some(None);
         Ok(())
     }
 }

@@ -16,7 +16,7 @@ use flower_api::{
 use super::{frame::Frame, graph::Waiting};
 use crate::{
     data::{
-        cell::{Cell, CellId, Failed, Outcome, target},
+        cell::{Cell, CellId, CellOutcome, Failed, target},
         record,
         types::{self, Errors},
     },
@@ -30,7 +30,7 @@ const NESTED: usize = 8;
 
 /// The host's next action.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum HostAction {
     /// Return this JSON value to the script.
     Value(String),
     /// Throw this JSON error.
@@ -46,7 +46,7 @@ pub(crate) enum Step {
 
 /// The result of a derived function.
 #[derive(Debug)]
-pub(crate) enum Ended<'a> {
+pub(crate) enum FunctionResult<'a> {
     /// The return value, as JSON.
     Value(&'a str),
     Undefined,
@@ -60,7 +60,7 @@ pub(crate) enum Ended<'a> {
 
 impl Transaction {
     /// Reads the cell of derived value `name` for a key given as JSON.
-    pub(crate) fn cell(&mut self, name: &str, key: &str) -> Result<Step> {
+    pub(crate) fn cell(&mut self, name: &str, key: &str) -> Result<HostAction> {
         if self.graph.frames.is_empty() {
             // The read comes from a handler.
             self.graph.goal = None;
@@ -71,7 +71,7 @@ impl Transaction {
         }
     }
 
-    fn find_cell(&mut self, name: &str, key: &str) -> Result<Step> {
+    fn find_cell(&mut self, name: &str, key: &str) -> Result<HostAction> {
         let deployment = Arc::clone(&self.deployment);
         let declared = Self::derived(&deployment, name)?;
         let id = CellId::new(name, declared, key).map_err(DbError::Wrong)?;
@@ -93,7 +93,7 @@ impl Transaction {
             let outcome = self.record(&id).map(|cell| cell.outcome.clone());
             return match outcome {
                 Some(outcome) => self.deliver(&id, declared, &outcome),
-                None => Ok(Step::Done),
+                None => Ok(HostAction::Done),
             };
         }
         let stored = match self.graph.frames.last() {
@@ -109,9 +109,9 @@ impl Transaction {
 
     /// The step that takes priority, if any: unwinding, or the cell that aborted evaluations wait
     /// for.
-    pub(super) fn unfinished(&mut self) -> Result<Option<Step>> {
+    pub(super) fn unfinished(&mut self) -> Result<Option<HostAction>> {
         if self.graph.unwinding {
-            return Ok(Some(Step::Unwind));
+            return Ok(Some(HostAction::Unwind));
         }
         match self.graph.waiting.last() {
             Some(waiting) if self.graph.frames.is_empty() => {
@@ -122,7 +122,12 @@ impl Transaction {
         }
     }
 
-    fn deliver(&mut self, id: &CellId, declared: &Derived, outcome: &Outcome) -> Result<Step> {
+    fn deliver(
+        &mut self,
+        id: &CellId,
+        declared: &Derived,
+        outcome: &CellOutcome,
+    ) -> Result<HostAction> {
         // Only stored readers use this, and their dependencies are stored too.
         let present = self.record(id).is_some_and(|cell| !cell.hollow);
         match self.graph.frames.last_mut() {
@@ -133,11 +138,11 @@ impl Transaction {
             None => {}
         }
         if !outcome.failed {
-            return Ok(Step::Value(outcome.json.clone()));
+            return Ok(HostAction::Value(outcome.json.clone()));
         }
         // Serializing these types cannot fail.
         let error = serde_json::to_string(&outcome.thrown(id, declared)).unwrap_or_default();
-        Ok(Step::Throw(error))
+        Ok(HostAction::Throw(error))
     }
 
     /// The cells whose evaluation is in progress, outermost first.
@@ -197,14 +202,14 @@ impl Transaction {
     }
 
     /// Starts an evaluation, or unwinds the stack first if it is too deep.
-    pub(super) fn begin(&mut self, cell: CellId, stored: bool) -> Result<Step> {
+    pub(super) fn begin(&mut self, cell: CellId, stored: bool) -> Result<HostAction> {
         if self.is_cut() {
-            return Ok(Step::Unwind);
+            return Ok(HostAction::Unwind);
         }
         let nested = self.graph.frames.len();
         if nested >= NESTED || (nested > 0 && self.graph.low) {
             self.give_up(cell, stored);
-            return Ok(Step::Unwind);
+            return Ok(HostAction::Unwind);
         }
         let depth = self.chain().count() + 1;
         if depth > limits::HEIGHT {
@@ -225,7 +230,7 @@ impl Transaction {
                 problem::budget(&self.limits, what, self.limits.cells, setting::CELLS).into(),
             );
         }
-        Ok(Step::Evaluate(name, key))
+        Ok(HostAction::Evaluate(name, key))
     }
 
     fn give_up(&mut self, cell: CellId, stored: bool) {
@@ -235,7 +240,7 @@ impl Transaction {
     }
 
     /// Records the running function's result. Returns whether its caller must be unwound too.
-    pub(crate) fn leave(&mut self, ended: Ended) -> Result<bool> {
+    pub(crate) fn leave(&mut self, ended: FunctionResult) -> Result<bool> {
         let Some(frame) = self.graph.frames.pop() else {
             return Err(DbError::Wrong("no derived value is being evaluated".into()));
         };
@@ -261,34 +266,34 @@ impl Transaction {
     }
 
     /// Validates a function's result and converts it to an outcome.
-    fn outcome_of(&self, name: &str, declared: &Derived, ended: Ended) -> Outcome {
+    fn outcome_of(&self, name: &str, declared: &Derived, ended: FunctionResult) -> CellOutcome {
         let unfit = |why: String| {
-            Outcome::error(format!(
+            CellOutcome::error(format!(
                 "{name}: the result does not match the declared type: {why}"
             ))
         };
         let (json, most) = match ended {
-            Ended::Value(json) => (json, self.limits.record_bytes),
-            Ended::Undefined if matches!(declared.value, FieldType::Optional { .. }) => {
-                return Outcome::value("null");
+            FunctionResult::Value(json) => (json, self.limits.record_bytes),
+            FunctionResult::Undefined if matches!(declared.value, FieldType::Optional { .. }) => {
+                return CellOutcome::value("null");
             }
-            Ended::Undefined if declared.value.default_value().is_some() => {
+            FunctionResult::Undefined if declared.value.default_value().is_some() => {
                 ("null", self.limits.record_bytes)
             }
-            Ended::Undefined => {
+            FunctionResult::Undefined => {
                 let why = format!("must be {}, not undefined", types::name(&declared.value));
                 return unfit(why);
             }
-            Ended::Thrown(json) => return self.thrown_outcome(json),
-            Ended::Gas => {
+            FunctionResult::Thrown(json) => return self.thrown_outcome(json),
+            FunctionResult::Gas => {
                 let (share, setting) = (self.limits.cell_gas(), setting::GAS);
-                return Outcome::error(format!(
+                return CellOutcome::error(format!(
                     "the function ran out of gas (limit {share}, a tenth of {setting})"
                 ));
             }
-            Ended::Stack => {
+            FunctionResult::Stack => {
                 let most = self.limits.stack_bytes;
-                return Outcome::error(format!(
+                return CellOutcome::error(format!(
                     "stack overflow (fixed limit of {most} bytes); reduce the depth of recursion"
                 ));
             }
@@ -296,7 +301,7 @@ impl Transaction {
         let bytes = json.len() as u64;
         if bytes > most {
             let setting = setting::RECORD;
-            return Outcome::error(format!(
+            return CellOutcome::error(format!(
                 "{name}: its value has {bytes} bytes; the limit is {most} ({setting})"
             ));
         }
@@ -308,13 +313,13 @@ impl Transaction {
         let converted = types::normalize(&declared.value, &mut value);
         types::check(&declared.value, &value, "", &mut errors);
         match (errors.0.is_empty(), converted) {
-            (true, false) => Outcome::value(json),
-            (true, true) => Outcome::value(&value.to_string()),
+            (true, false) => CellOutcome::value(json),
+            (true, true) => CellOutcome::value(&value.to_string()),
             (false, _) => unfit(errors.text()),
         }
     }
 
-    fn thrown_outcome(&self, json: &str) -> Outcome {
+    fn thrown_outcome(&self, json: &str) -> CellOutcome {
         let (bytes, most) = (json.len() as u64, self.limits.record_bytes);
         let thrown: Failed =
             serde_json::from_str(&record::whole(json)).unwrap_or_else(|e| Failed {
@@ -324,15 +329,20 @@ impl Transaction {
             });
         if thrown.data.is_some() && bytes > most {
             let setting = setting::RECORD;
-            return Outcome::error(format!(
+            return CellOutcome::error(format!(
                 "the function threw a fault of {bytes} bytes; the limit is {most} ({setting})"
             ));
         }
-        Outcome::failed(thrown)
+        CellOutcome::failed(thrown)
     }
 
     /// Stores a cell's new outcome and dependencies, and invalidates its readers.
-    fn settle_cell(&mut self, frame: Frame, declared: &Derived, outcome: Outcome) -> Result<()> {
+    fn settle_cell(
+        &mut self,
+        frame: Frame,
+        declared: &Derived,
+        outcome: CellOutcome,
+    ) -> Result<()> {
         let (id, empty) = (frame.cell.clone(), frame.empty);
         let deps = frame.targets();
         self.load(&id)?;

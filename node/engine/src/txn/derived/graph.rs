@@ -10,7 +10,7 @@ use super::frame::Frame;
 use crate::{
     data::{
         cell::{
-            Cell, CellId, Outcome, same_body,
+            Cell, CellId, CellOutcome, same_body,
             target::{self, IndexName},
         },
         key::Space,
@@ -70,7 +70,7 @@ pub(crate) struct Graph {
     /// an earlier backfill batch.
     pub(super) deferred: BTreeMap<CellId, Option<CallError>>,
     /// Outcomes of cells that are not stored, until the next write.
-    pub(super) memo: BTreeMap<CellId, Outcome>,
+    pub(super) memo: BTreeMap<CellId, CellOutcome>,
     /// Cells with no dirty transitive dependency.
     pub(super) clean: BTreeSet<CellId>,
     /// `always` roots that may be hollow: a handler read them, or their evaluation found nothing.

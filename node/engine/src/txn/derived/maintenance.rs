@@ -4,7 +4,7 @@
 
 use flower_api::wire::code;
 
-use super::evaluate::Step;
+use super::evaluate::HostAction;
 use crate::{
     data::cell::CellId,
     error::CallError,
@@ -14,13 +14,13 @@ use crate::{
 impl Transaction {
     /// Selects the next dirty cell, or collects garbage if there is none. `last` means that the
     /// handler has returned, so `onError: "reject"` is enforced.
-    pub(crate) fn next_dirty(&mut self, last: bool) -> Result<Step> {
+    pub(crate) fn next_dirty(&mut self, last: bool) -> Result<HostAction> {
         debug_assert!(
             !last || !self.graph.evaluating(),
             "the handler returned while a derived value was still being evaluated"
         );
         if !self.writable || self.graph.evaluating() {
-            return Ok(Step::Done);
+            return Ok(HostAction::Done);
         }
         if let Some(step) = self.unfinished()? {
             return Ok(step);
@@ -41,7 +41,7 @@ impl Transaction {
         if last {
             self.rejected()?;
         }
-        Ok(Step::Done)
+        Ok(HostAction::Done)
     }
 
     pub(super) fn lowest_dirty(&self) -> Option<CellId> {
@@ -52,7 +52,7 @@ impl Transaction {
 
     /// On a cycle, defers the cell being maintained until all others are up to date. Other errors
     /// pass through.
-    pub(super) fn defer(&mut self, error: DbError) -> Result<Step> {
+    pub(super) fn defer(&mut self, error: DbError) -> Result<HostAction> {
         match error {
             DbError::Stop(error) if is_cycle(&error) => {
                 let Some(goal) = self.graph.goal.take() else {
@@ -61,7 +61,7 @@ impl Transaction {
                 self.graph.deferred.insert(goal, Some(*error));
                 self.graph.waiting.clear();
                 self.graph.unwinding = true;
-                Ok(Step::Unwind)
+                Ok(HostAction::Unwind)
             }
             // The function may catch the error and continue, so keep the goal.
             error => Err(error),

@@ -8,7 +8,7 @@ use flower_api::manifest::Derived;
 
 use crate::{
     data::{
-        cell::{CellId, Outcome, keys::entry_key},
+        cell::{CellId, CellOutcome, keys::entry_key},
         codec,
         key::Space,
         record,
@@ -35,12 +35,17 @@ pub(crate) fn row_of_entry(declared: &Derived, suffix: &[u8]) -> Option<String> 
 
 impl Transaction {
     /// Turns an outcome into an error if its value cannot be indexed.
-    pub(crate) fn indexable(&self, id: &CellId, declared: &Derived, outcome: Outcome) -> Outcome {
+    pub(crate) fn indexable(
+        &self,
+        id: &CellId,
+        declared: &Derived,
+        outcome: CellOutcome,
+    ) -> CellOutcome {
         let of = self.deployment.generation_of(id.name());
         match &declared.index {
             Some(index) if !outcome.failed => match entry_key(of, id, index, &outcome) {
                 Ok(_) => outcome,
-                Err(why) => Outcome::error(why),
+                Err(why) => CellOutcome::error(why),
             },
             _ => outcome,
         }
@@ -50,14 +55,14 @@ impl Transaction {
     pub(crate) fn index_value(
         &mut self,
         id: &CellId,
-        old: Option<&Outcome>,
-        new: Option<&Outcome>,
+        old: Option<&CellOutcome>,
+        new: Option<&CellOutcome>,
     ) -> Result<()> {
         let deployment = Arc::clone(&self.deployment);
         let Some(index) = &Self::derived(&deployment, id.name())?.index else {
             return Ok(());
         };
-        let key = |outcome: Option<&Outcome>| {
+        let key = |outcome: Option<&CellOutcome>| {
             let value = outcome.filter(|outcome| !outcome.failed)?;
             entry_key(deployment.generation_of(id.name()), id, index, value).ok()
         };

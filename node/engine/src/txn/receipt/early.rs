@@ -32,12 +32,12 @@ pub(super) fn is_enabled(view: &dyn View) -> Result<bool, ViewError> {
     Ok(level >= Some(FeatureLevel::TENANTS.0.into()))
 }
 
-/// Rejects a key that [`super::judge`] found to be new, if its mutation's receipts expire earlier.
+/// Rejects a key that [`super::check`] found to be new, if its mutation's receipts expire earlier.
 /// `declared_ms` is the retention that the mutation declares now; it may have declared one before.
 ///
 /// # Errors
 /// If the state cannot be read.
-pub fn judge_retention(
+pub fn check_retention(
     view: &dyn View,
     (partition, mutation): (&str, &str),
     key: &IdempotencyKey,

@@ -41,10 +41,10 @@ fn write(view: &mut MemoryView, key: &IdempotencyKey, args: &str, now: u64, ende
 
 fn kept_checked(view: &MemoryView, key: &IdempotencyKey, args: &str, now: u64) -> String {
     let print = Fingerprint::of("add", args).unwrap();
-    match judge(view, &scope(), key, print, now, RETENTION).unwrap() {
-        Judged::New => "new".into(),
-        Judged::Replay(_) => "replay".into(),
-        Judged::Refuse(problem) => format!("{} {}", problem.status, problem.code),
+    match check(view, &scope(), key, print, now, RETENTION).unwrap() {
+        ReceiptCheck::New => "new".into(),
+        ReceiptCheck::Replay(_) => "replay".into(),
+        ReceiptCheck::Refuse(problem) => format!("{} {}", problem.status, problem.code),
     }
 }
 
@@ -122,12 +122,12 @@ fn old_uuids_are_refused_by_retention_and_by_the_watermark() {
     assert_eq!((after.trimmed, after.next_due_ms), (1, None));
     view.apply(&after.patch.seal());
     let print = Fingerprint::of("add", "{}").unwrap();
-    let raised = judge(&view, &scope(), &old, print, 7_000, 1_000_000).unwrap();
-    assert!(matches!(raised, Judged::Refuse(p) if p.code == "key-expired"));
+    let raised = check(&view, &scope(), &old, print, 7_000, 1_000_000).unwrap();
+    assert!(matches!(raised, ReceiptCheck::Refuse(p) if p.code == "key-expired"));
     // A leader whose clock is far behind rejects it too.
     assert_eq!(kept_checked(&view, &old, "{}", 10), "410 key-expired");
-    let younger = judge(&view, &scope(), &timed(5_901, 2), print, 7_000, 1_000_000).unwrap();
-    assert_eq!(younger, Judged::New);
+    let younger = check(&view, &scope(), &timed(5_901, 2), print, 7_000, 1_000_000).unwrap();
+    assert_eq!(younger, ReceiptCheck::New);
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn a_short_retention_expires_only_its_own_mutation() {
     );
     assert_eq!(trim(&mut view, start + short + 5), 1);
     let expired = |view: &MemoryView, name, now, declared| {
-        let refusal = judge_retention(view, (&scope().partition, name), &keys[1], now, declared);
+        let refusal = check_retention(view, (&scope().partition, name), &keys[1], now, declared);
         refusal
             .unwrap()
             .is_some_and(|problem| problem.code == code::KEY_EXPIRED)

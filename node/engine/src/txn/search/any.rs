@@ -16,7 +16,7 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use flower_api::plain;
 use serde::{Deserialize, Serialize};
 
-use super::{KEYS_PER_ROW, PAGE_READS, Posting, Query, RACE_ENTRIES, Request, TAIL_BYTES};
+use super::{KEYS_PER_ROW, PAGE_READS, Posting, Query, RACE_ENTRIES, SearchRequest, TAIL_BYTES};
 use crate::{
     data::record::Row,
     txn::{
@@ -42,7 +42,7 @@ struct Term {
 
 /// The place of a row in the results.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-enum Place {
+enum ResultPosition {
     /// A score and an id.
     Ranked(Reverse<u64>, String),
     /// A word, and the key of its entry.
@@ -54,7 +54,7 @@ enum Place {
 struct Position {
     terms: Vec<Term>,
     /// The last row that was examined.
-    last: Option<Place>,
+    last: Option<ResultPosition>,
 }
 
 impl Position {
@@ -75,7 +75,7 @@ impl Position {
             let valid = fingerprint == !query.fingerprint()
                 && position.terms.len() == words
                 && terms.all(|(word, term)| term.end.is_empty() || belongs(word, &term.end))
-                && !matches!(&position.last, Some(Place::Unranked(word, key)) if !belongs(*word, key));
+                && !matches!(&position.last, Some(ResultPosition::Unranked(word, key)) if !belongs(*word, key));
             valid.then_some(position)
         };
         match text.is_empty() {
@@ -96,14 +96,14 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    fn ends_before(&self, place: &Place) -> bool {
+    fn ends_before(&self, place: &ResultPosition) -> bool {
         match &self.until {
             Some(until) => until.last.as_ref() < Some(place),
             None => self.rows.len() as u64 >= self.size || self.spare_reads == 0,
         }
     }
 
-    fn add(&mut self, place: Place, row: Option<String>) {
+    fn add(&mut self, place: ResultPosition, row: Option<String>) {
         self.spare_reads = self.spare_reads.saturating_sub(row.is_none().into());
         self.rows.extend(row);
         self.at.last = Some(place);
@@ -142,7 +142,7 @@ impl Transaction {
     pub(super) fn fill_page_of_any(
         &mut self,
         query: &Query,
-        request: &Request,
+        request: &SearchRequest,
         rows: &mut Vec<String>,
     ) -> Result<Option<String>> {
         let from = Position::decode(request.cursor, query)?;
@@ -226,10 +226,10 @@ impl Transaction {
         let mut ranked = Vec::from_iter(scores.iter().map(|(id, score)| (Reverse(*score), *id)));
         ranked.sort_unstable();
         let passed = ranked.partition_point(|(score, id)| {
-            Some(&Place::Ranked(*score, (*id).to_owned())) <= page.at.last.as_ref()
+            Some(&ResultPosition::Ranked(*score, (*id).to_owned())) <= page.at.last.as_ref()
         });
         for (score, id) in ranked.drain(passed..) {
-            let place = Place::Ranked(score, id.to_owned());
+            let place = ResultPosition::Ranked(score, id.to_owned());
             if page.ends_before(&place) {
                 return Ok(true);
             }
@@ -248,8 +248,8 @@ impl Transaction {
     ) -> Result<bool> {
         for word in 0..query.words.len() {
             let mut start = match &page.at.last {
-                Some(Place::Unranked(later, _)) if *later > word => continue,
-                Some(Place::Unranked(same, key)) if *same == word => key.clone(),
+                Some(ResultPosition::Unranked(later, _)) if *later > word => continue,
+                Some(ResultPosition::Unranked(same, key)) if *same == word => key.clone(),
                 _ => page.at.terms[word].end.clone(),
             };
             while !start.is_empty() {
@@ -258,7 +258,7 @@ impl Transaction {
                 let last = postings.get(CHUNK as usize - 1);
                 start = last.map(|last| last.key.clone()).unwrap_or_default();
                 for posting in postings.iter().filter(|one| !scores.contains_key(one.id())) {
-                    let place = Place::Unranked(word, posting.key.clone());
+                    let place = ResultPosition::Unranked(word, posting.key.clone());
                     if page.ends_before(&place) {
                         return Ok(true);
                     }

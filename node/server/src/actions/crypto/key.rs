@@ -196,13 +196,13 @@ impl Key {
 }
 
 /// The arguments that describe a new key.
-pub(super) struct Wanted<'a> {
+pub(super) struct KeyParams<'a> {
     algorithm: &'a Algorithm,
     /// It lacks its kind, its curve and its data.
     key: Key,
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> KeyParams<'a> {
     pub fn new(algorithm: &'a Algorithm, extractable: bool, usages: &[String]) -> Result<Self> {
         let usages = usages.iter().map(|name| Usage::named(name));
         let mut usages = usages.collect::<Result<Vec<_>>>()?;

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::{
-    Floor, Lost, Stores, Work,
-    steps::{Available, Step},
+    CopyTask, Floor, LostObject, Stores,
+    steps::{Available, CopyStep},
 };
 use crate::{
     backup::{
@@ -95,7 +95,7 @@ impl Leader {
         while env.clock.mono() < until {
             let (began_ms, source) = (self.now_ms(), Source::of(&self.state.lock().catalog));
             self.advance_copy(&mut mirror, &source).await?;
-            self.report_copy(Work::Log, None);
+            self.report_copy(CopyTask::Log, None);
             {
                 let progress = &mut *self.copier.progress.lock();
                 if progress.has_all_of(&source.head) {
@@ -116,9 +116,9 @@ impl Leader {
             snapshots: &snapshots,
         };
         while let Some(mut step) = available.next(mirror.head.end()) {
-            if let (Step::Extend(to), Some(end)) = (step.clone(), mirror.head.end()) {
+            if let (CopyStep::Extend(to), Some(end)) = (step.clone(), mirror.head.end()) {
                 match self.copy_segments(mirror, end.index, to.index).await {
-                    Err(error) if error.is::<Lost>() => match available.skip(&to) {
+                    Err(error) if error.is::<LostObject>() => match available.skip(&to) {
                         Some(skip) => {
                             warn!(%error, "the copy in the second store has a gap");
                             step = skip;
@@ -142,7 +142,7 @@ impl Leader {
         &self,
         mirror: &mut Mirror,
         source: &Source,
-        step: Option<Step>,
+        step: Option<CopyStep>,
     ) -> Result<()> {
         let mut runs = mirror.head.runs.clone();
         if let Some(step) = step {
@@ -198,7 +198,9 @@ impl Leader {
             }
             let Some((Pair(_, last), _)) = segments.last().copied() else {
                 let (entry, log) = (after + 1, mirror.first.path(LOG));
-                bail!(Lost(format!("log entry {entry} is missing from {log}")));
+                bail!(LostObject(format!(
+                    "log entry {entry} is missing from {log}"
+                )));
             };
             let copy = |(range, size): (Pair, u64)| async move {
                 let _permit = budget

@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use flower_api::GroupId;
 
 use super::{
-    Floor, Lost, MARKER, PROBE, PRUNED, Stores, Work, copy_document,
+    CopyTask, Floor, LostObject, MARKER, PROBE, PRUNED, Stores, copy_document,
     log::{Mirror, Source},
 };
 use crate::{
@@ -67,7 +67,7 @@ impl Leader {
                 (history.compared, history.compare_at) =
                     (Some(version), env.clock.mono() + RECHECK);
             }
-            self.report_copy(Work::Snapshots, history.kept_error.clone());
+            self.report_copy(CopyTask::Snapshots, history.kept_error.clone());
             env.tick(self.archive.settings.interval).await;
             if env.clock.mono() >= until {
                 return Ok(());
@@ -97,7 +97,7 @@ impl Leader {
                 };
                 if is_outdated {
                     match copy_document(from, to, &name).await {
-                        Err(error) if error.is::<Lost>() => {}
+                        Err(error) if error.is::<LostObject>() => {}
                         result => result?,
                     }
                 }
@@ -142,7 +142,7 @@ impl Leader {
             };
             match copy.await {
                 Ok(()) => copied.extend([id]),
-                Err(error) if error.is::<Lost>() => {
+                Err(error) if error.is::<LostObject>() => {
                     warn!(%error, "a snapshot is not copied to the second store");
                     history.damaged.insert(id);
                     if is_current && manifests.last() == Some(&manifest) {
@@ -216,7 +216,7 @@ impl Leader {
         set_pending(missing.len());
         while let Some(entry) = missing.pop() {
             match self.copy_entry(&from, &to, entry).await {
-                Err(error) if error.is::<Lost>() => {
+                Err(error) if error.is::<LostObject>() => {
                     if from.ids().await?.contains(&entry.id) {
                         let name = entry.name();
                         failure = Some(format!("cannot copy the kept snapshot '{name}': {error}"));

@@ -7,14 +7,14 @@ use crate::backup::format::{Point, Run};
 
 /// A change to the copy's runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum CopyStep {
     /// The last run is extended to this point, once the log up to it has been copied.
     Extend(Point),
     /// A new run starts at this point.
     Start(Point),
 }
 
-impl Step {
+impl CopyStep {
     pub fn apply(self, runs: &mut Vec<Run>) {
         match (self, runs.last_mut()) {
             (Self::Extend(end), Some(run)) => run.end = end,
@@ -39,7 +39,7 @@ impl Available<'_> {
     }
 
     /// The step after `end`. It stops at each snapshot, so that a long catch-up records progress.
-    pub fn next(&self, end: Option<&Point>) -> Option<Step> {
+    pub fn next(&self, end: Option<&Point>) -> Option<CopyStep> {
         let mut later = self.snapshots.iter();
         let next = later.find(|point| {
             Some(point.index) > end.map(|end| end.index) && self.run_with(point.index).is_some()
@@ -48,21 +48,21 @@ impl Available<'_> {
             let to = next.filter(|point| point.index < run.end.index);
             let to = to.unwrap_or(&run.end);
             if Some(to) != end {
-                return Some(Step::Extend(to.clone()));
+                return Some(CopyStep::Extend(to.clone()));
             }
         }
-        next.cloned().map(Step::Start)
+        next.cloned().map(CopyStep::Start)
     }
 
     /// The step in place of an extension to `to` whose log is lost; `None` until there is a
     /// snapshot to go on from.
-    pub fn skip(&self, to: &Point) -> Option<Step> {
+    pub fn skip(&self, to: &Point) -> Option<CopyStep> {
         let mut later = self
             .snapshots
             .iter()
             .filter(|point| point.index >= to.index);
         let next = later.find(|point| self.run_with(point.index).is_some());
-        next.cloned().map(Step::Start)
+        next.cloned().map(CopyStep::Start)
     }
 }
 
@@ -98,11 +98,11 @@ mod tests {
         fn change(&mut self, rng: &mut StdRng, index: u64) {
             match rng.random_range(0..30) {
                 0 => *self = Self::default(),
-                1 => Step::Start(point(index)).apply(&mut self.runs),
+                1 => CopyStep::Start(point(index)).apply(&mut self.runs),
                 _ if !self.runs.is_empty() => self.log.extend([index]),
                 _ => {}
             }
-            Step::Extend(point(index)).apply(&mut self.runs);
+            CopyStep::Extend(point(index)).apply(&mut self.runs);
             match rng.random_range(0..12) {
                 0 => self.log.retain(|entry| *entry != index),
                 1..=3 => self.snapshots.push(point(index)),
@@ -122,7 +122,7 @@ mod tests {
                 snapshots: &first.snapshots,
             };
             while let Some(mut step) = available.next(self.runs.last().map(|run| &run.end)) {
-                if let Step::Extend(to) = step.clone() {
+                if let CopyStep::Extend(to) = step.clone() {
                     let needed = self.runs.last().unwrap().end.index + 1..=to.index;
                     if needed.clone().all(|entry| first.log.contains(&entry)) {
                         self.log.extend(needed);

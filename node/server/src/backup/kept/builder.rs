@@ -15,7 +15,7 @@ use flower_engine::partition::{
     Partition,
     catalog::{self, List, State, Tenancy},
 };
-use flower_store::{ImageReader, Readable, StateView};
+use flower_store::{Readable, SnapshotReader, StateView};
 use tokio::sync::OwnedMutexGuard;
 
 use super::{
@@ -33,7 +33,7 @@ use crate::{
         restore::download,
         store::{Folder, SHORT_RETRY, retrying},
     },
-    env::LaneId,
+    env::ThreadId,
 };
 
 /// Partitions that are read at a time.
@@ -119,7 +119,7 @@ impl Leader {
                 let held = add_partitions(&view, &mut placement)?;
                 anyhow::Ok((registered, held, placement))
             };
-            let (registered, held, surveyed) = env.run_on(LaneId::Backup, survey).await??;
+            let (registered, held, surveyed) = env.run_on(ThreadId::Backup, survey).await??;
             placement = surveyed;
             if number == 0 {
                 count = registered;
@@ -128,7 +128,7 @@ impl Leader {
             let uploaded = self
                 .upload_group(&scratch.view, held, &own, id.0, job)
                 .await;
-            env.run_on(LaneId::Backup, move || drop(scratch)).await?;
+            env.run_on(ThreadId::Backup, move || drop(scratch)).await?;
             groups.push(uploaded?);
         }
         Ok((groups, placement.check()?))
@@ -149,7 +149,7 @@ impl Leader {
                 _incoming: downloaded.1,
             })
         };
-        env.run_on(LaneId::Backup, open).await?
+        env.run_on(ThreadId::Backup, open).await?
     }
 
     async fn upload_group(
@@ -183,14 +183,14 @@ impl Leader {
             files: 0,
             file_lists: 0,
         };
-        let (reader, parts) = (ImageReader::new(view.clone()), folder.child(PARTS));
+        let (reader, parts) = (SnapshotReader::new(view.clone()), folder.child(PARTS));
         self.upload_parts(reader, &parts, &mut record.snapshot, job)
             .await?;
         let (lists, mut lister) = (folder.child(FILES), Lister::new(partitions));
         loop {
             let view = view.clone();
             let read = move || lister.next_list(&*view).map(|list| (list, lister));
-            let (Some(list), rest) = self.archive.env.run_on(LaneId::Backup, read).await?? else {
+            let (Some(list), rest) = self.archive.env.run_on(ThreadId::Backup, read).await?? else {
                 return Ok(record);
             };
             let name = file_list_name(record.file_lists);

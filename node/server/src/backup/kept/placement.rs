@@ -14,19 +14,19 @@ use flower_engine::partition::{
 const MAX_WARNINGS: usize = 20;
 
 #[derive(Default)]
-pub(super) struct Placement(BTreeMap<Partition, Found>);
+pub(super) struct Placement(BTreeMap<Partition, Copies>);
 
 #[derive(Default)]
-struct Found {
+struct Copies {
     /// The most recent record's epoch, and its standing within that.
-    newest: (u64, Standing),
+    newest: (u64, Presence),
     /// The groups that would serve it.
     copies: u8,
     is_swapping: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum Standing {
+enum Presence {
     #[default]
     Absent,
     Held,
@@ -38,9 +38,9 @@ impl Placement {
     pub fn add(&mut self, partition: Partition, Tenancy { epoch, state, .. }: &Tenancy) {
         let found = self.0.entry(partition).or_default();
         let standing = match state {
-            State::Elsewhere | State::Incoming(_) => Standing::Absent,
-            State::Deleted => Standing::Deleted,
-            _ => Standing::Held,
+            State::Elsewhere | State::Incoming(_) => Presence::Absent,
+            State::Deleted => Presence::Deleted,
+            _ => Presence::Held,
         };
         found.newest = found.newest.max((*epoch, standing));
         found.is_swapping |= *state == State::Swapping;
@@ -54,7 +54,7 @@ impl Placement {
         for (partition, found) in &self.0 {
             let standing = found.newest.1;
             ensure!(
-                found.copies <= 1 && standing != Standing::Absent,
+                found.copies <= 1 && standing != Presence::Absent,
                 "partition '{partition}' would be restored in {}, because it moved at that time \
                  and the groups' clocks differ; choose another time",
                 if found.copies > 1 {
@@ -63,7 +63,7 @@ impl Placement {
                     "no group"
                 }
             );
-            let is_paused = found.is_swapping || (standing == Standing::Held && found.copies == 0);
+            let is_paused = found.is_swapping || (standing == Presence::Held && found.copies == 0);
             if is_paused && warnings.len() < MAX_WARNINGS {
                 warnings.push(format!(
                     "partition '{partition}' was being moved or restored, so it cannot be rolled \

@@ -26,7 +26,7 @@ const RESPONSE_BYTES: usize = 256 * PAGE;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Question {
+pub(crate) struct InspectionRequest {
     cluster: ClusterId,
     group: GroupId,
     source: ClusterId,
@@ -39,12 +39,12 @@ pub(crate) struct Inspection {
     records: Vec<Option<Record>>,
 }
 
-impl Question {
+impl InspectionRequest {
     pub(super) fn is_for(&self, call: &Follow) -> bool {
         (&self.cluster, self.group) == (&call.cluster, call.group) && self.partitions.len() <= PAGE
     }
 
-    pub(super) fn answer(&self, replica: &mut Replica) -> Option<Inspection> {
+    pub(super) fn respond(&self, replica: &mut Replica) -> Option<Inspection> {
         let position = replica.position();
         let is_same = replica.source == self.source;
         let records = self.partitions.iter().map(|name| replica.record(name).ok());
@@ -90,7 +90,7 @@ impl Peers {
         let all = call.followers.iter().zip((0..).map(GroupId));
         let others = all.filter(|(_, group)| *group != call.group);
         let requests = others.map(|(address, group)| async move {
-            let question = Question {
+            let question = InspectionRequest {
                 cluster: call.cluster.clone(),
                 group,
                 source: source.clone(),
@@ -111,7 +111,7 @@ impl Peers {
         })
     }
 
-    async fn ask(&self, address: &str, question: &Question) -> Result<Inspection, String> {
+    async fn ask(&self, address: &str, question: &InspectionRequest) -> Result<Inspection, String> {
         let mut request = Request::post(format!("http://{address}{PATH}"));
         if let Some(token) = self.tokens.admin_token(self.token.load(Relaxed) % 64) {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));

@@ -27,7 +27,7 @@ use crate::{
         store::Folder,
     },
     consensus::Consensus,
-    env::{LaneId, Mono},
+    env::{Mono, ThreadId},
 };
 
 /// Segments that are downloaded at once, and their total size.
@@ -99,7 +99,7 @@ impl Reader {
         if self.root.is_none() {
             let store = call.store.clone();
             let open = move || Folder::open(&store);
-            let opened = self.standby.env.run_on(LaneId::Archive, open).await?;
+            let opened = self.standby.env.run_on(ThreadId::Archive, open).await?;
             self.root = Some(opened.map_err(unreadable)?);
         }
         self.root.clone().context("the store is not open")

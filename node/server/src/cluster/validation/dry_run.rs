@@ -9,7 +9,7 @@ use flower_api::{
 use flower_engine::{
     CallError, Deadline, DeployError, Deployment, Overlay, Patch, PatchBuilder, Space, Stamp, View,
     ViewError,
-    deploy::{self, DuplicateSearch, PageEnd, PageError},
+    deploy::{self, BatchEnd, BatchError, DuplicateSearch},
     key::meta,
     partition::{Partition, catch_up},
     view::Layers,
@@ -28,7 +28,7 @@ const ROWS: u64 = 250;
 const WORKER_WAIT: Duration = Duration::from_secs(60);
 
 /// The error is the reason why the partition would reject the bundle.
-pub(super) type Verdict<T> = std::result::Result<T, String>;
+pub(super) type Validation<T> = std::result::Result<T, String>;
 
 /// A backfill in progress. Cheap to clone.
 #[derive(Clone)]
@@ -43,10 +43,10 @@ pub(super) struct DryRun {
     revision: Revision,
 }
 
-enum Step {
+enum DryRunStep {
     Continue(DryRun),
     TooLarge(Box<Problem>),
-    Done(Verdict<()>),
+    Done(Validation<()>),
 }
 
 /// A revision that no index or cell is named after yet.
@@ -61,7 +61,7 @@ impl DryRun {
         stamp: Stamp,
         isolates: &mut Isolates,
         deadline: &Deadline,
-    ) -> std::result::Result<Step, ViewError> {
+    ) -> std::result::Result<DryRunStep, ViewError> {
         let patches = [&self.plan].into_iter().chain(self.output.patches());
         let view: Arc<dyn View> =
             Arc::new(Overlay::new(self.base.clone(), patches.cloned().collect()));
@@ -79,19 +79,19 @@ impl DryRun {
                 )))
             }
         };
-        let page = match deploy::page(&view, rows, None, stamp.revision, &mut evaluate) {
+        let page = match deploy::run_batch(&view, rows, None, stamp.revision, &mut evaluate) {
             Ok(Some(page)) if !stopped => page,
-            Ok(_) => return Ok(Step::Done(Ok(()))),
-            Err(PageError::Budget(problem)) => return Ok(Step::TooLarge(problem)),
-            Err(PageError::Storage(error)) => return Err(error),
+            Ok(_) => return Ok(DryRunStep::Done(Ok(()))),
+            Err(BatchError::Budget(problem)) => return Ok(DryRunStep::TooLarge(problem)),
+            Err(BatchError::Storage(error)) => return Err(error),
         };
         Ok(match page.end {
-            PageEnd::Active => Step::Done(Ok(())),
-            PageEnd::Failed(why) => Step::Done(Err(why)),
-            PageEnd::Going => {
+            BatchEnd::Active => DryRunStep::Done(Ok(())),
+            BatchEnd::Failed(why) => DryRunStep::Done(Err(why)),
+            BatchEnd::Going => {
                 self.add(page.patch);
                 self.revision = stamp.revision;
-                Step::Continue(self)
+                DryRunStep::Continue(self)
             }
         })
     }
@@ -100,8 +100,8 @@ impl DryRun {
         self.output_bytes += patch.size();
         if self.output_bytes > KEPT_BYTES {
             let mut position = PatchBuilder::new();
-            if let Some(Some(build)) = patch.get(Space::Meta, meta::BUILD) {
-                position.put(Space::Meta, meta::BUILD, build.clone());
+            if let Some(Some(backfill)) = patch.get(Space::Meta, meta::BUILD) {
+                position.put(Space::Meta, meta::BUILD, backfill.clone());
             }
             patch = position.seal();
             (self.output, self.output_bytes, self.is_partial) = (Layers::default(), 0, true);
@@ -117,7 +117,7 @@ impl Validator {
         base: Arc<dyn View>,
         target: &Arc<Deployment>,
         revision: Revision,
-    ) -> Result<Verdict<Option<DryRun>>> {
+    ) -> Result<Validation<Option<DryRun>>> {
         let (view, target) = (base.clone(), target.clone());
         let plan = move |_: &mut Isolates, _: &Deadline| {
             let manifest = target.manifest.clone();
@@ -144,7 +144,7 @@ impl Validator {
         partition: &Partition,
         target: &Arc<Deployment>,
         is_wanted: impl Fn() -> bool,
-    ) -> Result<Verdict<()>> {
+    ) -> Result<Validation<()>> {
         let group = self.group.consensus.view();
         let (view, revision) = (partition.view(group.clone()), next_revision(&group));
         // A rollout skips the same partitions, or lets them run their migrations first.
@@ -172,15 +172,15 @@ impl Validator {
             };
             let deadline = self.group.now() + WORKER_WAIT;
             let step = match self.group.workers.build(deadline, step).await {
-                Err(problem) if problem.code == code::BUDGET => Step::TooLarge(problem),
+                Err(problem) if problem.code == code::BUDGET => DryRunStep::TooLarge(problem),
                 step => self.group.stored(step?)?,
             };
             match step {
-                Step::Continue(next) => (run, rows) = (next, ROWS.min(2 * rows)),
-                Step::TooLarge(problem) if rows == 1 => return Ok(Err(problem.detail)),
-                Step::TooLarge(_) => rows = rows.div_ceil(8),
-                Step::Done(Ok(())) if run.is_partial => break,
-                Step::Done(verdict) => return Ok(verdict),
+                DryRunStep::Continue(next) => (run, rows) = (next, ROWS.min(2 * rows)),
+                DryRunStep::TooLarge(problem) if rows == 1 => return Ok(Err(problem.detail)),
+                DryRunStep::TooLarge(_) => rows = rows.div_ceil(8),
+                DryRunStep::Done(Ok(())) if run.is_partial => break,
+                DryRunStep::Done(verdict) => return Ok(verdict),
             }
         }
         self.search_duplicates(run, is_wanted).await
@@ -190,11 +190,11 @@ impl Validator {
         &self,
         run: DryRun,
         is_wanted: impl Fn() -> bool,
-    ) -> Result<Verdict<()>> {
+    ) -> Result<Validation<()>> {
         let view: Arc<dyn View> = Arc::new(Overlay::new(run.base, vec![run.plan]));
         drop(run.output);
-        let build = self.group.stored(deploy::pending(&*view))?;
-        let mut next = build.as_ref().map(DuplicateSearch::new);
+        let backfill = self.group.stored(deploy::pending(&*view))?;
+        let mut next = backfill.as_ref().map(DuplicateSearch::new);
         while let Some(mut search) = next.filter(|search| !search.is_done() && is_wanted()) {
             let (view, deadline) = (view.clone(), self.group.now() + WORKER_WAIT);
             let step = move |_: &mut Isolates, _: &Deadline| (search.step(&*view), search);

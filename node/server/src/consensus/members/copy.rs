@@ -24,7 +24,7 @@ use crate::{
         recovery::revive::sole_member_entry,
         types::{WireMembership, decode, encode},
     },
-    env::{Env, Fatal, LaneId},
+    env::{Env, Fatal, ThreadId},
 };
 
 /// Time for the response to a fork to leave before the node exits.
@@ -166,7 +166,7 @@ async fn on_disk<T: Send + 'static>(
     env: &Env,
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Fatal> {
-    let done = env.run_on(LaneId::State, work).await;
+    let done = env.run_on(ThreadId::State, work).await;
     done.unwrap_or_else(|gone| Err(gone.into()))
         .map_err(|error| Fatal::new(error.to_string()))
 }

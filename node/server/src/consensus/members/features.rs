@@ -59,7 +59,7 @@ impl Links {
         level: FeatureLevel,
     ) -> Result<(), String> {
         let probe = self
-            .greet_with(PROBE, member, address, Purpose::Control)
+            .handshake_with(PROBE, member, address, Purpose::Control)
             .await;
         let why = match probe {
             Some(Err(HandshakeError::Refused(Refusal::Protocol { acceptor, .. }))) => {

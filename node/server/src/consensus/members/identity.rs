@@ -13,7 +13,7 @@ use arc_swap::ArcSwapOption;
 use flower_api::{
     ClusterId, GroupId, MemberId, capacity::Compaction, features::FeatureLevel, report::Recovery,
 };
-use flower_store::sabotage::{Break, is_broken};
+use flower_store::sabotage::{CoreBug, has_bug};
 use tokio::sync::Mutex;
 
 use crate::{
@@ -52,7 +52,7 @@ struct Incarnation {
 }
 
 /// This node's identity.
-pub struct Me {
+pub struct LocalMember {
     /// The member id, which belongs to the data directory.
     pub member: MemberId,
     /// The member's group.
@@ -67,7 +67,7 @@ pub struct Me {
     adopting: Mutex<()>,
 }
 
-impl Me {
+impl LocalMember {
     /// Creates an identity from stored or newly generated values.
     pub fn new(
         member: MemberId,
@@ -204,8 +204,8 @@ impl Me {
     /// Decides whether to accept an authenticated peer. Has no side effects: the caller adopts the
     /// peer's cluster if needed.
     pub(crate) fn admission(&self, hello: &Hello) -> Admission {
-        let let_in = is_broken(Break::WrongMemberAccepted)
-            || hello.purpose == Purpose::Control && is_broken(Break::WipedNodeVotes);
+        let let_in = has_bug(CoreBug::WrongMemberAccepted)
+            || hello.purpose == Purpose::Control && has_bug(CoreBug::WipedNodeVotes);
         let mine = self.cluster().filter(|_| hello.group == self.group);
         if mine.is_some_and(|mine| mine == hello.cluster) && hello.recovery != self.recovery() {
             return other_recovery(self.recovery(), hello.recovery);
@@ -249,8 +249,8 @@ mod tests {
     use super::*;
     use crate::consensus::transport::wire::Purpose;
 
-    fn me(cluster: Option<&str>) -> Arc<Me> {
-        Me::new(
+    fn me(cluster: Option<&str>) -> Arc<LocalMember> {
+        LocalMember::new(
             MemberId(2),
             GroupId(0),
             cluster.map(|c| ClusterId(c.into())),

@@ -10,7 +10,7 @@ use flower_api::{
     report::ConfigVersion,
     wire::Problem,
 };
-use flower_store::sabotage::{Break, is_broken};
+use flower_store::sabotage::{CoreBug, has_bug};
 use openraft::{
     EntryPayload, Precondition, RaftMetrics, ServerState,
     async_runtime::watch::WatchReceiver,
@@ -23,7 +23,7 @@ use crate::consensus::{
     types::{Peer, Types, raw},
 };
 
-use super::plan::{REACHABLE, Seen, Step, plan, stale, unsafe_now};
+use super::plan::{GroupView, MemberChange, REACHABLE, plan, stale, unsafe_now};
 
 /// How long a promotion or leadership transfer waits for the member to catch up.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(3);
@@ -91,7 +91,7 @@ impl Consensus {
     /// # Errors
     /// `not-leader`, `stale-configuration`, `unsafe`, `no-quorum`.
     pub async fn add_learner(&self, call: &AddLearner) -> Result<Done, Problem> {
-        let step = Step::Add(call.member, call.address.clone());
+        let step = MemberChange::Add(call.member, call.address.clone());
         self.change(call.fence.configuration, step).await
     }
 
@@ -112,7 +112,7 @@ impl Consensus {
         if is_learner {
             self.caught_up(call.member).await?;
         }
-        self.change(call.fence.configuration, Step::Promote(call.member))
+        self.change(call.fence.configuration, MemberChange::Promote(call.member))
             .await
     }
 
@@ -121,7 +121,7 @@ impl Consensus {
     /// # Errors
     /// As [`Consensus::add_learner`].
     pub async fn remove(&self, call: &OfMember) -> Result<Done, Problem> {
-        self.change(call.fence.configuration, Step::Remove(call.member))
+        self.change(call.fence.configuration, MemberChange::Remove(call.member))
             .await
     }
 
@@ -136,8 +136,8 @@ impl Consensus {
         if call
             .fence
             .configuration
-            .is_some_and(|fence| fence != current)
-            && !is_broken(Break::StaleAdminCall)
+            .is_some_and(|precondition| precondition != current)
+            && !has_bug(CoreBug::StaleAdminCall)
         {
             return Err(stale(current, call.fence.configuration));
         }
@@ -270,19 +270,23 @@ impl Consensus {
         Err(Problem::new(409, code::NOT_LEADER, "Not the leader", detail).retryable())
     }
 
-    async fn change(&self, fence: Option<ConfigVersion>, step: Step) -> Result<Done, Problem> {
+    async fn change(
+        &self,
+        precondition: Option<ConfigVersion>,
+        step: MemberChange,
+    ) -> Result<Done, Problem> {
         let _alone = self.0.changing.lock().await;
         let metrics = self.leading()?;
         let stored = &metrics.membership_config;
         let followers = self.followers(&metrics);
-        let seen = Seen {
+        let seen = GroupView {
             me: self.me().member,
             membership: stored.membership(),
             version: version(stored.log_id()),
             committed: configuration(&metrics).is_some_and(|c| c.committed),
             followers: &followers,
         };
-        let Some(next) = plan(&seen, fence, &step)? else {
+        let Some(next) = plan(&seen, precondition, &step)? else {
             return Ok(self.done());
         };
         info!(
@@ -299,7 +303,7 @@ impl Consensus {
             .append_membership(next, EntryPayload::Blank, [only_if]);
         match self.0.env.within(COMMIT_LIMIT, written).await {
             Some(Ok(_)) => Ok(self.done()),
-            Some(Err(RaftError::APIError(error))) => Err(self.refused(error, fence)),
+            Some(Err(RaftError::APIError(error))) => Err(self.refused(error, precondition)),
             Some(Err(RaftError::Fatal(error))) => Err(internal(error.to_string()).unknown()),
             None => Err(Problem::new(
                 503,
@@ -311,10 +315,14 @@ impl Consensus {
         }
     }
 
-    fn refused(&self, error: ClientWriteError<Types>, fence: Option<ConfigVersion>) -> Problem {
+    fn refused(
+        &self,
+        error: ClientWriteError<Types>,
+        precondition: Option<ConfigVersion>,
+    ) -> Problem {
         let current = version(self.metrics().membership_config.log_id());
         match error {
-            ClientWriteError::PreconditionFailed(_) => stale(current, fence),
+            ClientWriteError::PreconditionFailed(_) => stale(current, precondition),
             ClientWriteError::ForwardToLeader(_) => match self.leading() {
                 Err(problem) => problem,
                 Ok(_) => unsafe_now("the leader is waiting for a quorum; try again").retryable(),

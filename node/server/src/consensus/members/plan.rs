@@ -13,7 +13,7 @@ use flower_api::{
     wire::Problem,
 };
 
-use flower_store::sabotage::{Break, is_broken};
+use flower_store::sabotage::{CoreBug, has_bug};
 
 use crate::consensus::types::{Membership, Peer, raw};
 
@@ -22,14 +22,14 @@ pub(crate) const REACHABLE: Duration = Duration::from_secs(2);
 
 /// A change to one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum MemberChange {
     Add(MemberId, String),
     Promote(MemberId),
     Remove(MemberId),
 }
 
 /// The leader's view of the group, against which a step is planned.
-pub(crate) struct Seen<'a> {
+pub(crate) struct GroupView<'a> {
     pub(crate) me: MemberId,
     pub(crate) membership: &'a Membership,
     pub(crate) version: ConfigVersion,
@@ -37,7 +37,7 @@ pub(crate) struct Seen<'a> {
     pub(crate) followers: &'a [FollowerLag],
 }
 
-impl Seen<'_> {
+impl GroupView<'_> {
     fn is_reachable(&self, id: u64) -> bool {
         let recent = |f: &FollowerLag| {
             f.member.0 == id
@@ -54,12 +54,14 @@ impl Seen<'_> {
 
 /// The configuration after a step; `None` if the step changes nothing.
 pub(crate) fn plan(
-    seen: &Seen<'_>,
-    fence: Option<ConfigVersion>,
-    step: &Step,
+    seen: &GroupView<'_>,
+    precondition: Option<ConfigVersion>,
+    step: &MemberChange,
 ) -> Result<Option<Membership>, Problem> {
-    if fence.is_some_and(|fence| fence != seen.version) && !is_broken(Break::StaleAdminCall) {
-        return Err(stale(seen.version, fence));
+    if precondition.is_some_and(|precondition| precondition != seen.version)
+        && !has_bug(CoreBug::StaleAdminCall)
+    {
+        return Err(stale(seen.version, precondition));
     }
     if !seen.committed {
         return Err(
@@ -80,7 +82,7 @@ pub(crate) fn plan(
         .collect();
     let mut voters = seen.voters();
     match step {
-        Step::Add(member, address) => match members.get(&raw(*member)) {
+        MemberChange::Add(member, address) => match members.get(&raw(*member)) {
             Some(known) if known.address == *address => return Ok(None),
             Some(known) => {
                 return Err(unsafe_now(format!(
@@ -94,7 +96,7 @@ pub(crate) fn plan(
                 members.insert(raw(*member), Peer { address });
             }
         },
-        Step::Promote(member) => {
+        MemberChange::Promote(member) => {
             if !members.contains_key(&raw(*member)) {
                 return Err(unknown(*member));
             }
@@ -103,7 +105,7 @@ pub(crate) fn plan(
             }
             check_quorum(seen, &voters, &format!("with {member} as a voter"))?;
         }
-        Step::Remove(member) => {
+        MemberChange::Remove(member) => {
             if *member == seen.me {
                 return Err(unsafe_now(format!(
                     "member {member} is the leader; transfer leadership to another voter \
@@ -124,7 +126,7 @@ pub(crate) fn plan(
 }
 
 /// Fails unless a majority of `voters` is reachable.
-fn check_quorum(seen: &Seen<'_>, voters: &BTreeSet<u64>, what: &str) -> Result<(), Problem> {
+fn check_quorum(seen: &GroupView<'_>, voters: &BTreeSet<u64>, what: &str) -> Result<(), Problem> {
     let reachable = voters.iter().filter(|id| seen.is_reachable(**id)).count();
     let needed = voters.len() / 2 + 1;
     if reachable >= needed {
@@ -147,8 +149,8 @@ fn unknown(member: MemberId) -> Problem {
     ))
 }
 
-pub(crate) fn stale(current: ConfigVersion, fence: Option<ConfigVersion>) -> Problem {
-    let seen = fence.unwrap_or_default();
+pub(crate) fn stale(current: ConfigVersion, precondition: Option<ConfigVersion>) -> Problem {
+    let seen = precondition.unwrap_or_default();
     Problem::new(
         409,
         code::STALE_CONFIGURATION,
@@ -190,22 +192,22 @@ mod tests {
     fn try_plan(
         membership: &Membership,
         reachable: &[u64],
-        fence: Option<ConfigVersion>,
-        step: &Step,
+        precondition: Option<ConfigVersion>,
+        step: &MemberChange,
     ) -> Result<Option<Membership>, Problem> {
         let followers: Vec<_> = membership
             .nodes()
             .filter(|(id, _)| **id != 1)
             .map(|(id, _)| follower(*id, reachable.contains(id).then_some(50)))
             .collect();
-        let seen = Seen {
+        let seen = GroupView {
             me: MemberId(1),
             membership,
             version: V,
             committed: true,
             followers: &followers,
         };
-        plan(&seen, fence, step)
+        plan(&seen, precondition, step)
     }
 
     #[test]
@@ -214,18 +216,24 @@ mod tests {
         let at = |id: u64| format!("host-{id}:7701");
         for (step, expected) in [
             (
-                Step::Add(MemberId(5), at(5)),
+                MemberChange::Add(MemberId(5), at(5)),
                 Some(membership(&[1, 2, 3], &[4, 5])),
             ),
-            (Step::Add(MemberId(4), at(4)), None),
+            (MemberChange::Add(MemberId(4), at(4)), None),
             (
-                Step::Promote(MemberId(4)),
+                MemberChange::Promote(MemberId(4)),
                 Some(membership(&[1, 2, 3, 4], &[])),
             ),
-            (Step::Promote(MemberId(2)), None),
-            (Step::Remove(MemberId(2)), Some(membership(&[1, 3], &[4]))),
-            (Step::Remove(MemberId(4)), Some(membership(&[1, 2, 3], &[]))),
-            (Step::Remove(MemberId(9)), None),
+            (MemberChange::Promote(MemberId(2)), None),
+            (
+                MemberChange::Remove(MemberId(2)),
+                Some(membership(&[1, 3], &[4])),
+            ),
+            (
+                MemberChange::Remove(MemberId(4)),
+                Some(membership(&[1, 2, 3], &[])),
+            ),
+            (MemberChange::Remove(MemberId(9)), None),
         ] {
             let planned = try_plan(&three, &[2, 3, 4], Some(V), &step);
             assert_eq!(planned.unwrap(), expected, "{step:?}");
@@ -236,47 +244,57 @@ mod tests {
     fn unsafe_and_stale_steps_are_refused() {
         let three = membership(&[1, 2, 3], &[4]);
         let old = ConfigVersion { term: 2, index: 6 };
-        for (reachable, fence, step, expected) in [
+        for (reachable, precondition, step, expected) in [
             (
                 &[2, 3, 4][..],
                 old,
-                Step::Remove(MemberId(2)),
+                MemberChange::Remove(MemberId(2)),
                 code::STALE_CONFIGURATION,
             ),
-            (&[2, 3, 4], V, Step::Remove(MemberId(1)), code::UNSAFE),
-            (&[2, 3, 4], V, Step::Promote(MemberId(9)), code::UNSAFE),
             (
                 &[2, 3, 4],
                 V,
-                Step::Add(MemberId(4), "elsewhere:1".into()),
+                MemberChange::Remove(MemberId(1)),
+                code::UNSAFE,
+            ),
+            (
+                &[2, 3, 4],
+                V,
+                MemberChange::Promote(MemberId(9)),
+                code::UNSAFE,
+            ),
+            (
+                &[2, 3, 4],
+                V,
+                MemberChange::Add(MemberId(4), "elsewhere:1".into()),
                 code::UNSAFE,
             ),
             // The quorum would need both 1 and 3, and 3 is down.
-            (&[2], V, Step::Remove(MemberId(2)), code::UNSAFE),
+            (&[2], V, MemberChange::Remove(MemberId(2)), code::UNSAFE),
             // Of four voters three must be reachable.
-            (&[2], V, Step::Promote(MemberId(4)), code::UNSAFE),
+            (&[2], V, MemberChange::Promote(MemberId(4)), code::UNSAFE),
         ] {
-            let refused = try_plan(&three, reachable, Some(fence), &step).unwrap_err();
+            let refused = try_plan(&three, reachable, Some(precondition), &step).unwrap_err();
             assert_eq!(refused.code, expected, "{step:?}: {refused}");
         }
         // The member that is down can be removed, because 1 and 2 form a quorum.
-        assert!(try_plan(&three, &[2], Some(V), &Step::Remove(MemberId(3))).is_ok());
+        assert!(try_plan(&three, &[2], Some(V), &MemberChange::Remove(MemberId(3))).is_ok());
         // The only member cannot be removed.
         let one = membership(&[1], &[]);
-        assert!(try_plan(&one, &[], None, &Step::Remove(MemberId(1))).is_err());
+        assert!(try_plan(&one, &[], None, &MemberChange::Remove(MemberId(1))).is_err());
     }
 
     #[test]
     fn rejects_changes_while_one_is_uncommitted() {
         let three = membership(&[1, 2, 3], &[]);
-        let seen = Seen {
+        let seen = GroupView {
             me: MemberId(1),
             membership: &three,
             version: V,
             committed: false,
             followers: &[],
         };
-        let refused = plan(&seen, Some(V), &Step::Remove(MemberId(2))).unwrap_err();
+        let refused = plan(&seen, Some(V), &MemberChange::Remove(MemberId(2))).unwrap_err();
         assert_eq!(refused.code, code::UNSAFE);
         assert!(refused.retryable);
     }

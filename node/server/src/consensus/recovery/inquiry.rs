@@ -12,7 +12,7 @@ use crate::{
         transport::{
             handshake::{self, HandshakeError, Hello, Refusal},
             links::{CONNECT_LIMIT, Stream},
-            wire::{Request, Response, SMALL_FRAME, read_frame, write_frame},
+            wire::{PeerRequest, PeerResponse, SMALL_FRAME, read_frame, write_frame},
         },
         types::{decode, encode},
     },
@@ -29,8 +29,8 @@ pub(crate) async fn ask(
     hello: Hello,
     tokens: &[Arc<str>],
     mut rng: StdRng,
-    question: &Request,
-) -> Result<Response, String> {
+    question: &PeerRequest,
+) -> Result<PeerResponse, String> {
     // A member that fails the TLS handshake is running, so it must not be reported as gone.
     let tls = env.net.tls();
     let tcp = tls.map_or(&*env.net, |tls| tls.underlying());
@@ -50,8 +50,8 @@ pub(crate) async fn ask(
         Some(Err(HandshakeError::Refused(refusal))) if is_gone(&refusal) => {
             Err(refusal.to_string())
         }
-        Some(Err(error)) => Ok(Response::Failed(error.to_string())),
-        None => Ok(Response::Failed(format!(
+        Some(Err(error)) => Ok(PeerResponse::Failed(error.to_string())),
+        None => Ok(PeerResponse::Failed(format!(
             "it accepted the connection but did not respond within {CONNECT_LIMIT:?}"
         ))),
     }
@@ -79,11 +79,11 @@ async fn exchange(
     hello: Hello,
     tokens: &[Arc<str>],
     rng: &mut StdRng,
-    question: &Request,
-) -> Result<Response, HandshakeError> {
+    question: &PeerRequest,
+) -> Result<PeerResponse, HandshakeError> {
     handshake::dial(stream, hello, tokens, rng).await?;
     write_frame(stream, 0, &encode(question)).await?;
-    let answer = read_frame(stream, SMALL_FRAME).await?;
-    let (_, body) = answer.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
+    let response = read_frame(stream, SMALL_FRAME).await?;
+    let (_, body) = response.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
     Ok(decode(&body)?)
 }

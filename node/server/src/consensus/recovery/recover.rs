@@ -21,10 +21,10 @@ use tokio::sync::oneshot;
 use crate::{
     consensus::{
         Consensus,
-        transport::wire::{Request, Response},
+        transport::wire::{PeerRequest, PeerResponse},
         types::{Types, WireVote},
     },
-    env::{Env, Fatal, LaneId, Mono},
+    env::{Env, Fatal, Mono, ThreadId},
 };
 
 /// Contact with a quorum this recently means that the quorum is not lost. A node must have run at
@@ -143,15 +143,15 @@ impl Consensus {
                 "member {me} is not in its own configuration; its data may be an old copy"
             ));
         }
-        against(me, last, &voters(&metrics), others)
+        unsafe_reason(me, last, &voters(&metrics), others)
     }
 
     async fn ask(&self, member: MemberId, address: String) -> Surveyed {
         let metrics = self.metrics();
         let last = self.0.log.reader().bounds().last;
         let question = question(metrics.vote.leader_id.term, metrics.id, last);
-        let answer = self.0.links.survey(member, &address, &question).await;
-        surveyed(member, address, &voters(&metrics), answer)
+        let response = self.0.links.survey(member, &address, &question).await;
+        surveyed(member, address, &voters(&metrics), response)
     }
 }
 
@@ -163,7 +163,7 @@ async fn save(env: &Env, accepted: Accepted) -> Result<(), String> {
             let _ = Accepted::forget(&*disk);
         })
     };
-    let saved = env.run_on(LaneId::Files, work).await;
+    let saved = env.run_on(ThreadId::Files, work).await;
     saved
         .map_err(|gone| gone.to_string())?
         .map_err(|fatal| fatal.to_string())
@@ -179,8 +179,8 @@ fn voters(metrics: &openraft::RaftMetrics<Types>) -> Vec<BTreeSet<MemberId>> {
 
 /// A pre-vote for `me` after `term`. It has no side effects, and its response includes the member's
 /// last log position.
-pub(crate) fn question(term: u64, me: u64, last: Option<LogPosition>) -> Request {
-    Request::Vote {
+pub(crate) fn question(term: u64, me: u64, last: Option<LogPosition>) -> PeerRequest {
+    PeerRequest::Vote {
         pre: true,
         vote: WireVote {
             term: term + 1,
@@ -211,11 +211,11 @@ pub(crate) fn surveyed(
     member: MemberId,
     address: String,
     voters: &[BTreeSet<MemberId>],
-    answer: Result<Response, String>,
+    response: Result<PeerResponse, String>,
 ) -> Surveyed {
-    let (answers, last, why) = match answer {
-        Ok(Response::Vote { last, .. }) => (true, last, None),
-        Ok(Response::Failed(why)) => (true, None, Some(why)),
+    let (answers, last, why) = match response {
+        Ok(PeerResponse::Vote { last, .. }) => (true, last, None),
+        Ok(PeerResponse::Failed(why)) => (true, None, Some(why)),
         Ok(other) => (true, None, Some(format!("unexpected response: {other:?}"))),
         Err(why) => (false, None, Some(why)),
     };
@@ -245,7 +245,7 @@ fn too_early(now: Mono, opened: Mono, contacted: Option<Mono>) -> Option<String>
 }
 
 /// Why it is unsafe to make `me` the whole group, if it is.
-pub(crate) fn against(
+pub(crate) fn unsafe_reason(
     me: MemberId,
     last: Option<LogPosition>,
     voters: &[BTreeSet<MemberId>],
@@ -314,8 +314,8 @@ mod tests {
     }
 
     fn other(id: u64, last: Option<LogPosition>) -> Surveyed {
-        let answer = last.ok_or_else(|| "gone".to_owned());
-        let answer = answer.map(|last| Response::Vote {
+        let response = last.ok_or_else(|| "gone".to_owned());
+        let response = response.map(|last| PeerResponse::Vote {
             vote: WireVote {
                 term: 1,
                 candidate: 1,
@@ -324,7 +324,7 @@ mod tests {
             granted: false,
             last: Some(last),
         });
-        surveyed(MemberId(id), format!("host-{id}:7701"), &[], answer)
+        surveyed(MemberId(id), format!("host-{id}:7701"), &[], response)
     }
 
     #[test]
@@ -349,7 +349,7 @@ mod tests {
         ] {
             let mut others = away();
             others.push(other(2, second));
-            let why = against(MemberId(1), last, &five, &others);
+            let why = unsafe_reason(MemberId(1), last, &five, &others);
             match expected {
                 None => assert_eq!(why, None),
                 Some(part) => assert!(why.clone().is_some_and(|why| why.contains(part)), "{why:?}"),
@@ -358,15 +358,15 @@ mod tests {
         let mut most = away();
         most[0] = other(3, Some(at(1, 1)));
         most.push(other(2, Some(at(1, 1))));
-        let why = against(MemberId(1), Some(at(2, 9)), &five, &most);
+        let why = unsafe_reason(MemberId(1), Some(at(2, 9)), &five, &most);
         assert!(why.is_some_and(|why| why.contains("a majority")));
     }
 
     #[test]
     fn refuses_recovery_if_a_live_members_position_is_unknown() {
         let five: Vec<BTreeSet<MemberId>> = vec![(1..=5).map(MemberId).collect()];
-        let member = |answer| surveyed(MemberId(2), "host-2:7701".into(), &five, answer);
-        let empty = Response::Vote {
+        let member = |response| surveyed(MemberId(2), "host-2:7701".into(), &five, response);
+        let empty = PeerResponse::Vote {
             vote: WireVote {
                 term: 1,
                 candidate: 1,
@@ -375,13 +375,13 @@ mod tests {
             granted: false,
             last: None,
         };
-        for (answer, expected) in [
+        for (response, expected) in [
             (Err("no connection".to_owned()), None),
             (Ok(empty), None),
-            (Ok(Response::Failed("busy".into())), Some("(busy)")),
-            (Ok(Response::Fence(1)), Some("unexpected response")),
+            (Ok(PeerResponse::Failed("busy".into())), Some("(busy)")),
+            (Ok(PeerResponse::ReadIndex(1)), Some("unexpected response")),
         ] {
-            let why = against(MemberId(1), Some(at(2, 9)), &five, &[member(answer)]);
+            let why = unsafe_reason(MemberId(1), Some(at(2, 9)), &five, &[member(response)]);
             match expected {
                 None => assert_eq!(why, None),
                 Some(part) => assert!(why.clone().is_some_and(|why| why.contains(part)), "{why:?}"),

@@ -20,16 +20,16 @@ use crate::{
         transport::{
             handshake::{HandshakeError, Hello, PeerSecrets, Refusal, protocol_of},
             links::Links,
-            wire::{Purpose, Request, Response},
+            wire::{PeerRequest, PeerResponse, Purpose},
         },
         types::{Membership, Peer, WireMembership, WireVote, decode, encode, raw},
     },
-    env::{Env, Fatal, LaneId},
+    env::{Env, Fatal, ThreadId},
 };
 
 use super::{
     inquiry,
-    recover::{Surveyed, against, question, surveyed},
+    recover::{Surveyed, question, surveyed, unsafe_reason},
 };
 
 /// Delay between attempts to notify abandoned members.
@@ -55,7 +55,7 @@ pub(crate) async fn carry_out(
     mut open: OpenDir,
 ) -> Result<OpenDir, Fatal> {
     let (disk, reader) = (env.disk.clone(), open.log.reader());
-    let waits = env.run_on(LaneId::State, move || waiting(&*disk, &reader));
+    let waits = env.run_on(ThreadId::State, move || waiting(&*disk, &reader));
     let waits = waits.await.map_err(|e| Fatal::new(e.to_string()))?;
     let Some((accepted, made)) = waits? else {
         return Ok(open);
@@ -88,7 +88,7 @@ pub(crate) async fn carry_out(
         Accepted::forget(&*disk).map_err(|e| Fatal::new(e.to_string()))?;
         Ok(open)
     };
-    let done = env.run_on(LaneId::State, work).await;
+    let done = env.run_on(ThreadId::State, work).await;
     done.map_err(|e| Fatal::new(e.to_string()))?
 }
 
@@ -158,7 +158,7 @@ struct FinalSurvey<'a> {
     tokens: Vec<Arc<str>>,
     accepted: &'a Accepted,
     identity: Identity,
-    question: Request,
+    question: PeerRequest,
 }
 
 impl<'a> FinalSurvey<'a> {
@@ -190,33 +190,38 @@ impl<'a> FinalSurvey<'a> {
             let requests = given_up.iter().map(|(member, address)| {
                 let rng = StdRng::from_rng(&mut seeds);
                 async move {
-                    let answer = self.ask(*member, address, rng).await;
-                    surveyed(*member, address.clone(), voters, answer)
+                    let response = self.ask(*member, address, rng).await;
+                    surveyed(*member, address.clone(), voters, response)
                 }
             });
             let others = join_all(requests).await;
-            let against = |others: &[Surveyed]| {
-                against(
+            let check = |others: &[Surveyed]| {
+                unsafe_reason(
                     self.identity.member,
                     Some(self.accepted.last),
                     voters,
                     others,
                 )
             };
-            let why = against(&others);
+            let why = check(&others);
             if self.env.clock.mono() >= until {
                 return why;
             }
             // A member that is alive but silent may be starting or shutting down.
             let (_, clear): (Vec<_>, Vec<_>) = others.into_iter().partition(Surveyed::is_silent);
-            if let Some(why) = against(&clear) {
+            if let Some(why) = check(&clear) {
                 return Some(why);
             }
             self.env.sleep(ASK_EVERY).await;
         }
     }
 
-    async fn ask(&self, member: MemberId, address: &str, rng: StdRng) -> Result<Response, String> {
+    async fn ask(
+        &self,
+        member: MemberId,
+        address: &str,
+        rng: StdRng,
+    ) -> Result<PeerResponse, String> {
         let Some(cluster) = self.identity.cluster.clone() else {
             return Err("this node has no cluster yet".to_owned());
         };
@@ -327,9 +332,9 @@ pub(crate) fn notify_abandoned(
 }
 
 async fn notify(links: &Links, member: MemberId, address: &str) -> bool {
-    let greeted = links.greet(member, address, Purpose::Control).await;
+    let connected = links.handshake(member, address, Purpose::Control).await;
     matches!(
-        greeted,
+        connected,
         Some(Err(HandshakeError::Refused(
             Refusal::Outlived(_) | Refusal::Member(_)
         )))

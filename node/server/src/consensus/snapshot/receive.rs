@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use flower_store::{Disk, ImageError, Received, Receiving, Verified};
+use flower_store::{Disk, Received, Receiving, SnapshotError, Verified};
 use openraft::Snapshot;
 use tokio::{
     io::{ReadHalf, WriteHalf},
@@ -17,7 +17,7 @@ use crate::{
         Raft,
         storage::{
             space,
-            state::{Image, SNAPSHOT_CACHE_BYTES},
+            state::{SNAPSHOT_CACHE_BYTES, SnapshotBody},
         },
         transport::{
             links::Stream,
@@ -27,7 +27,7 @@ use crate::{
         },
         types::{SnapshotMeta, WireVote, decode, encode, log_id, stored_membership},
     },
-    env::{Env, Fatal, LaneId},
+    env::{Env, Fatal, ThreadId},
 };
 
 use super::transfer::FRAME_LIMIT;
@@ -56,7 +56,7 @@ impl Receiver {
     ) -> std::io::Result<()> {
         let Ok(one) = self.one.clone().try_lock_owned() else {
             let why = "another snapshot is being received".to_owned();
-            return answer(write, &SnapshotResponse::Failed(why)).await;
+            return respond(write, &SnapshotResponse::Failed(why)).await;
         };
         let first = read_frame(read, Purpose::Image.max_frame());
         let first = self.env.within(FRAME_LIMIT, first).await;
@@ -70,7 +70,7 @@ impl Receiver {
             Ok(verified) => verified,
             Err(why) => {
                 warn!(%why, "snapshot rejected");
-                return answer(write, &SnapshotResponse::Failed(why)).await;
+                return respond(write, &SnapshotResponse::Failed(why)).await;
             }
         };
         let stored_bytes = verified.stored_bytes();
@@ -78,11 +78,11 @@ impl Receiver {
             Ok(vote) => {
                 let took = self.env.clock.mono() - begun;
                 self.env.probe.image_received(stored_bytes, took);
-                answer(write, &SnapshotResponse::Done(vote)).await
+                respond(write, &SnapshotResponse::Done(vote)).await
             }
             Err(why) => {
                 warn!(%why, "snapshot installation failed");
-                answer(write, &SnapshotResponse::Failed(why)).await
+                respond(write, &SnapshotResponse::Failed(why)).await
             }
         }
     }
@@ -128,7 +128,7 @@ impl Receiver {
                 return Err(why);
             }
         }
-        answer(write, &SnapshotResponse::Taken)
+        respond(write, &SnapshotResponse::Taken)
             .await
             .map_err(|e| e.to_string())?;
         let frame = read_frame(read, Purpose::Image.max_frame());
@@ -156,7 +156,7 @@ impl Receiver {
         };
         let snapshot = Snapshot {
             meta,
-            snapshot: Image::Incoming(Box::new(verified), one),
+            snapshot: SnapshotBody::Incoming(Box::new(verified), one),
         };
         let install = self.raft.install_full_snapshot(vote.into(), snapshot);
         tokio::pin!(install);
@@ -169,21 +169,24 @@ impl Receiver {
                     });
                 }
                 () = self.env.sleep(KEEPALIVE_INTERVAL) => {
-                    answer(write, &SnapshotResponse::Working).await?;
+                    respond(write, &SnapshotResponse::Working).await?;
                 }
             }
         }
     }
 }
 
-async fn answer(write: &mut WriteHalf<Stream>, answer: &SnapshotResponse) -> std::io::Result<()> {
-    write_frame(write, ACCEPTS_BLOCKS, &encode(answer)).await
+async fn respond(
+    write: &mut WriteHalf<Stream>,
+    response: &SnapshotResponse,
+) -> std::io::Result<()> {
+    write_frame(write, ACCEPTS_BLOCKS, &encode(response)).await
 }
 
 async fn start(env: &Env) -> Result<Receiving, String> {
     let disk: Arc<dyn Disk> = env.disk.clone();
     let work = move || Receiving::start(disk, SNAPSHOT_CACHE_BYTES);
-    match env.run_on(LaneId::Image, work).await {
+    match env.run_on(ThreadId::Image, work).await {
         Ok(Ok(receiving)) => Ok(receiving),
         Ok(Err(fatal)) => Err(fail(env, &fatal)),
         Err(gone) => Err(gone.to_string()),
@@ -192,9 +195,9 @@ async fn start(env: &Env) -> Result<Receiving, String> {
 
 async fn accept(env: &Env, receiving: Receiving, frame: Bytes) -> Result<Received, String> {
     let work = move || receiving.accept(&frame);
-    match env.run_on(LaneId::Image, work).await {
+    match env.run_on(ThreadId::Image, work).await {
         Ok(Ok(received)) => Ok(received),
-        Ok(Err(ImageError::Fatal(fatal))) => Err(fail(env, &fatal)),
+        Ok(Err(SnapshotError::Fatal(fatal))) => Err(fail(env, &fatal)),
         Ok(Err(refused)) => Err(refused.to_string()),
         Err(gone) => Err(gone.to_string()),
     }
@@ -202,7 +205,7 @@ async fn accept(env: &Env, receiving: Receiving, frame: Bytes) -> Result<Receive
 
 /// Discards a partial snapshot on the snapshot thread, because deleting a large file is slow.
 async fn give_up(env: &Env, receiving: Receiving) {
-    let _ = env.run_on(LaneId::Image, move || drop(receiving)).await;
+    let _ = env.run_on(ThreadId::Image, move || drop(receiving)).await;
 }
 
 /// Stops the node after a disk failure.

@@ -25,7 +25,7 @@ use tokio::sync::OwnedMutexGuard;
 use crate::consensus::{
     Consensus,
     recovery::revive::sole_member_entry,
-    storage::state::Image,
+    storage::state::SnapshotBody,
     types::{SnapshotMeta, WireVote, encode, log_id, stored_membership},
 };
 
@@ -207,7 +207,7 @@ impl Consensus {
                 last_log_id: state.applied().map(log_id),
                 last_membership: stored_membership(state.membership().map(|(_, bytes)| bytes))?,
             },
-            snapshot: Image::Incoming(state, incoming),
+            snapshot: SnapshotBody::Incoming(state, incoming),
         };
         let raft = &self.0.raft;
         raft.install_full_snapshot(vote.into(), snapshot).await?;

@@ -16,9 +16,9 @@ use bytes::Bytes;
 use flower_api::{
     MemberId,
     capacity::{SNAPSHOT_BANDWIDTH, SNAPSHOT_BANDWIDTH_BYTES},
-    report::ImageProgress,
+    report::SnapshotProgress,
 };
-use flower_store::{ImageReader, StateView};
+use flower_store::{SnapshotReader, StateView};
 use parking_lot::Mutex;
 use tokio::{
     io::{ReadHalf, WriteHalf},
@@ -37,7 +37,7 @@ use crate::{
         },
         types::{WireVote, decode, encode},
     },
-    env::{Env, LaneId, Mono},
+    env::{Env, Mono, ThreadId},
 };
 
 /// The transfer fails if a frame is not acknowledged within this time.
@@ -50,7 +50,7 @@ const BURST: Duration = Duration::from_millis(20);
 /// The state of outgoing snapshot transfers.
 pub(crate) struct Outgoing {
     one: Semaphore,
-    current: Mutex<Option<(MemberId, ImageProgress)>>,
+    current: Mutex<Option<(MemberId, SnapshotProgress)>>,
     /// The recipient and size of the last delivered snapshot.
     delivered: Mutex<Option<(MemberId, u64)>>,
     given_up: Notify,
@@ -102,7 +102,7 @@ impl Outgoing {
     }
 
     /// The snapshot that is being sent.
-    pub(crate) fn current(&self) -> Option<(MemberId, ImageProgress)> {
+    pub(crate) fn current(&self) -> Option<(MemberId, SnapshotProgress)> {
         *self.current.lock()
     }
 
@@ -170,7 +170,7 @@ pub(crate) async fn send(
     let total_bytes = view.committed_totals().stored_bytes();
     *outgoing.current.lock() = Some((
         member,
-        ImageProgress {
+        SnapshotProgress {
             sent_bytes: 0,
             total_bytes,
         },
@@ -205,7 +205,7 @@ pub(crate) async fn send(
     let done = tokio::select! {
         // Poll responses first: a refusal explains a failed write.
         biased;
-        answer = read_responses(env, &mut read, &taken, begin) => answer,
+        response = read_responses(env, &mut read, &taken, begin) => response,
         failed = writing => Err(failed),
         () = outgoing.given_up.notified() => {
             Err("cancelled because the log retained for the transfer grew too large".into())
@@ -279,13 +279,14 @@ async fn read_responses(
 ) -> Result<WireVote, String> {
     let mut begin = Some(begin);
     loop {
-        let (number, answer) = match env.within(FRAME_LIMIT, read_frame(read, SMALL_FRAME)).await {
+        let (number, response) = match env.within(FRAME_LIMIT, read_frame(read, SMALL_FRAME)).await
+        {
             Some(Ok(Some((number, body)))) => (number, decode(&body).map_err(|e| e.to_string())?),
             Some(Ok(None)) => return Err("the connection closed".into()),
             Some(Err(error)) => return Err(error.to_string()),
             None => return Err(format!("no response within {FRAME_LIMIT:?}")),
         };
-        match answer {
+        match response {
             SnapshotResponse::Taken => {
                 taken.add_permits(1);
                 if let Some(begin) = begin.take() {
@@ -309,13 +310,13 @@ fn read_snapshot(
     let task_env = env.clone();
     env.tasks.spawn_brief("image reader", async move {
         let mut reader = match start.await {
-            Ok((view, true)) => ImageReader::with_blocks(view),
-            Ok((view, false)) => ImageReader::new(view),
+            Ok((view, true)) => SnapshotReader::with_blocks(view),
+            Ok((view, false)) => SnapshotReader::new(view),
             Err(_) => return,
         };
         loop {
             let read = task_env
-                .run_on(LaneId::Image, move || {
+                .run_on(ThreadId::Image, move || {
                     let frame = reader.next();
                     (reader, frame)
                 })

@@ -13,7 +13,7 @@ use std::{
 use flower_api::ids::MemberId;
 use flower_store::{
     Bounds, Flushed, Log, LogPosition, LogReader,
-    sabotage::{self, Break, is_broken},
+    sabotage::{self, CoreBug, has_bug},
 };
 use openraft::{
     LogState, OptionalSend, RaftLogReader, storage::IOFlushed, storage::RaftLogStorage,
@@ -29,7 +29,7 @@ use crate::{
         LogId, Proposed, RaftEntry, Stages, Types, Vote, WireVote, decode, encode, entry, log_id,
         position, record,
     },
-    env::{Env, Fatal, LaneId},
+    env::{Env, Fatal, ThreadId},
 };
 
 /// Size limit for the entries in one message to a follower. A message holds at least one entry.
@@ -101,7 +101,7 @@ impl FlushedLog {
     /// Flushes any pending writes, and returns the durable position.
     pub(crate) async fn flush(&self) -> io::Result<Flushed> {
         let known = *self.0.flushed.borrow();
-        if let Some(known) = known.filter(|_| is_broken(Break::CheckpointAheadOfLog)) {
+        if let Some(known) = known.filter(|_| has_bug(CoreBug::CheckpointAheadOfLog)) {
             return Ok(known);
         }
         let done = self.0.wait_for_flush();
@@ -126,7 +126,10 @@ impl FlushedLog {
     /// Leaves the whole log in `raft.redb`, where every version can read it.
     pub(crate) async fn close_journal(&self) -> Result<(), Fatal> {
         let log = self.0.log.clone();
-        let closed = self.0.env.run_on(LaneId::Log, move || log.close_journal());
+        let closed = self
+            .0
+            .env
+            .run_on(ThreadId::Log, move || log.close_journal());
         let closed = closed.await.map_err(|e| Fatal::new(e.to_string()))?;
         closed.map_err(|e| Fatal::new(e.to_string()))
     }
@@ -165,8 +168,8 @@ impl Shared {
         queue.requested += 1;
         drop(queue);
         let shared = self.clone();
-        let job = Box::new(move |_: &mut crate::env::LaneLocal| shared.flush());
-        if let Err(error) = self.env.lanes.submit(LaneId::Log, job) {
+        let job = Box::new(move |_: &mut crate::env::ThreadLocal| shared.flush());
+        if let Err(error) = self.env.lanes.submit(ThreadId::Log, job) {
             self.env.tasks.fail(Fatal::new(error.to_string()));
         }
     }
@@ -265,11 +268,11 @@ impl RaftLogStorage<Types> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let vote = WireVote::from(vote);
         self.shared.log.save_vote(encode(&vote));
-        if !is_broken(Break::VoteAfterLog) {
+        if !has_bug(CoreBug::VoteAfterLog) {
             let flushed = self.shared.wait_for_flush().await;
             flushed.map_err(|_| gone(&self.shared.env))?;
         }
-        sabotage::vote_told(self.shared.member.0, vote.parts());
+        sabotage::vote_sent(self.shared.member.0, vote.parts());
         Ok(())
     }
 

@@ -12,7 +12,7 @@ use flower_store::{FileName, LogRecord, Payload};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::env::{Env, Fatal, LaneId};
+use crate::env::{Env, Fatal, ThreadId};
 
 const EVERY: Duration = Duration::from_secs(1);
 /// Entries never use the last `1 / LAST_PART` of the reserve.
@@ -259,7 +259,7 @@ pub(super) async fn measure(env: &Env) -> Option<Measurement> {
         let files = [FileName::Log, FileName::State].map(|file| disk.allocated(file).unwrap_or(0));
         disk.space().map(|space| (space, files))
     };
-    match env.run_on(LaneId::Files, read).await {
+    match env.run_on(ThreadId::Files, read).await {
         Ok(Ok((space, [log_bytes, state_bytes]))) => {
             let disk = Disk {
                 capacity_bytes: space.capacity,

@@ -14,7 +14,7 @@ use flower_api::{Revision, integrity::ChecksumSample};
 use flower_store::{
     Applied, Checkpointed, LogPosition, Payload, ScrubProgress, State, StateStats, StateView,
     Verified, Views,
-    sabotage::{Break, is_broken},
+    sabotage::{CoreBug, has_bug},
 };
 use futures::{Stream, StreamExt};
 use openraft::{
@@ -34,7 +34,7 @@ use crate::{
     consensus::types::{
         LogId, SnapshotMeta, StoredMembership, Types, log_id, position, record, stored_membership,
     },
-    env::{Env, Fatal, LaneId, LaneLocal},
+    env::{Env, Fatal, ThreadId, ThreadLocal},
 };
 
 /// Entries applied before their callers are notified.
@@ -61,7 +61,7 @@ pub struct AppliedAt {
 }
 
 /// An incoming or outgoing snapshot.
-pub(crate) enum Image {
+pub(crate) enum SnapshotBody {
     /// A view of this node's state.
     Outgoing(Arc<StateView>),
     /// Received and verified, but not yet installed. The guard blocks other transfers, which would
@@ -166,7 +166,7 @@ impl StateStore {
 
     /// The newest view, with its totals computed on the state thread because that may read the disk.
     pub(crate) async fn counted_view(&self) -> Arc<StateView> {
-        let count = self.on_lane(|shared| {
+        let count = self.on_thread(|shared| {
             let view = shared.views.newest();
             view.totals();
             Ok(view)
@@ -232,7 +232,7 @@ impl StateStore {
             let finished = measured.map(|step| shared.state.lock().finish_measurement(step));
             Ok(finished.map(|()| shared.env.clock.mono() - begun))
         };
-        self.on_lane(step).await?.map_err(io::Error::other)
+        self.on_thread(step).await?.map_err(io::Error::other)
     }
 
     /// Runs a step of a scrub between two commits. Returns also the time that it took.
@@ -241,7 +241,7 @@ impl StateStore {
             let (begun, step) = (shared.env.clock.mono(), shared.state.lock().scrub_step());
             Ok((step.run(restart)?, shared.env.clock.mono() - begun))
         };
-        self.on_lane(step).await
+        self.on_thread(step).await
     }
 
     /// The checksum at the last sampled entry, if one was applied since the previous call.
@@ -249,7 +249,7 @@ impl StateStore {
         let view = self.0.sampled.lock().take()?;
         let index = view.applied()?.index;
         let compute = move |_: &Shared| Ok(view.try_totals().map(|totals| totals.checksum));
-        let checksum = format!("{:032x}", self.on_lane(compute).await.ok()?.ok()?);
+        let checksum = format!("{:032x}", self.on_thread(compute).await.ok()?.ok()?);
         Some(ChecksumSample { index, checksum })
     }
 
@@ -282,7 +282,7 @@ impl StateStore {
             Ok(())
         };
         // A failure has already stopped the node.
-        let _ = self.on_lane(resize).await;
+        let _ = self.on_thread(resize).await;
     }
 
     /// Age of the oldest view still in use, in milliseconds.
@@ -307,7 +307,7 @@ impl StateStore {
         }
         let log = loop {
             let flushed = self.0.log.flush().await?;
-            if flushed.position() >= applied || is_broken(Break::CheckpointAheadOfLog) {
+            if flushed.position() >= applied || has_bug(CoreBug::CheckpointAheadOfLog) {
                 break flushed;
             }
             self.0.env.sleep(LOG_WAIT).await;
@@ -317,7 +317,7 @@ impl StateStore {
             shared.dirty_bytes.store(0, Ordering::Relaxed);
             Ok((shared.state.lock().begin_checkpoint(log)?, file))
         };
-        let (checkpoint, file) = self.on_lane(begin).await?;
+        let (checkpoint, file) = self.on_thread(begin).await?;
         let write = move |shared: &Shared| {
             if let Some(checkpoint) = checkpoint {
                 let begun = shared.env.clock.mono();
@@ -333,7 +333,7 @@ impl StateStore {
             drop(file);
             Ok(made)
         };
-        self.run_on(LaneId::Image, write).await
+        self.run_on(ThreadId::Image, write).await
     }
 
     /// Returns proof that the state is durable through `index`, checkpointing if necessary. Waits
@@ -342,7 +342,7 @@ impl StateStore {
         let mut applied = self.applied();
         loop {
             let current = *self.0.checkpointed.borrow();
-            let past = is_broken(Break::PurgePastCheckpoint);
+            let past = has_bug(CoreBug::PurgePastCheckpoint);
             if let Some(current) =
                 current.filter(|c| past || c.position().map(|p| p.index) >= Some(index))
             {
@@ -364,7 +364,7 @@ impl StateStore {
             return Ok(());
         };
         let store = self.clone();
-        let write = move |_: &mut LaneLocal| {
+        let write = move |_: &mut ThreadLocal| {
             let written = commit.write();
             let finished = store.0.state.lock().finish_commit(written);
             if let Err(fatal) = finished {
@@ -372,24 +372,24 @@ impl StateStore {
             }
             drop(committing);
         };
-        let queued = self.0.env.lanes.submit(LaneId::State, Box::new(write));
+        let queued = self.0.env.lanes.submit(ThreadId::State, Box::new(write));
         queued.map_err(|gone| self.fail(gone))
     }
 
-    async fn on_lane<T: Send + 'static>(
+    async fn on_thread<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Shared) -> Result<T, flower_store::Fatal> + Send + 'static,
     ) -> io::Result<T> {
-        self.run_on(LaneId::State, work).await
+        self.run_on(ThreadId::State, work).await
     }
 
     async fn run_on<T: Send + 'static>(
         &self,
-        lane: LaneId,
+        thread: ThreadId,
         work: impl FnOnce(&Shared) -> Result<T, flower_store::Fatal> + Send + 'static,
     ) -> io::Result<T> {
         let shared = self.0.clone();
-        let done = self.0.env.run_on(lane, move || work(&shared)).await;
+        let done = self.0.env.run_on(thread, move || work(&shared)).await;
         done.map_err(|gone| self.fail(gone))?
             .map_err(|fatal| self.fail(fatal))
     }
@@ -409,7 +409,7 @@ impl StateStore {
         };
         Ok(Snapshot {
             meta,
-            snapshot: Image::Outgoing(view),
+            snapshot: SnapshotBody::Outgoing(view),
         })
     }
 }
@@ -442,7 +442,7 @@ impl Shared {
     }
 
     /// Applies entries with `step`, and returns whether the write buffer is full.
-    fn apply(&self, entries: Vec<ToApply>, step: Step) -> Result<bool, flower_store::Fatal> {
+    fn apply(&self, entries: Vec<ToApply>, step: ApplyFn) -> Result<bool, flower_store::Fatal> {
         self.note(&entries);
         let mut state = self.state.lock();
         let mut bytes = 0;
@@ -471,7 +471,7 @@ impl Shared {
     }
 }
 
-type Step = fn(&mut State, LogPosition, &Payload) -> Result<Applied, flower_store::Fatal>;
+type ApplyFn = fn(&mut State, LogPosition, &Payload) -> Result<Applied, flower_store::Fatal>;
 
 struct ToApply {
     position: LogPosition,
@@ -480,7 +480,7 @@ struct ToApply {
 }
 
 impl RaftStateMachine<Types> for StateStore {
-    type SnapshotData = Image;
+    type SnapshotData = SnapshotBody;
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
@@ -515,7 +515,7 @@ impl RaftStateMachine<Types> for StateStore {
             };
             let _turn = self.0.turn.lock().await;
             if bytes > INLINE_BYTES {
-                self.on_lane(move |shared| shared.apply(batch, State::apply))
+                self.on_thread(move |shared| shared.apply(batch, State::apply))
                     .await?;
                 continue;
             }
@@ -531,7 +531,11 @@ impl RaftStateMachine<Types> for StateStore {
         self.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, image: Image) -> io::Result<()> {
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: SnapshotBody,
+    ) -> io::Result<()> {
         let _file = self.0.file.lock().await;
         let _turn = self.0.turn.lock().await;
         let expected = meta.last_log_id.as_ref().map(position);
@@ -540,10 +544,10 @@ impl RaftStateMachine<Types> for StateStore {
         self.0.recent.with(|ring| ring.reset(at));
         let disk = self.0.env.disk.clone();
         let made = self
-            .on_lane(move |shared| {
-                let (verified, _one) = match image {
-                    Image::Incoming(verified, one) => (verified, Some(one)),
-                    Image::Outgoing(view) => {
+            .on_thread(move |shared| {
+                let (verified, _one) = match snapshot {
+                    SnapshotBody::Incoming(verified, one) => (verified, Some(one)),
+                    SnapshotBody::Outgoing(view) => {
                         (Verified::copy_of(view, disk, SNAPSHOT_CACHE_BYTES)?, None)
                     }
                 };
@@ -578,11 +582,11 @@ impl RaftStateMachine<Types> for StateStore {
 pub(crate) const SNAPSHOT_CACHE_BYTES: u64 = 16 << 20;
 
 impl RaftSnapshotBuilder<Types> for StateStore {
-    type SnapshotData = Image;
+    type SnapshotData = SnapshotBody;
 
     /// Writes only a checkpoint and metadata. The snapshot's contents are produced when it is sent.
     async fn build_snapshot(&mut self) -> io::Result<SmSnapshotOf<Types, Self>> {
-        if !is_broken(Break::PurgePastCheckpoint) {
+        if !has_bug(CoreBug::PurgePastCheckpoint) {
             self.checkpoint().await?;
         }
         self.snapshot()

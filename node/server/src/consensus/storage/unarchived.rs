@@ -9,7 +9,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::{
     consensus::Consensus,
-    env::{Env, LaneId, Mono},
+    env::{Env, Mono, ThreadId},
 };
 
 /// The log may grow to this multiple of its usual size.
@@ -77,7 +77,11 @@ impl Unarchived {
         }
         let log = log.clone();
         let measure = move || is_smaller(&log, first, usual_bytes);
-        if env.run_on(LaneId::Archive, measure).await.unwrap_or(false) {
+        if env
+            .run_on(ThreadId::Archive, measure)
+            .await
+            .unwrap_or(false)
+        {
             return true;
         }
         // A follower's knowledge may be a whole interval old.

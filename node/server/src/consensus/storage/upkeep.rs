@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::report::Disk;
-use flower_store::sabotage::{Break, is_broken};
+use flower_store::sabotage::{CoreBug, has_bug};
 use openraft::{RaftMetrics, async_runtime::watch::WatchReceiver};
 
 use crate::{
@@ -141,19 +141,20 @@ impl Purge {
 
     /// Whether to retain the log for the recipient of a snapshot in transit.
     fn retains_for_snapshot(&self, log_bytes: u64) -> bool {
-        let image = self.outgoing.current();
-        image.is_some_and(|(_, image)| {
-            log_bytes < snapshot_log_limit(self.after_bytes, image.total_bytes, &self.space.disk())
+        let snapshot = self.outgoing.current();
+        snapshot.is_some_and(|(_, snapshot)| {
+            log_bytes
+                < snapshot_log_limit(self.after_bytes, snapshot.total_bytes, &self.space.disk())
         })
     }
 
     /// Aborts a snapshot transfer because the entries that its recipient needs are being purged.
     fn abort_snapshot(&self, log_bytes: u64) {
-        if let Some((member, image)) = self.outgoing.current() {
+        if let Some((member, snapshot)) = self.outgoing.current() {
             warn!(
                 to = %member,
-                image_bytes = image.total_bytes,
-                sent_bytes = image.sent_bytes,
+                image_bytes = snapshot.total_bytes,
+                sent_bytes = snapshot.sent_bytes,
                 log_bytes,
                 "restarting a snapshot transfer because the log retained for it takes too \
                  much of the volume [setting: FLOWER_SNAPSHOT_AFTER_LOG_BYTES]"
@@ -166,7 +167,7 @@ impl Purge {
     /// which the log would otherwise be purged.
     fn log_limit(&self, metrics: &RaftMetrics<Types>, eager: u64) -> u64 {
         let usual = self.after_bytes.saturating_mul(FOLLOWER_LOG_GROWTH);
-        let Some((member, image_bytes)) = self.outgoing.delivered() else {
+        let Some((member, snapshot_bytes)) = self.outgoing.delivered() else {
             return usual;
         };
         // Otherwise the snapshot would be wasted whenever much was written during its transfer.
@@ -175,7 +176,7 @@ impl Purge {
         match catches_up {
             true => usual.max(snapshot_log_limit(
                 self.after_bytes,
-                image_bytes,
+                snapshot_bytes,
                 &self.space.disk(),
             )),
             false => usual,
@@ -202,7 +203,7 @@ impl Purge {
         let metrics = self.metrics();
         let durable = self.state.checkpoint_position().map(|p| p.index);
         let compaction_point = metrics.snapshot.map(|id| id.index);
-        let compaction_point = match is_broken(Break::PurgePastCheckpoint) {
+        let compaction_point = match has_bug(CoreBug::PurgePastCheckpoint) {
             false => compaction_point.min(durable),
             true => compaction_point,
         };
@@ -266,14 +267,14 @@ fn recent(metrics: &RaftMetrics<Types>) -> impl Iterator<Item = (u64, Option<u64
 /// The log size up to which purging waits for a snapshot: [`SNAPSHOT_LOG_GROWTH`] times the target,
 /// or the snapshot's size if that is larger, since beyond it a new snapshot is cheaper. That
 /// extension is capped at the remaining free space, so it takes at most half of what was free.
-fn snapshot_log_limit(after_bytes: u64, image_bytes: u64, disk: &Disk) -> u64 {
+fn snapshot_log_limit(after_bytes: u64, snapshot_bytes: u64, disk: &Disk) -> u64 {
     let known = disk.capacity_bytes > 0;
     let spare = disk.free_bytes.saturating_sub(disk.reserve_bytes);
     if known && spare == 0 {
         return 0;
     }
     let usual = after_bytes.saturating_mul(SNAPSHOT_LOG_GROWTH);
-    usual.max(image_bytes.min(spare))
+    usual.max(snapshot_bytes.min(spare))
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -382,7 +383,7 @@ mod tests {
             free_bytes,
             reserve_bytes: 1_000,
         };
-        for (image, disk, expected) in [
+        for (snapshot, disk, expected) in [
             (100, disk(500_000), 1_600),
             (50_000, disk(500_000), 50_000),
             // The log shares the free space with the state.
@@ -392,7 +393,11 @@ mod tests {
             (50_000, disk(1_000), 0),
             (50_000, Disk::default(), 1_600),
         ] {
-            assert_eq!(snapshot_log_limit(100, image, &disk), expected, "{disk:?}");
+            assert_eq!(
+                snapshot_log_limit(100, snapshot, &disk),
+                expected,
+                "{disk:?}"
+            );
         }
     }
 }

@@ -22,7 +22,7 @@ use super::super::{
 use crate::consensus::transport::{
     handshake::{self, Hello},
     wire::{
-        Append, AppendOutcome, Purpose, Request, Response, SnapshotResponse, SnapshotStart,
+        Append, AppendOutcome, PeerRequest, PeerResponse, Purpose, SnapshotResponse, SnapshotStart,
         TransferRefusal, read_frame, write_frame,
     },
 };
@@ -50,7 +50,7 @@ fn vote() -> WireVote {
     }
 }
 
-fn mend(bytes: &mut [u8]) {
+fn fix(bytes: &mut [u8]) {
     if let Some(first) = bytes.first_mut() {
         *first = FORMAT;
     }
@@ -71,7 +71,7 @@ fn message<T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(seed: 
         seed,
         &valid,
         COUNT,
-        |bytes| mend(bytes),
+        |bytes| fix(bytes),
         |bytes| {
             let decoded = decode::<T>(bytes);
             if let Ok(value) = &decoded {
@@ -104,7 +104,7 @@ fn requests_and_answers() {
     message(
         11,
         &[
-            Request::Append(Append {
+            PeerRequest::Append(Append {
                 vote: vote(),
                 previous: Some(at(4)),
                 committed: None,
@@ -116,41 +116,41 @@ fn requests_and_answers() {
                     committed: 4,
                 }),
             }),
-            Request::Vote {
+            PeerRequest::Vote {
                 pre: true,
                 vote: vote(),
                 last: Some(at(9)),
                 transfer: false,
             },
-            Request::Transfer {
+            PeerRequest::Transfer {
                 from: vote(),
                 to: 4,
                 last: None,
             },
-            Request::Fence,
-            Request::Clock,
+            PeerRequest::ReadIndex,
+            PeerRequest::Clock,
         ],
     );
     message(
         12,
         &[
-            Response::Append {
-                answer: AppendOutcome::Partial(Some(at(7))),
+            PeerResponse::Append {
+                outcome: AppendOutcome::Partial(Some(at(7))),
                 low_space: true,
                 mark: MARK,
             },
-            Response::Vote {
+            PeerResponse::Vote {
                 vote: vote(),
                 granted: false,
                 last: Some(at(2)),
             },
-            Response::Transfer(Err(TransferRefusal::VoteChanged {
+            PeerResponse::Transfer(Err(TransferRefusal::VoteChanged {
                 expected: vote(),
                 actual: vote(),
             })),
-            Response::Fence(17),
-            Response::Clock(18),
-            Response::Failed("a reason".into()),
+            PeerResponse::ReadIndex(17),
+            PeerResponse::Clock(18),
+            PeerResponse::Failed("a reason".into()),
         ],
     );
     message(
@@ -182,7 +182,7 @@ fn configurations_and_the_entries_that_carry_them() {
         15,
         &valid,
         COUNT,
-        |bytes| mend(bytes),
+        |bytes| fix(bytes),
         |bytes| {
             let position = at(5);
             let payload = Payload::Membership(Bytes::copy_from_slice(bytes));
@@ -198,7 +198,7 @@ fn configurations_and_the_entries_that_carry_them() {
 
 /// Runs outside a runtime, whose cooperative budget would force the task to yield.
 #[test]
-fn greetings() {
+fn handshake_requests() {
     let hello = Hello {
         protocol: handshake::PROTOCOL,
         sender: MemberId(1),
@@ -217,9 +217,9 @@ fn greetings() {
         16,
         &valid,
         COUNT / 4,
-        |bytes| mend(bytes),
+        |bytes| fix(bytes),
         |bytes| {
-            let served = futures::executor::block_on(greeted(bytes));
+            let served = futures::executor::block_on(is_challenged(bytes));
             match served {
                 // The message was decoded: the acceptor asked for a proof and got none.
                 true => Depth::Whole,
@@ -230,10 +230,10 @@ fn greetings() {
     tally.must_be_deep();
 }
 
-/// Whether the acceptor responds to `greeting` with a challenge.
-async fn greeted(greeting: &[u8]) -> bool {
+/// Whether the acceptor responds to `request` with a challenge.
+async fn is_challenged(request: &[u8]) -> bool {
     let (mut near, mut far) = tokio::io::duplex(1 << 16);
-    write_frame(&mut near, 1, greeting).await.unwrap();
+    write_frame(&mut near, 1, request).await.unwrap();
     let mut near_reads = near;
     tokio::io::AsyncWriteExt::shutdown(&mut near_reads)
         .await

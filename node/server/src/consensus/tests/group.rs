@@ -11,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 
 use flower_api::{
     ClusterId, GroupId, MemberId, Revision,
-    admin::{AddLearner, Bootstrap, Done, Fence, OfMember},
+    admin::{AddLearner, Bootstrap, Done, OfMember, Preconditions},
     report::{Lifecycle, Role},
     wire::Problem,
 };
@@ -27,7 +27,7 @@ use crate::{
         snapshot::transfer,
         transport::{
             handshake::{Hello, PROTOCOL},
-            wire::{Purpose, Response},
+            wire::{PeerResponse, Purpose},
         },
         types::WireVote,
     },
@@ -147,7 +147,7 @@ impl Running {
 
     async fn bootstrap(&self) {
         let call = Bootstrap {
-            fence: fence(None),
+            fence: preconditions(None),
             cluster: ClusterId("tests".into()),
             group: GroupId(0),
             member: self.member(),
@@ -184,8 +184,8 @@ impl Running {
     }
 }
 
-fn fence(configuration: Option<flower_api::report::ConfigVersion>) -> Fence {
-    Fence {
+fn preconditions(configuration: Option<flower_api::report::ConfigVersion>) -> Preconditions {
+    Preconditions {
         configuration,
         deployment: None,
         uid: String::new(),
@@ -246,7 +246,7 @@ async fn changed(ask: impl AsyncFn() -> Result<Done, Problem>) {
 async fn add(lead: &Running, new: &Running) {
     changed(async || {
         let call = AddLearner {
-            fence: fence(lead.consensus().report().configuration.map(|c| c.version)),
+            fence: preconditions(lead.consensus().report().configuration.map(|c| c.version)),
             member: new.member(),
             address: new.address.clone(),
         };
@@ -275,7 +275,7 @@ async fn promote(lead: &Running, new: &Running) {
 
 fn of(lead: &Running, other: &Running) -> OfMember {
     OfMember {
-        fence: fence(lead.consensus().report().configuration.map(|c| c.version)),
+        fence: preconditions(lead.consensus().report().configuration.map(|c| c.version)),
         member: other.member(),
     }
 }
@@ -309,7 +309,7 @@ async fn one_node_bootstraps_proposes_and_restarts() {
     for n in 1..=20 {
         node.write(n).await;
     }
-    let index = node.consensus().fence(node.soon()).await.unwrap();
+    let index = node.consensus().read_index(node.soon()).await.unwrap();
     assert!(node.consensus().wait_applied(index, node.soon()).await);
     assert!(
         node.consensus()
@@ -334,7 +334,7 @@ async fn one_node_bootstraps_proposes_and_restarts() {
     assert_eq!(report.full_repairs, 0);
     assert!((1..=20).all(|n| node.reads(n)));
     let again = Bootstrap {
-        fence: fence(None),
+        fence: preconditions(None),
         cluster: ClusterId("other".into()),
         group: GroupId(0),
         member,
@@ -364,7 +364,7 @@ async fn three_nodes_replicate_fail_over_and_readmit_the_old_leader() {
     same_state(&nodes).await;
     assert!((1..=100).all(|n| nodes[2].reads(n)));
     for node in &nodes {
-        let index = node.consensus().fence(node.soon()).await.unwrap();
+        let index = node.consensus().read_index(node.soon()).await.unwrap();
         assert!(node.consensus().wait_applied(index, node.soon()).await);
         assert!(node.reads(100));
     }
@@ -393,7 +393,7 @@ async fn refuses_a_wiped_directory_in_place_of_an_existing_member() {
     add(lead, &wiped).await;
     promote(lead, &wiped).await;
     let remove = OfMember {
-        fence: fence(None),
+        fence: preconditions(None),
         member: old,
     };
     changed(async || lead.consensus().remove(&remove).await).await;
@@ -576,8 +576,8 @@ async fn recovery_counts_only_unreachable_or_replaced_members_as_gone() {
         let response =
             inquiry::ask(&node.env, address, hello, &[token.into()], rng, &question).await;
         let found = match &response {
-            Ok(Response::Vote { .. }) => "answers",
-            Ok(Response::Failed(_)) => "silent",
+            Ok(PeerResponse::Vote { .. }) => "answers",
+            Ok(PeerResponse::Failed(_)) => "silent",
             Ok(_) => "something else",
             Err(_) => "gone",
         };

@@ -79,7 +79,7 @@ pub(crate) struct Hello {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Greeting {
+struct HandshakeRequest {
     hello: Hello,
     nonce: Code,
 }
@@ -95,9 +95,9 @@ struct Proof {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Verdict {
+struct HandshakeResponse {
     code: Code,
-    answer: Result<Welcome, Refusal>,
+    outcome: Result<Welcome, Refusal>,
 }
 
 /// The acceptor's description of itself.
@@ -153,7 +153,7 @@ fn named(member: Option<MemberId>) -> String {
 }
 
 /// Decodes a peer's handshake if this build supports its protocol.
-fn read_greeting(number: u64, greeting: &[u8]) -> io::Result<Result<Hello, Refusal>> {
+fn read_request(number: u64, request: &[u8]) -> io::Result<Result<Hello, Refusal>> {
     let other = |sender, dialler| {
         Ok(Err(Refusal::Protocol {
             sender,
@@ -164,15 +164,15 @@ fn read_greeting(number: u64, greeting: &[u8]) -> io::Result<Result<Hello, Refus
     if number != NAMES_PROTOCOL {
         return other(None, FIRST_PROTOCOL);
     }
-    match decode_first::<(u16, MemberId)>(greeting)? {
-        (BASE_PROTOCOL..=PROTOCOL, _) => Ok(Ok(decode::<Greeting>(greeting)?.hello)),
+    match decode_first::<(u16, MemberId)>(request)? {
+        (BASE_PROTOCOL..=PROTOCOL, _) => Ok(Ok(decode::<HandshakeRequest>(request)?.hello)),
         (protocol, sender) => other(Some(sender), protocol),
     }
 }
 
 /// The handshake bytes that both sides authenticate.
 struct Transcript {
-    greeting: Bytes,
+    request: Bytes,
     nonce: Code,
 }
 
@@ -193,8 +193,8 @@ impl Transcript {
         let mut mac = <Hmac<Sha256> as Mac>::new_from_slice(token.as_bytes())
             .expect("HMAC takes a key of any length");
         mac.update(role);
-        mac.update(&(self.greeting.len() as u64).to_be_bytes());
-        mac.update(&self.greeting);
+        mac.update(&(self.request.len() as u64).to_be_bytes());
+        mac.update(&self.request);
         mac.update(&self.nonce);
         mac
     }
@@ -227,8 +227,8 @@ pub(crate) async fn dial(
     let mut nonce = Code::default();
     rng.fill_bytes(&mut nonce);
     let protocol = hello.protocol;
-    let greeting = encode(&Greeting { hello, nonce });
-    write_frame(stream, NAMES_PROTOCOL, &greeting).await?;
+    let request = encode(&HandshakeRequest { hello, nonce });
+    write_frame(stream, NAMES_PROTOCOL, &request).await?;
     let challenge: Challenge = match next(stream).await {
         // Builds without protocol versions close the connection when they read a hello.
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -241,7 +241,7 @@ pub(crate) async fn dial(
         challenge => challenge?,
     };
     let transcript = Transcript {
-        greeting,
+        request,
         nonce: challenge.nonce,
     };
     let codes = tokens
@@ -250,12 +250,12 @@ pub(crate) async fn dial(
         .map(|token| transcript.code(token, DIALLER, b""))
         .collect();
     write_frame(stream, 0, &encode(&Proof { codes })).await?;
-    let verdict: Verdict = next(stream).await?;
-    let answer = encode(&verdict.answer);
+    let response: HandshakeResponse = next(stream).await?;
+    let outcome = encode(&response.outcome);
     let proved = tokens
         .iter()
-        .any(|token| transcript.is_code(token, ACCEPTOR, &answer, &verdict.code));
-    match verdict.answer {
+        .any(|token| transcript.is_code(token, ACCEPTOR, &outcome, &response.code));
+    match response.outcome {
         Err(Refusal::Secret) => Err(HandshakeError::Refused(Refusal::Secret)),
         _ if !proved => Err(HandshakeError::Impostor),
         Ok(welcome) => Ok(welcome),
@@ -274,15 +274,15 @@ pub(crate) async fn accept<F>(
 where
     F: Future<Output = Result<Welcome, Refusal>>,
 {
-    let (number, greeting) = read_frame(stream, MAX_FRAME)
+    let (number, request) = read_frame(stream, MAX_FRAME)
         .await?
         .ok_or(io::ErrorKind::UnexpectedEof)
         .map_err(io::Error::from)?;
-    let hello = read_greeting(number, &greeting)?;
+    let hello = read_request(number, &request)?;
     let mut nonce = Code::default();
     nonce_from(&mut nonce);
     write_frame(stream, 0, &encode(&Challenge { nonce })).await?;
-    let transcript = Transcript { greeting, nonce };
+    let transcript = Transcript { request, nonce };
     let proof: Proof = next(stream).await?;
     let shared = tokens.iter().find(|token| {
         let offered = proof.codes.iter().take(MAX_TOKENS);
@@ -292,20 +292,20 @@ where
         })
     });
     let Some(token) = shared else {
-        let verdict = Verdict {
+        let response = HandshakeResponse {
             code: Code::default(),
-            answer: Err(Refusal::Secret),
+            outcome: Err(Refusal::Secret),
         };
-        write_frame(stream, 0, &encode(&verdict)).await?;
+        write_frame(stream, 0, &encode(&response)).await?;
         return Err(HandshakeError::Refused(Refusal::Secret));
     };
-    let answer = match &hello {
+    let outcome = match &hello {
         Ok(hello) => admit(hello.clone()).await,
         Err(refusal) => Err(refusal.clone()),
     };
-    let code = transcript.code(token, ACCEPTOR, &encode(&answer));
-    let refusal = answer.as_ref().err().cloned();
-    write_frame(stream, 0, &encode(&Verdict { code, answer })).await?;
+    let code = transcript.code(token, ACCEPTOR, &encode(&outcome));
+    let refusal = outcome.as_ref().err().cloned();
+    write_frame(stream, 0, &encode(&HandshakeResponse { code, outcome })).await?;
     match refusal {
         None => hello.map_err(HandshakeError::Refused),
         Some(refusal) => Err(HandshakeError::Refused(refusal)),
@@ -343,24 +343,24 @@ mod tests {
         names.iter().map(|&n| n.into()).collect()
     }
 
-    /// Simulates a handshake with another build, whose dialler sends `greeting`.
-    async fn meet_another(number: u64, greeting: Bytes) -> (Result<Welcome, String>, String) {
+    /// Simulates a handshake with another build, whose dialler sends `request`.
+    async fn meet_another(number: u64, request: Bytes) -> (Result<Welcome, String>, String) {
         let (mut near, mut far) = tokio::io::duplex(1 << 16);
         let ours = tokens(&["a"]);
         let theirs = ours.clone();
         let dialler = async move {
-            write_frame(&mut near, number, &greeting).await.unwrap();
+            write_frame(&mut near, number, &request).await.unwrap();
             let challenge: Challenge = next(&mut near).await.unwrap();
             let transcript = Transcript {
-                greeting,
+                request,
                 nonce: challenge.nonce,
             };
             let codes = vec![transcript.code("a", DIALLER, b"")];
             write_frame(&mut near, 0, &encode(&Proof { codes }))
                 .await
                 .unwrap();
-            let verdict: Verdict = next(&mut near).await.unwrap();
-            verdict.answer.map_err(|e| e.to_string())
+            let response: HandshakeResponse = next(&mut near).await.unwrap();
+            response.outcome.map_err(|e| e.to_string())
         };
         let (dialled, accepted) = tokio::join!(
             dialler,
@@ -375,11 +375,11 @@ mod tests {
         let future = PROTOCOL + 1;
         let newer = encode(&((future, MemberId(1)), "another greeting"));
         let older = encode(&("a cluster", 0_u32, MemberId(1)));
-        for (number, greeting, who, speaks) in [
+        for (number, request, who, speaks) in [
             (NAMES_PROTOCOL, newer, "member 0000000000000001", future),
             (0, older, "the peer", FIRST_PROTOCOL),
         ] {
-            let (dialled, accepted) = meet_another(number, greeting).await;
+            let (dialled, accepted) = meet_another(number, request).await;
             for why in [dialled.unwrap_err(), accepted] {
                 assert!(
                     why.contains(&format!("{who} speaks peer protocol {speaks},")),
@@ -400,12 +400,12 @@ mod tests {
             dialler: 9,
             acceptor: 4,
         };
-        let verdict = Verdict {
+        let response = HandshakeResponse {
             code: [7; 32],
-            answer: Err(refusal),
+            outcome: Err(refusal),
         };
         let expected_bytes = [&[1][..], &[7; 32], &[1, 5, 1, 3, 9, 4]].concat();
-        assert_eq!(encode(&verdict), expected_bytes);
+        assert_eq!(encode(&response), expected_bytes);
         let protocol = u8::try_from(PROTOCOL).unwrap();
         let begins = [1, protocol, 1];
         assert_eq!(encode(&hello())[..3], begins, "protocol, then sender");
@@ -414,7 +414,7 @@ mod tests {
     async fn meet(
         dialler: &[&str],
         acceptor: &[&str],
-        answer: Result<Welcome, Refusal>,
+        outcome: Result<Welcome, Refusal>,
     ) -> (Result<Welcome, String>, Result<Hello, String>) {
         let (mut near, mut far) = tokio::io::duplex(1 << 16);
         let (ours, theirs) = (tokens(dialler), tokens(acceptor));
@@ -426,7 +426,7 @@ mod tests {
                 &mut far,
                 &theirs,
                 |nonce| other.fill_bytes(nonce),
-                |_| async move { answer }
+                |_| async move { outcome }
             ),
         );
         (
@@ -476,11 +476,11 @@ mod tests {
                 .await
                 .unwrap();
             read_frame(&mut far, MAX_FRAME).await.unwrap();
-            let verdict = Verdict {
+            let response = HandshakeResponse {
                 code: Code::default(),
-                answer: welcome(),
+                outcome: welcome(),
             };
-            write_frame(&mut far, 0, &encode(&verdict)).await.unwrap();
+            write_frame(&mut far, 0, &encode(&response)).await.unwrap();
         };
         let ours = tokens(&["a"]);
         let (dialled, ()) = tokio::join!(dial(&mut near, hello(), &ours, &mut rng), impostor);
@@ -493,7 +493,7 @@ mod tests {
     #[tokio::test]
     async fn rejects_a_proof_replayed_from_another_handshake() {
         let transcript = |hello: Hello| Transcript {
-            greeting: encode(&Greeting {
+            request: encode(&HandshakeRequest {
                 hello,
                 nonce: Code::default(),
             }),

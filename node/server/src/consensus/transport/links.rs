@@ -23,12 +23,12 @@ use super::{
     handshake::{
         self, HandshakeError, Hello, PROTOCOL, PeerSecrets, Refusal, level_of, protocol_of,
     },
-    wire::{Purpose, Request, Response},
+    wire::{PeerRequest, PeerResponse, Purpose},
 };
 use crate::{
     consensus::{
         contact::Contacts,
-        members::identity::Me,
+        members::identity::LocalMember,
         recovery::inquiry,
         types::{WireVote, encode},
     },
@@ -78,7 +78,7 @@ pub(crate) enum CallError {
 /// All links of this node.
 pub(crate) struct Links {
     env: Env,
-    me: Arc<Me>,
+    me: Arc<LocalMember>,
     secrets: Arc<dyn PeerSecrets>,
     rng: Mutex<StdRng>,
     links: Mutex<HashMap<(MemberId, Purpose), Link>>,
@@ -102,11 +102,11 @@ struct Link {
 struct Call {
     body: Bytes,
     deadline: Mono,
-    reply: oneshot::Sender<Result<Response, CallError>>,
+    reply: oneshot::Sender<Result<PeerResponse, CallError>>,
 }
 
 impl Links {
-    pub(crate) fn new(env: &Env, me: Arc<Me>, secrets: Arc<dyn PeerSecrets>) -> Arc<Self> {
+    pub(crate) fn new(env: &Env, me: Arc<LocalMember>, secrets: Arc<dyn PeerSecrets>) -> Arc<Self> {
         Arc::new(Self {
             env: env.clone(),
             me,
@@ -126,7 +126,7 @@ impl Links {
         &self.env
     }
 
-    pub(crate) fn me(&self) -> &Arc<Me> {
+    pub(crate) fn me(&self) -> &Arc<LocalMember> {
         &self.me
     }
 
@@ -223,10 +223,10 @@ impl Links {
         member: MemberId,
         address: &str,
         purpose: Purpose,
-        request: &Request,
+        request: &PeerRequest,
         limit: Duration,
-    ) -> Result<Response, CallError> {
-        let (reply, answer) = oneshot::channel();
+    ) -> Result<PeerResponse, CallError> {
+        let (reply, response) = oneshot::channel();
         let body = encode(request);
         let limit = limit + transit(body.len() as u64);
         let deadline = self.env.clock.mono() + limit;
@@ -238,8 +238,8 @@ impl Links {
         if !self.enqueue(member, address, purpose, call) {
             return Err(self.unreachable(member, address, "too many requests are queued for it"));
         }
-        match self.env.until(deadline, answer).await {
-            Some(Ok(answer)) => answer,
+        match self.env.until(deadline, response).await {
+            Some(Ok(response)) => response,
             Some(Err(_)) => Err(lost(member, address, "the connection closed")),
             None => Err(lost(
                 member,
@@ -306,7 +306,7 @@ impl Links {
         })
     }
 
-    /// Sends one request over a connection of its own. See [`asking::ask`].
+    /// Sends one request over a connection of its own. See [`inquiry::ask`].
     ///
     /// # Errors
     /// Why the member is gone.
@@ -314,8 +314,8 @@ impl Links {
         &self,
         member: MemberId,
         address: &str,
-        question: &Request,
-    ) -> Result<Response, String> {
+        question: &PeerRequest,
+    ) -> Result<PeerResponse, String> {
         let hello = self.hello(member, Purpose::Control);
         let hello = hello.ok_or_else(|| "this node has no cluster yet".to_owned())?;
         let tokens = self.secrets.tokens();
@@ -324,27 +324,31 @@ impl Links {
     }
 
     /// Connects and performs the handshake; `None` on timeout or if this node has no cluster.
-    pub(crate) async fn greet(
+    pub(crate) async fn handshake(
         &self,
         member: MemberId,
         address: &str,
         purpose: Purpose,
     ) -> Option<Result<(Stream, handshake::Welcome), HandshakeError>> {
         let protocol = self.protocol();
-        match self.greet_with(protocol, member, address, purpose).await {
+        match self
+            .handshake_with(protocol, member, address, purpose)
+            .await
+        {
             // The peer is at a higher feature level that this build supports.
             Some(Err(HandshakeError::Refused(Refusal::Protocol { acceptor, .. })))
                 if protocol < acceptor && acceptor <= PROTOCOL =>
             {
                 self.raise_feature_level(level_of(acceptor)).await.ok()?;
-                self.greet_with(acceptor, member, address, purpose).await
+                self.handshake_with(acceptor, member, address, purpose)
+                    .await
             }
-            greeted => greeted,
+            connected => connected,
         }
     }
 
-    /// Like [`Self::greet`], with exactly this protocol.
-    pub(crate) async fn greet_with(
+    /// Like [`Self::handshake`], with exactly this protocol.
+    pub(crate) async fn handshake_with(
         &self,
         protocol: u16,
         member: MemberId,
@@ -392,7 +396,7 @@ impl Links {
         if self.me.cluster().is_none() {
             return Err(self.unreachable(member, address, "this node has no cluster yet"));
         }
-        match self.greet(member, address, purpose).await {
+        match self.handshake(member, address, purpose).await {
             Some(Ok((stream, welcome))) => {
                 self.learn_client_address(member, welcome.client_address);
                 Ok(stream)

@@ -18,12 +18,12 @@ use openraft::{
 
 use super::{
     links::{CallError, Links},
-    wire::{Append, AppendOutcome, Purpose, Request, Response, TransferRefusal},
+    wire::{Append, AppendOutcome, PeerRequest, PeerResponse, Purpose, TransferRefusal},
 };
 
 use crate::consensus::{
     snapshot::transfer::{self, Outgoing},
-    storage::state::Image,
+    storage::state::SnapshotBody,
     types::{LogId, Peer, Types, Vote, WireVote, log_id, position, record},
 };
 
@@ -82,15 +82,15 @@ impl Client {
     async fn call(
         &self,
         purpose: Purpose,
-        request: &Request,
+        request: &PeerRequest,
         limit: Duration,
-    ) -> Result<Response, RPCError<Types>> {
+    ) -> Result<PeerResponse, RPCError<Types>> {
         let called = self
             .links
             .call(self.member, &self.address, purpose, request, limit)
             .await;
         match called {
-            Ok(Response::Failed(why)) => Err(network(&format!(
+            Ok(PeerResponse::Failed(why)) => Err(network(&format!(
                 "member {} at {}: {why}",
                 self.member, self.address
             ))),
@@ -110,7 +110,7 @@ impl Client {
         pre: bool,
         option: &RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let request = Request::Vote {
+        let request = PeerRequest::Vote {
             pre,
             vote: WireVote::from(&rpc.vote),
             last: rpc.last_log_id.as_ref().map(position),
@@ -120,7 +120,7 @@ impl Client {
             .call(Purpose::Control, &request, option.soft_ttl())
             .await?
         {
-            Response::Vote {
+            PeerResponse::Vote {
                 vote,
                 granted,
                 last,
@@ -138,12 +138,12 @@ fn network(why: &str) -> RPCError<Types> {
     RPCError::Network(NetworkError::from_string(why))
 }
 
-fn unexpected(response: &Response) -> RPCError<Types> {
+fn unexpected(response: &PeerResponse) -> RPCError<Types> {
     network(&format!("unexpected response: {response:?}"))
 }
 
 impl RaftNetworkV2<Types> for Client {
-    type SnapshotData = Image;
+    type SnapshotData = SnapshotBody;
 
     async fn append_entries(
         &mut self,
@@ -158,24 +158,24 @@ impl RaftNetworkV2<Types> for Client {
         }
         let id = |id: &Option<LogId>| id.as_ref().map(position);
         let vote = WireVote::from(&rpc.vote);
-        let request = Request::Append(Append {
+        let request = PeerRequest::Append(Append {
             vote,
             acknowledged: self.links.acknowledged(self.member, vote),
             previous: id(&rpc.prev_log_id),
             committed: id(&rpc.leader_commit),
             records: rpc.entries.iter().map(|e| record(e).encode()).collect(),
-            word: self.links.contacts().word(self.member),
+            word: self.links.contacts().freshness(self.member),
         });
         let limit = match self.append {
             Purpose::Heartbeat => option.hard_ttl(),
             _ => APPEND_LIMIT,
         };
         match self.call(self.append, &request, limit).await? {
-            Response::Append {
-                answer, low_space, ..
+            PeerResponse::Append {
+                outcome, low_space, ..
             } => {
                 self.links.learn_space(self.member, low_space);
-                Ok(match answer {
+                Ok(match outcome {
                     AppendOutcome::Success => {
                         // An append without entries proves nothing about the follower's disk.
                         if let Some(last) = rpc.entries.last() {
@@ -231,11 +231,11 @@ impl RaftNetworkV2<Types> for Client {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<crate::consensus::types::LeaderId, u64, Peer, Image>,
+        snapshot: Snapshot<crate::consensus::types::LeaderId, u64, Peer, SnapshotBody>,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let Image::Outgoing(view) = snapshot.snapshot else {
+        let SnapshotBody::Outgoing(view) = snapshot.snapshot else {
             let why = "cannot forward a received snapshot";
             return Err(StreamingError::Network(NetworkError::from_string(why)));
         };
@@ -267,7 +267,7 @@ impl RaftNetworkV2<Types> for Client {
         req: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        let request = Request::Transfer {
+        let request = PeerRequest::Transfer {
             from: WireVote::from(req.from_leader()),
             to: *req.to_node_id(),
             last: req.last_log_id().map(position),
@@ -276,14 +276,14 @@ impl RaftNetworkV2<Types> for Client {
             .call(Purpose::Control, &request, option.soft_ttl())
             .await?
         {
-            Response::Transfer(Ok(())) => Ok(Ok(())),
-            Response::Transfer(Err(TransferRefusal::VoteChanged { expected, actual })) => {
+            PeerResponse::Transfer(Ok(())) => Ok(Ok(())),
+            PeerResponse::Transfer(Err(TransferRefusal::VoteChanged { expected, actual })) => {
                 Ok(Err(TransferLeaderError::VoteChanged {
                     expected: expected.into(),
                     actual: actual.into(),
                 }))
             }
-            Response::Transfer(Err(TransferRefusal::LogNotFlushed { expected, actual })) => {
+            PeerResponse::Transfer(Err(TransferRefusal::LogNotFlushed { expected, actual })) => {
                 Ok(Err(TransferLeaderError::LogNotFlushed {
                     expected: expected.map(log_id),
                     actual: actual.map(log_id),

@@ -133,7 +133,7 @@ impl Relay {
         let env = self.links.env();
         let Some(Ok((stream, _))) = self
             .links
-            .greet(to.member, &to.address, Purpose::Relay)
+            .handshake(to.member, &to.address, Purpose::Relay)
             .await
         else {
             return env.sleep(RETRY).await;

@@ -13,7 +13,7 @@ use std::{
 use flower_api::{limits, tls::Mode};
 use flower_store::{
     LogRecord,
-    sabotage::{Break, is_broken},
+    sabotage::{CoreBug, has_bug},
 };
 use openraft::{
     ReadPolicy,
@@ -34,7 +34,8 @@ use super::{
     handshake::{self, HandshakeError, Hello, PROBE, Refusal, Welcome, level_of},
     links::{CONNECT_LIMIT, Links, Stream, transit},
     wire::{
-        Append, AppendOutcome, Purpose, Request, Response, TransferRefusal, read_frame, write_frame,
+        Append, AppendOutcome, PeerRequest, PeerResponse, Purpose, TransferRefusal, read_frame,
+        write_frame,
     },
 };
 use crate::{
@@ -173,7 +174,7 @@ impl Server {
         let served = match hello.purpose {
             Purpose::Image => self.take_snapshot(read, write).await,
             Purpose::Relay => super::relay::serve(&self.links, read, write).await,
-            purpose => self.answer_all(purpose, read, write).await,
+            purpose => self.respond_to_all(purpose, read, write).await,
         };
         if let Err(error) = served {
             debug!(peer = %hello.sender, %from, purpose = ?hello.purpose, %error, "peer connection closed");
@@ -261,7 +262,7 @@ impl Server {
         receiver.run(&mut read, &mut write).await
     }
 
-    async fn answer_all(
+    async fn respond_to_all(
         &self,
         purpose: Purpose,
         read: ReadHalf<Stream>,
@@ -275,24 +276,24 @@ impl Server {
             let Some(Some((number, body))) = frame.transpose()? else {
                 return Ok(());
             };
-            let request: Request = decode(&body)?;
+            let request: PeerRequest = decode(&body)?;
             drop(body);
-            let response = self.answer(request).await?;
+            let response = self.respond(request).await?;
             write_frame(&mut write, number, &encode(&response)).await?;
         }
     }
 
-    async fn answer(&self, request: Request) -> io::Result<Response> {
-        let answer = match request {
-            Request::Append(append) => return self.append(append).await,
-            Request::Vote {
+    async fn respond(&self, request: PeerRequest) -> io::Result<PeerResponse> {
+        let response = match request {
+            PeerRequest::Append(append) => return self.append(append).await,
+            PeerRequest::Vote {
                 pre,
                 vote,
                 last,
                 transfer,
             } => {
                 if pre && let Some(vote) = self.failover.renewed_lease() {
-                    return Ok(Response::Vote {
+                    return Ok(PeerResponse::Vote {
                         vote,
                         granted: false,
                         last: None,
@@ -305,32 +306,34 @@ impl Server {
                 } else {
                     self.raft.vote(request).await
                 };
-                voted.map(|v| Response::Vote {
+                voted.map(|v| PeerResponse::Vote {
                     vote: WireVote::from(&v.vote),
                     granted: v.vote_granted,
                     last: v.last_log_id.as_ref().map(position),
                 })
             }
-            Request::Transfer { from, to, last } => {
+            PeerRequest::Transfer { from, to, last } => {
                 let request = TransferLeaderRequest::new(from.into(), to, last.map(log_id));
                 let taken = self.raft.handle_transfer_leader(request).await;
                 taken
-                    .map(|taken| Response::Transfer(taken.map_err(refusal)))
+                    .map(|taken| PeerResponse::Transfer(taken.map_err(refusal)))
                     .map_err(RaftError::Fatal)
             }
-            Request::Fence => return Ok(self.fence().await),
-            Request::Clock => return Ok(Response::Clock(self.clock.own_ms())),
-            Request::Health { damaged_for } => {
+            PeerRequest::ReadIndex => return Ok(self.read_index().await),
+            PeerRequest::Clock => return Ok(PeerResponse::Clock(self.clock.own_ms())),
+            PeerRequest::Health { damaged_for } => {
                 let since = Mono(self.env.clock.mono().0.saturating_sub(damaged_for));
                 let is_damaged = self.state.view().damage().is_some();
-                return Ok(Response::Health(self.integrity.health(is_damaged, since)));
+                return Ok(PeerResponse::Health(
+                    self.integrity.health(is_damaged, since),
+                ));
             }
         };
-        Ok(answer.unwrap_or_else(|error| Response::Failed(error.to_string())))
+        Ok(response.unwrap_or_else(|error| PeerResponse::Failed(error.to_string())))
     }
 
     /// Handles an append or heartbeat.
-    async fn append(&self, append: Append) -> io::Result<Response> {
+    async fn append(&self, append: Append) -> io::Result<PeerResponse> {
         let decoded = append.records.iter().map(|bytes| {
             LogRecord::decode(bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
         });
@@ -338,7 +341,7 @@ impl Server {
         let mut committed = append.committed;
         let mut part = None;
         match self.takes(&records).await {
-            Err(why) => return Ok(Response::Failed(why)),
+            Err(why) => return Ok(PeerResponse::Failed(why)),
             Ok(taken) if taken < records.len() => {
                 records.truncate(taken);
                 part = records.last().map(|record| record.position);
@@ -363,7 +366,7 @@ impl Server {
                 .previous
                 .is_some_and(|previous| previous.index <= had.index)
         {
-            return Ok(Response::Failed(self.links.went_back(had).await));
+            return Ok(PeerResponse::Failed(self.links.went_back(had).await));
         }
         if taken.as_ref().is_ok_and(is_taken) {
             self.failover.record_contact(append.vote);
@@ -371,17 +374,17 @@ impl Server {
         if let Some(word) = &append.word
             && taken.as_ref().is_ok_and(is_taken)
         {
-            self.links.contacts().hear(word);
+            self.links.contacts().record_append(word);
         }
-        let answer = taken.map(|taken| Response::Append {
-            answer: match append_answer(taken) {
+        let response = taken.map(|taken| PeerResponse::Append {
+            outcome: match append_outcome(taken) {
                 AppendOutcome::Success if part.is_some() => AppendOutcome::Partial(part),
-                answer => answer,
+                outcome => outcome,
             },
             low_space,
             mark: self.links.contacts().mark(),
         });
-        Ok(answer.unwrap_or_else(|error| Response::Failed(error.to_string())))
+        Ok(response.unwrap_or_else(|error| PeerResponse::Failed(error.to_string())))
     }
 
     /// How many of the leader's entries fit on the disk. Entries already in the log cost nothing;
@@ -400,15 +403,15 @@ impl Server {
             .await
     }
 
-    async fn fence(&self) -> Response {
-        if is_broken(Break::FenceBeforeCommit)
-            && let Some(fence) = crate::consensus::fence::unasked(&self.raft)
+    async fn read_index(&self) -> PeerResponse {
+        if has_bug(CoreBug::FenceBeforeCommit)
+            && let Some(read_index) = crate::consensus::read_index::unconfirmed(&self.raft)
         {
-            return Response::Fence(fence.index);
+            return PeerResponse::ReadIndex(read_index.index);
         }
         match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
-            Ok(linearizer) => Response::Fence(linearizer.read_log_id().index()),
-            Err(error) => Response::Failed(error.to_string()),
+            Ok(linearizer) => PeerResponse::ReadIndex(linearizer.read_log_id().index()),
+            Err(error) => PeerResponse::Failed(error.to_string()),
         }
     }
 }
@@ -418,7 +421,9 @@ fn is_taken(response: &AppendEntriesResponse<crate::consensus::types::Types>) ->
     !matches!(response, AppendEntriesResponse::HigherVote(_))
 }
 
-fn append_answer(response: AppendEntriesResponse<crate::consensus::types::Types>) -> AppendOutcome {
+fn append_outcome(
+    response: AppendEntriesResponse<crate::consensus::types::Types>,
+) -> AppendOutcome {
     match response {
         AppendEntriesResponse::Success => AppendOutcome::Success,
         AppendEntriesResponse::PartialSuccess(upto) => {

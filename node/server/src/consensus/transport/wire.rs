@@ -24,7 +24,7 @@ pub(crate) enum Purpose {
     /// Votes and transfers of leadership.
     Control,
     /// Read index requests.
-    Fence,
+    ReadIndex,
     /// One snapshot.
     Image,
     /// Mutations on their way to the leader. The first release closes such a connection.
@@ -37,7 +37,7 @@ impl Purpose {
         match self {
             Self::Append => PEER_MESSAGE_BYTES + FRAME_BYTES,
             Self::Image => 2 * FRAME_BYTES,
-            Self::Heartbeat | Self::Control | Self::Fence | Self::Relay => SMALL_FRAME,
+            Self::Heartbeat | Self::Control | Self::ReadIndex | Self::Relay => SMALL_FRAME,
         }
     }
 }
@@ -51,7 +51,7 @@ pub(crate) const SMALL_FRAME: u64 = 64 << 10;
 
 /// A request from one member to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Request {
+pub(crate) enum PeerRequest {
     /// Log entries, or a heartbeat if there are none.
     Append(Append),
     /// A vote or pre-vote.
@@ -68,7 +68,7 @@ pub(crate) enum Request {
         last: Option<LogPosition>,
     },
     /// The leader's read index.
-    Fence,
+    ReadIndex,
     /// The member's wall clock. Older releases close the connection, so it needs its own.
     Clock,
     /// The health of the member's state file, asked by one whose own has been damaged this long.
@@ -99,12 +99,12 @@ pub(crate) struct Append {
     pub(crate) word: Option<Freshness>,
 }
 
-/// The response to a [`Request`].
+/// The response to a [`PeerRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Response {
+pub(crate) enum PeerResponse {
     /// To `Append`.
     Append {
-        answer: AppendOutcome,
+        outcome: AppendOutcome,
         /// The member's free disk space is below its reserve.
         low_space: bool,
         /// The time of the response.
@@ -118,8 +118,8 @@ pub(crate) enum Response {
     },
     /// To `Transfer`.
     Transfer(Result<(), TransferRefusal>),
-    /// To `Fence`: the index.
-    Fence(u64),
+    /// To `ReadIndex`: the index.
+    ReadIndex(u64),
     /// The request was valid but could not be served.
     Failed(String),
     /// To `Clock`: Unix milliseconds.

@@ -19,7 +19,7 @@ use tokio::sync::Mutex;
 use super::{RequestBody, ResponseBody};
 use crate::{
     config::AppOptions,
-    env::{Env, LaneId, Mono, tls::files},
+    env::{Env, Mono, ThreadId, tls::files},
 };
 
 /// How long the additional CAs are used before their file is read again.
@@ -110,7 +110,7 @@ impl HttpClient {
                 None => Pool::new(policy, secure, ca_file, now),
             }
         };
-        let loaded = self.env.run_on(LaneId::Files, load).await;
+        let loaded = self.env.run_on(ThreadId::Files, load).await;
         let pool = loaded.map_err(|gone| gone.to_string())??;
         Ok(current.insert(Arc::new(pool)).clone())
     }

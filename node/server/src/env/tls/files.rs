@@ -255,12 +255,12 @@ mod tests {
         for field in fields {
             let seeds = [field(&mut valid.clone()).clone()];
             // Changes one base64 digit, so that the damage reaches the DER parsers.
-            let mend = |bytes: &mut Vec<u8>| {
+            let fix = |bytes: &mut Vec<u8>| {
                 let at = bytes.iter().map(|byte| usize::from(*byte)).sum::<usize>();
                 bytes.clone_from(&seeds[0]);
                 bytes[at % seeds[0].len()] = b'A';
             };
-            let tally = fuzz(1, &seeds, 200, mend, |bytes| {
+            let tally = fuzz(1, &seeds, 200, fix, |bytes| {
                 let mut files = valid.clone();
                 *field(&mut files) = bytes.to_vec();
                 let is_pem =

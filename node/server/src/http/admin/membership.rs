@@ -5,29 +5,29 @@ use axum::{
     response::Response,
 };
 use flower_api::{
-    admin::{AddLearner, Bootstrap, Done, Fence, OfMember, Recover},
+    admin::{AddLearner, Bootstrap, Done, OfMember, Preconditions, Recover},
     wire::Problem,
 };
 use flower_engine::sequencer::Mark;
 use serde::de::DeserializeOwned;
 
-use super::{BODY, answer};
+use super::{BODY, handle};
 use crate::{
     consensus::Consensus,
     http::{Front, body},
 };
 
 /// Parses the body, checks the FlowerCluster precondition, then runs a consensus operation.
-async fn fenced<C: DeserializeOwned + Send, R>(
+async fn with_preconditions<C: DeserializeOwned + Send, R>(
     front: Front,
     request: Request,
-    fence: impl Fn(&C) -> &Fence + Send,
+    fence: impl Fn(&C) -> &Preconditions + Send,
     run: impl FnOnce(Consensus, C) -> R + Send,
 ) -> Response
 where
     R: Future<Output = Result<Done, Problem>> + Send,
 {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         let call: C = body::json(&bytes)?;
         let node = front.node()?;
         node.group.act_for(fence(&call), deadline).await?;
@@ -38,22 +38,22 @@ where
 
 pub(super) async fn add_learner(State(front): State<Front>, request: Request) -> Response {
     let run = |consensus: Consensus, call| async move { consensus.add_learner(&call).await };
-    fenced(front, request, |call: &AddLearner| &call.fence, run).await
+    with_preconditions(front, request, |call: &AddLearner| &call.fence, run).await
 }
 
 pub(super) async fn promote(State(front): State<Front>, request: Request) -> Response {
     let run = |consensus: Consensus, call| async move { consensus.promote(&call).await };
-    fenced(front, request, |call: &OfMember| &call.fence, run).await
+    with_preconditions(front, request, |call: &OfMember| &call.fence, run).await
 }
 
 pub(super) async fn remove(State(front): State<Front>, request: Request) -> Response {
     let run = |consensus: Consensus, call| async move { consensus.remove(&call).await };
-    fenced(front, request, |call: &OfMember| &call.fence, run).await
+    with_preconditions(front, request, |call: &OfMember| &call.fence, run).await
 }
 
 pub(super) async fn transfer(State(front): State<Front>, request: Request) -> Response {
     let run = |consensus: Consensus, call| async move { consensus.transfer(&call).await };
-    fenced(front, request, |call: &OfMember| &call.fence, run).await
+    with_preconditions(front, request, |call: &OfMember| &call.fence, run).await
 }
 
 pub(super) async fn formed(State(front): State<Front>, request: Request) -> Response {
@@ -66,8 +66,8 @@ pub(super) async fn release_app(State(front): State<Front>, request: Request) ->
 
 /// Handles a request that sets a mark. Its body holds only the preconditions.
 async fn marked(front: Front, request: Request, mark: Mark) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
-        let fence: Fence = body::json(&bytes)?;
+    handle(front, request, BODY, |front, bytes, deadline| async move {
+        let fence: Preconditions = body::json(&bytes)?;
         let node = front.node()?;
         node.group.act_for(&fence, deadline).await?;
         node.group.mark(mark, deadline).await
@@ -76,7 +76,7 @@ async fn marked(front: Front, request: Request, mark: Mark) -> Response {
 }
 
 pub(super) async fn bootstrap(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
+    handle(front, request, BODY, |front, bytes, deadline| async move {
         let call: Bootstrap = body::json(&bytes)?;
         front.node()?.group.bootstrap(&call, deadline).await
     })
@@ -84,7 +84,7 @@ pub(super) async fn bootstrap(State(front): State<Front>, request: Request) -> R
 }
 
 pub(super) async fn recovery(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, _, _| async move {
+    handle(front, request, BODY, |front, _, _| async move {
         let node = front.node()?;
         Ok(node.group.consensus.survey(node.group.identity()).await)
     })
@@ -92,7 +92,7 @@ pub(super) async fn recovery(State(front): State<Front>, request: Request) -> Re
 }
 
 pub(super) async fn recover(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, _| async move {
+    handle(front, request, BODY, |front, bytes, _| async move {
         let call: Recover = body::json(&bytes)?;
         let node = front.node()?;
         let identity = node.group.identity();

@@ -5,7 +5,7 @@ use http::{HeaderValue, StatusCode, header as standard};
 
 use crate::{
     group,
-    http::{Front, Verdict},
+    http::{Front, Readiness},
 };
 
 /// A one-line plain text response.
@@ -26,8 +26,8 @@ pub(super) async fn livez(State(front): State<Front>) -> Response {
 
 pub(super) async fn readyz(State(front): State<Front>) -> Response {
     match front.verdict() {
-        Verdict::Ready => text(StatusCode::OK, "ready"),
-        Verdict::NotReady(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
+        Readiness::Ready => text(StatusCode::OK, "ready"),
+        Readiness::NotReady(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
     }
 }
 

@@ -33,7 +33,7 @@ fn unread(capacity: u64) -> (Arc<Unread>, Arc<ManualClock>) {
     (Unread::new(capacity, clock.clone()), clock)
 }
 
-fn answer(reader: &Arc<Reader>, data: &Bytes) -> Response {
+fn new_response(reader: &Arc<Reader>, data: &Bytes) -> Response {
     reader.hold(Response::new(Body::from(data.clone())))
 }
 
@@ -50,7 +50,7 @@ async fn a_response_counts_until_its_last_byte_is_sent() {
     let (unread, _) = unread(1 << 20);
     let reader = unread.reader();
     let data = Bytes::from(vec![7; SLICE * 2 + 1]);
-    let response = answer(&reader, &data);
+    let response = new_response(&reader, &data);
     assert_eq!(response.body().size_hint().exact(), Some(data.len() as u64));
     let mut body = response.into_body();
     let mut slices = Vec::new();
@@ -75,9 +75,9 @@ fn a_shared_body_counts_once() {
     let (unread, _) = unread(110_000);
     let data = Bytes::from(vec![7; 90_000]);
     let readers: Vec<_> = (0..4).map(|_| unread.reader()).collect();
-    let answers: Vec<_> = readers.iter().map(|r| answer(r, &data)).collect();
-    assert!(!readers.iter().any(|r| closed(r)) && !answers.iter().any(is_refused));
-    drop(answers);
+    let responses: Vec<_> = readers.iter().map(|r| new_response(r, &data)).collect();
+    assert!(!readers.iter().any(|r| closed(r)) && !responses.iter().any(is_refused));
+    drop(responses);
     assert_eq!(unread.held.lock().bytes, 0);
 }
 
@@ -86,16 +86,16 @@ async fn closes_the_connection_that_has_stalled_longest() {
     let (unread, clock) = unread(350_000);
     let data = || Bytes::from(vec![7; 90_000]);
     let [reads, idle, stuck] = [(); 3].map(|()| unread.reader());
-    let mut first = answer(&reads, &data()).into_body();
-    let old = answer(&stuck, &data());
+    let mut first = new_response(&reads, &data()).into_body();
+    let old = new_response(&stuck, &data());
     clock.pass(STALL_TIMEOUT);
     first.frame().await.unwrap().unwrap();
-    let third = answer(&reads, &data());
+    let third = new_response(&reads, &data());
     assert!(!closed(&stuck));
-    let fourth = answer(&reads, &data());
+    let fourth = new_response(&reads, &data());
     assert!(closed(&stuck) && !closed(&reads) && !closed(&idle));
     // Memory held by a closing connection does not cause another eviction.
-    let small = answer(&idle, &Bytes::from_static(b"{}"));
+    let small = new_response(&idle, &Bytes::from_static(b"{}"));
     assert!(!closed(&reads) && !closed(&idle));
     assert!(![&old, &third, &fourth, &small].into_iter().any(is_refused));
     drop((first, old, third, fourth, small));
@@ -110,7 +110,7 @@ async fn never_closes_a_reading_client_for_anothers_response() {
     let readers = [(); 4].map(|()| unread.reader());
     let mut bodies: Vec<_> = readers[..3]
         .iter()
-        .map(|reader| answer(reader, &data()).into_body())
+        .map(|reader| new_response(reader, &data()).into_body())
         .collect();
     for _ in 0..2 {
         clock.pass(STALL_TIMEOUT / 2);
@@ -124,11 +124,14 @@ async fn never_closes_a_reading_client_for_anothers_response() {
         assert!(is_refused(&response));
         assert_eq!(response.headers()["access-control-allow-origin"], "*");
         // Small responses still fit.
-        assert!(!is_refused(&answer(&readers[3], &data().slice(..SLICE))));
+        assert!(!is_refused(&new_response(
+            &readers[3],
+            &data().slice(..SLICE)
+        )));
         assert!(!readers.iter().any(|reader| closed(reader)));
     }
     bodies.pop();
-    assert!(!is_refused(&answer(&readers[3], &data())));
+    assert!(!is_refused(&new_response(&readers[3], &data())));
 }
 
 #[tokio::test]
@@ -136,10 +139,10 @@ async fn a_mutation_response_may_evict_any_connection() {
     let (unread, clock) = unread(200_000);
     let [first, second, writes] = [(); 3].map(|()| unread.reader());
     let data = || Bytes::from(vec![7; 80_000]);
-    let _one = answer(&first, &data());
+    let _one = new_response(&first, &data());
     clock.pass(STALL_TIMEOUT / 4);
-    let _other = answer(&second, &data());
-    assert!(is_refused(&answer(&writes, &data())));
+    let _other = new_response(&second, &data());
+    assert!(is_refused(&new_response(&writes, &data())));
     let mut response = Response::new(Body::from(data()));
     let headers = response.headers_mut();
     headers.insert(header::IDEMPOTENCY_KEY, "k".parse().unwrap());
@@ -153,12 +156,12 @@ async fn reading_small_responses_does_not_hide_unread_large_ones() {
     let (unread, clock) = unread(4 << 20);
     let [busy, other] = [(); 2].map(|()| unread.reader());
     let large = || Bytes::from(vec![7; 1 << 20]);
-    let _left = [(); 3].map(|()| answer(&busy, &large()));
+    let _left = [(); 3].map(|()| new_response(&busy, &large()));
     for _ in 0..4 {
         clock.pass(STALL_TIMEOUT / 2);
-        drop(answer(&busy, &Bytes::from_static(b"{}")));
+        drop(new_response(&busy, &Bytes::from_static(b"{}")));
     }
-    assert!(!is_refused(&answer(&other, &large())));
+    assert!(!is_refused(&new_response(&other, &large())));
     assert!(closed(&busy));
 }
 
@@ -167,8 +170,8 @@ fn a_response_larger_than_the_budget_is_sent_alone() {
     let (unread, _) = unread(50_000);
     let [one, other] = [(); 2].map(|()| unread.reader());
     let data = || Bytes::from(vec![7; 90_000]);
-    let first = answer(&one, &data());
-    assert!(!is_refused(&first) && is_refused(&answer(&other, &data())));
+    let first = new_response(&one, &data());
+    assert!(!is_refused(&first) && is_refused(&new_response(&other, &data())));
     drop(first);
-    assert!(!is_refused(&answer(&other, &data())));
+    assert!(!is_refused(&new_response(&other, &data())));
 }

@@ -41,15 +41,20 @@ use super::shared::{
 };
 
 pub use super::shared::cache::CacheStats;
-pub use super::shared::key::{Etag, Key, Outcome, is_named};
+pub use super::shared::key::{Etag, Key, QueryOutcome, is_named};
 #[doc(hidden)]
 pub use super::shared::registry::QueryRegistry as Board;
-pub use super::shared::registry::{Answered, Landed, QueryRegistry};
+pub use super::shared::registry::{FinishedEvaluation, QueryRegistry, VersionedOutcome};
 pub use canonical::canonical;
 pub(crate) use canonical::is_canonical;
 use evaluate::Evaluation;
 use pace::Pace;
 use personal::PersonalQueries;
+
+#[doc(hidden)]
+pub use self::{
+    FinishedEvaluation as Landed, QueryOutcome as Outcome, VersionedOutcome as Answered,
+};
 
 /// Evaluates and caches queries. Cheap to clone.
 #[derive(Clone)]
@@ -113,14 +118,14 @@ impl Queries {
         partition: &Partition,
         key: &Key,
         view: &StateView,
-    ) -> Option<Answered> {
+    ) -> Option<VersionedOutcome> {
         let deployment = self.deployment_of(partition, view).ok()?;
         let mut registry = self.registry();
         let recent = self.0.consensus.recent();
         let mut find =
             |key: &Key| recent.with(|ring| registry.cached(key, &deployment, index(view), ring));
         let outcome = find(key).or_else(|| find(&key.shared()?))?;
-        Some(Answered {
+        Some(VersionedOutcome {
             outcome,
             revision: view.revision(),
             deployment,
@@ -138,14 +143,14 @@ impl Queries {
         permit: &MemoryPermit,
         view: Arc<StateView>,
         deadline: Mono,
-    ) -> Result<Answered, Box<Problem>> {
+    ) -> Result<VersionedOutcome, Box<Problem>> {
         let account = account(key);
         if let Some(shared) = self.shared_key(key) {
-            let answered = self
+            let versioned = self
                 .answer_exact(&shared, account, permit, view.clone(), deadline)
                 .await?;
-            if !answered.outcome.needs_identity() {
-                return Ok(answered);
+            if !versioned.outcome.needs_identity() {
+                return Ok(versioned);
             }
         }
         self.answer_exact(key, account, permit, view, deadline)
@@ -166,7 +171,7 @@ impl Queries {
         permit: &MemoryPermit,
         mut view: Arc<StateView>,
         deadline: Mono,
-    ) -> Result<Answered, Box<Problem>> {
+    ) -> Result<VersionedOutcome, Box<Problem>> {
         loop {
             let deployment = self.deployment_of(&key.split().0, &view)?;
             let at = index(&view);
@@ -185,7 +190,7 @@ impl Queries {
             };
             let (receiver, own) = match next {
                 Next::Known(outcome) => {
-                    return Ok(Answered {
+                    return Ok(VersionedOutcome {
                         outcome,
                         revision: view.revision(),
                         deployment,
@@ -196,28 +201,29 @@ impl Queries {
                     continue;
                 }
                 Next::Alone => {
-                    let landed = self.evaluate(query(deployment), deadline).await;
+                    let evaluated = self.evaluate(query(deployment), deadline).await;
                     if !leads {
-                        self.keep(key, &landed, false);
+                        self.keep(key, &evaluated, false);
                     }
-                    return landed.map(|landed| landed.answered);
+                    return evaluated.map(|evaluated| evaluated.answered);
                 }
                 Next::Join(receiver) => (receiver, false),
-                Next::Start(flight, receiver) => {
-                    self.start_shared(query(deployment), flight, permit.clone(), deadline);
+                Next::Start(number, receiver) => {
+                    self.start_shared(query(deployment), number, permit.clone(), deadline);
                     (receiver, true)
                 }
             };
-            let landed = receiver.map(|landed| landed.unwrap_or_else(|_| Err(shutting_down())));
+            let evaluated =
+                receiver.map(|evaluated| evaluated.unwrap_or_else(|_| Err(shutting_down())));
             // The workers limit how long the caller's own evaluation waits and runs.
             let limit = Duration::from_millis(self.0.workers.limits().wall_ms);
-            let landed = match own && deadline - self.0.env.clock.mono() > limit {
-                true => Some(landed.await),
-                false => self.0.env.until(deadline, landed).await,
+            let evaluated = match own && deadline - self.0.env.clock.mono() > limit {
+                true => Some(evaluated.await),
+                false => self.0.env.until(deadline, evaluated).await,
             };
-            match landed {
-                Some(Ok(landed)) if own || landed.serves(at) => {
-                    return Ok(landed.answered);
+            match evaluated {
+                Some(Ok(evaluated)) if own || evaluated.serves(at) => {
+                    return Ok(evaluated.answered);
                 }
                 // The outcome is from an earlier state or is volatile, so check the cache or
                 // evaluate again.
@@ -243,23 +249,23 @@ impl Queries {
         key: &Key,
         deployment: &Arc<str>,
         view: &Arc<StateView>,
-    ) -> Result<Arc<Outcome>, Box<Problem>> {
+    ) -> Result<Arc<QueryOutcome>, Box<Problem>> {
         let account = account(key);
         if let Some(shared) = self.shared_key(key) {
             let outcome = self
                 .exact_outcome_at(&shared, account, deployment, view)
                 .await?;
             if !outcome.needs_identity() {
-                let (landed, now_ms) = (
-                    landed(outcome, view, deployment),
+                let (evaluated, now_ms) = (
+                    finished(outcome, view, deployment),
                     self.0.env.clock.mono().ms(),
                 );
                 let mut registry = self.registry();
                 self.0
                     .consensus
                     .recent()
-                    .with(|ring| registry.follow_shared(key, &landed, ring, now_ms));
-                return Ok(landed.answered.outcome);
+                    .with(|ring| registry.follow_shared(key, &evaluated, ring, now_ms));
+                return Ok(evaluated.answered.outcome);
             }
         }
         self.exact_outcome_at(key, account, deployment, view).await
@@ -271,7 +277,7 @@ impl Queries {
         account: Account,
         deployment: &Arc<str>,
         view: &Arc<StateView>,
-    ) -> Result<Arc<Outcome>, Box<Problem>> {
+    ) -> Result<Arc<QueryOutcome>, Box<Problem>> {
         let at = index(view);
         let queued = {
             let mut registry = self.registry();
@@ -292,7 +298,7 @@ impl Queries {
         });
         wait_for_result(receiver)
             .await
-            .map(|landed| landed.answered.outcome)
+            .map(|evaluated| evaluated.answered.outcome)
     }
 
     /// Looks up a watched query in the cache, and passes its read set to the hub.
@@ -302,18 +308,23 @@ impl Queries {
         key: &Key,
         deployment: &str,
         at: u64,
-    ) -> Option<Arc<Outcome>> {
+    ) -> Option<Arc<QueryOutcome>> {
         let now_ms = self.0.env.clock.mono().ms();
         let recent = self.0.consensus.recent();
         recent.with(|ring| registry.known(key, deployment, at, ring, now_ms))
     }
 
-    fn keep(&self, key: &Key, landed: &Result<Landed, Box<Problem>>, for_watches: bool) {
-        if let Ok(landed) = landed {
+    fn keep(
+        &self,
+        key: &Key,
+        evaluated: &Result<FinishedEvaluation, Box<Problem>>,
+        for_watches: bool,
+    ) {
+        if let Ok(evaluated) = evaluated {
             let now_ms = self.0.env.clock.mono().ms();
             let mut registry = self.registry();
             let recent = self.0.consensus.recent();
-            recent.with(|ring| registry.keep(key, landed, for_watches, ring, now_ms));
+            recent.with(|ring| registry.keep(key, evaluated, for_watches, ring, now_ms));
         }
     }
 
@@ -397,10 +408,14 @@ fn account(key: &Key) -> Account {
     Account::new(partition.unwrap_or(PartitionId::ROOT), &key.caller)
 }
 
-fn landed(outcome: Arc<Outcome>, view: &StateView, deployment: &Arc<str>) -> Landed {
-    Landed {
+fn finished(
+    outcome: Arc<QueryOutcome>,
+    view: &StateView,
+    deployment: &Arc<str>,
+) -> FinishedEvaluation {
+    FinishedEvaluation {
         at: index(view),
-        answered: Answered {
+        answered: VersionedOutcome {
             outcome,
             revision: view.revision(),
             deployment: deployment.clone(),
@@ -411,10 +426,10 @@ fn landed(outcome: Arc<Outcome>, view: &StateView, deployment: &Arc<str>) -> Lan
 /// Waits for an evaluation that another caller may have started.
 async fn wait_for_result(
     mut receiver: super::shared::registry::ResultReceiver,
-) -> Result<Landed, Box<Problem>> {
-    let landed = receiver.wait_for(Option::is_some).await;
-    match landed.as_deref() {
-        Ok(Some(landed)) => landed.clone(),
+) -> Result<FinishedEvaluation, Box<Problem>> {
+    let evaluated = receiver.wait_for(Option::is_some).await;
+    match evaluated.as_deref() {
+        Ok(Some(evaluated)) => evaluated.clone(),
         _ => Err(shutting_down()),
     }
 }

@@ -43,7 +43,7 @@ use crate::{
 pub use super::shared::hub;
 use super::{
     query::Queries,
-    shared::hub::{Ask, Bounds, Number, Refused},
+    shared::hub::{Bounds, Number, Refused, WatchedQuery},
 };
 pub use crate::metrics::WatchStats;
 use outbox::Outbox;
@@ -51,6 +51,9 @@ pub use outbox::Stream;
 use patches::Patches;
 use quotas::{Claim, Quotas};
 use session::Session;
+
+#[doc(hidden)]
+pub use WatchRequest as Wanted;
 
 /// Memory for the ids, arguments and overhead of all watched queries, if more than their share.
 const NAMES_BYTES: u64 = 16 * MIB;
@@ -113,9 +116,9 @@ pub type Allowed = Arc<dyn Fn() -> Result<(), Box<Problem>> + Send + Sync>;
 type Owner = (Partition, Caller);
 
 /// A request to open a watch.
-pub struct Wanted {
+pub struct WatchRequest {
     /// The queries.
-    pub asks: Vec<Ask>,
+    pub asks: Vec<WatchedQuery>,
     /// The revision that the client has reached, or 0.
     pub from: Revision,
     /// The authorization check.
@@ -293,7 +296,7 @@ impl Watches {
     ///
     /// # Errors
     /// `too-large`, `overloaded` or `malformed` if the hub rejects it; `not-ready` during shutdown.
-    pub fn open(&self, wanted: Wanted) -> Result<(WatchId, Stream), Box<Problem>> {
+    pub fn open(&self, wanted: WatchRequest) -> Result<(WatchId, Stream), Box<Problem>> {
         self.open_in((Partition::ROOT, Caller::Service), wanted, false)
     }
 
@@ -313,7 +316,7 @@ impl Watches {
     pub(crate) fn open_in(
         &self,
         (partition, caller): Owner,
-        wanted: Wanted,
+        wanted: WatchRequest,
         patches: bool,
     ) -> Result<(WatchId, Stream), Box<Problem>> {
         let inner = &self.0;
@@ -357,7 +360,7 @@ impl Watches {
         &self,
         id: WatchId,
         remove: &[Arc<str>],
-        add: &[Ask],
+        add: &[WatchedQuery],
     ) -> Result<usize, Box<Problem>> {
         let mut registry = self.0.queries.registry();
         let mut claims = self.0.claims.lock();
@@ -440,7 +443,7 @@ impl Watches {
     }
 }
 
-fn bytes_of(asks: &[Ask]) -> u64 {
+fn bytes_of(asks: &[WatchedQuery]) -> u64 {
     asks.iter().map(|ask| hub::cost(&ask.id, &ask.key)).sum()
 }
 

@@ -1,4 +1,4 @@
-//! Drives the backfill of a deployment while this node leads, by submitting batches ("pages") to
+//! Drives the backfill of a deployment while this node leads, by submitting batches to
 //! the sequencer until the bundle is active or has failed.
 //!
 //! The engine decides what a batch does. Progress is stored in the state, so the next leader
@@ -12,7 +12,7 @@ use flower_api::{
 };
 use flower_engine::{
     ViewError,
-    deploy::{self, Hopeless, PageEnd},
+    deploy::{self, BackfillAbort, BatchEnd},
     derived::PAGE_ROWS,
     partition::{Partition, catalog::List},
     sequencer::{Command, Reply},
@@ -111,7 +111,7 @@ impl Task {
                 tokio::select! {
                     biased;
                     () = env.tasks.stopping() => return Ok(()),
-                    () = self.page(progress) => {}
+                    () = self.run_batch(progress) => {}
                 }
                 continue;
             }
@@ -146,7 +146,7 @@ impl Task {
                 let Some(progress) = self.backlog(&partition)? else {
                     break;
                 };
-                self.page(progress).await;
+                self.run_batch(progress).await;
             }
         }
         Ok(())
@@ -156,16 +156,16 @@ impl Task {
         let group = &*self.consensus.view();
         let view = partition.within(group);
         Ok(match deploy::pending(&view)? {
-            Some(build)
-                if build.is_ready()
+            Some(backfill)
+                if backfill.is_ready()
                     && self.router.leads()
                     && partition.refusal(group)?.is_none()
-                    && build.has_backlog(&view)? =>
+                    && backfill.has_backlog(&view)? =>
             {
                 Some(Progress {
                     partition: partition.clone(),
-                    since: build.since,
-                    done: build.done,
+                    since: backfill.since,
+                    done: backfill.done,
                 })
             }
             _ => None,
@@ -178,13 +178,13 @@ impl Task {
         let named = List::Backfilling.first(view, CANDIDATES)?;
         for partition in std::iter::once(Partition::ROOT).chain(named) {
             if partition.refusal(view)?.is_none()
-                && let Some(build) = deploy::pending(&partition.within(view))?
-                && !build.is_ready()
+                && let Some(backfill) = deploy::pending(&partition.within(view))?
+                && !backfill.is_ready()
             {
                 return Ok(Some(Progress {
                     partition,
-                    since: build.since,
-                    done: build.done,
+                    since: backfill.since,
+                    done: backfill.done,
                 }));
             }
         }
@@ -192,7 +192,7 @@ impl Task {
     }
 
     /// Runs one batch and adapts the batch size.
-    async fn page(&mut self, progress: Progress) {
+    async fn run_batch(&mut self, progress: Progress) {
         if self.pace.since != progress.since || self.partition != progress.partition {
             self.partition = progress.partition.clone();
             self.pace = Pace::of(progress.since);
@@ -207,15 +207,15 @@ impl Task {
         {
             Ok(Reply::Built(end)) => {
                 let moved = !matches!(self.pending(), Ok(Some(now)) if now == progress);
-                self.pace.made(self.env.clock.mono() - begun, moved);
+                self.pace.record_batch(self.env.clock.mono() - begun, moved);
                 match end {
-                    Some(PageEnd::Active) => {
+                    Some(BatchEnd::Active) => {
                         info!(partition = %progress.partition, "build finished; the deployment is active")
                     }
-                    Some(PageEnd::Failed(why)) => {
+                    Some(BatchEnd::Failed(why)) => {
                         warn!(partition = %progress.partition, why, "the build failed")
                     }
-                    Some(PageEnd::Going) | None => {}
+                    Some(BatchEnd::Going) | None => {}
                 }
             }
             Ok(other) => error!(?other, "unexpected sequencer reply to a build batch"),
@@ -275,13 +275,13 @@ impl Pace {
         let since = self.since;
         Command::Build {
             rows: self.rows,
-            hopeless: why.map(|why| Hopeless { since, why }),
+            hopeless: why.map(|why| BackfillAbort { since, why }),
         }
     }
 
     /// Adapts to a batch's duration. A batch that has not `moved` the backfill only caught up with
     /// concurrent mutations, which smaller batches would never manage.
-    fn made(&mut self, took: Duration, moved: bool) {
+    fn record_batch(&mut self, took: Duration, moved: bool) {
         self.stuck = 0;
         if moved && took > TARGET_DURATION {
             self.rows = (self.rows / 2).max(LEAST_ROWS.min(self.rows));
@@ -321,22 +321,22 @@ mod tests {
             assert_eq!((pace.rows, &pace.abort_reason), (rows, &None));
             pace.too_large(&over);
         }
-        pace.made(TARGET_DURATION / 4, true);
+        pace.record_batch(TARGET_DURATION / 4, true);
         assert_eq!((pace.rows, pace.stuck), (2, 0));
         (0..4).for_each(|_| pace.too_large(&over));
         let why = pace.abort_reason.clone().unwrap();
         let expected = "it read too much; raise FLOWER_LIMIT_BUILD_ROWS_READ";
         assert!(why.ends_with(expected), "{why}");
-        (0..40).for_each(|_| pace.made(TARGET_DURATION / 4, true));
+        (0..40).for_each(|_| pace.record_batch(TARGET_DURATION / 4, true));
         assert_eq!(pace.rows, PAGE_ROWS);
-        pace.made(TARGET_DURATION, true);
+        pace.record_batch(TARGET_DURATION, true);
         assert_eq!(pace.rows, PAGE_ROWS);
-        pace.made(TARGET_DURATION * 2, true);
+        pace.record_batch(TARGET_DURATION * 2, true);
         assert_eq!(pace.rows, PAGE_ROWS / 2);
-        (0..40).for_each(|_| pace.made(TARGET_DURATION * 2, true));
+        (0..40).for_each(|_| pace.record_batch(TARGET_DURATION * 2, true));
         assert_eq!(pace.rows, LEAST_ROWS);
         // Without progress, batches grow until they catch up, however slow they are.
-        (0..2).for_each(|_| pace.made(TARGET_DURATION * 2, false));
+        (0..2).for_each(|_| pace.record_batch(TARGET_DURATION * 2, false));
         assert_eq!(pace.rows, LEAST_ROWS * 4);
     }
 }

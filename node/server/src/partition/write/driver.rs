@@ -13,7 +13,8 @@ use flower_engine::{
     fair::Account,
     key::meta,
     sequencer::{
-        Command, Drawn, Effect, Event, JobId, Now, Prepared, Refusal, Reply, Sequencer, Ticket,
+        Command, CommandStamp, Effect, Event, JobId, Now, Prepared, Refusal, Reply, Sequencer,
+        Ticket,
     },
 };
 use parking_lot::Mutex;
@@ -28,7 +29,7 @@ use crate::{
     consensus::Leadership,
     env::{Fatal, Mono},
     net::{permit::MemoryPermit, problem::damaged},
-    workers::{Class, Isolates, Report, Request},
+    workers::{Class, Isolates, JobOptions, Report},
 };
 
 /// How long a command may wait for a worker; longer than any call may run.
@@ -36,7 +37,7 @@ const WORKER_LIMIT: Duration = Duration::from_secs(60);
 
 /// A caller that waits for its command.
 struct Waiting {
-    answer: oneshot::Sender<Result<Reply, Refusal>>,
+    sender: oneshot::Sender<Result<Reply, Refusal>>,
     deadline: Mono,
     scope: LogScope,
     arrived: Mono,
@@ -48,7 +49,7 @@ struct Waiting {
 
 /// The sequencer and its callers.
 pub(super) struct Driver {
-    pub lane: Sequencer,
+    pub sequencer: Sequencer,
     pub tracker: Weak<Mutex<Tracker>>,
     /// A patch that every evaluation sees while jobs are held, and that is never stored.
     pub held: Option<Arc<Patch>>,
@@ -67,14 +68,14 @@ pub(super) struct Driver {
 
 impl Driver {
     pub fn new(
-        lane: Sequencer,
+        sequencer: Sequencer,
         parts: WriterParts,
         writer: Writer,
         proposals: mpsc::UnboundedSender<ToPropose>,
         deferred: mpsc::UnboundedSender<Deferred>,
     ) -> Self {
         Self {
-            lane,
+            sequencer,
             tracker: Weak::new(),
             held: None,
             leadership: parts.consensus.leadership(),
@@ -95,7 +96,9 @@ impl Driver {
         let now = *self.leadership.borrow();
         match (now, self.led) {
             (Some(lead), led) if led != Some(lead) => self.gain(lead),
-            (Some(lead), _) if self.lane.term().is_none() && self.lane.unacknowledged() == 0 => {
+            (Some(lead), _)
+                if self.sequencer.term().is_none() && self.sequencer.unacknowledged() == 0 =>
+            {
                 self.gain(lead)
             }
             (None, Some(_)) => {
@@ -135,15 +138,15 @@ impl Driver {
 
     pub fn submit(
         &mut self,
-        work: Command,
+        command: Command,
         permit: MemoryPermit,
         deadline: Mono,
-        answer: oneshot::Sender<Result<Reply, Refusal>>,
+        sender: oneshot::Sender<Result<Reply, Refusal>>,
     ) -> Result<(), Fatal> {
         self.last_ticket += 1;
         let ticket = Ticket(self.last_ticket);
         let waiting = Waiting {
-            answer,
+            sender,
             deadline,
             scope: LogScope::current(),
             arrived: self.parts.env.clock.mono(),
@@ -153,7 +156,7 @@ impl Driver {
         self.waiting.insert(ticket, waiting);
         self.step(Event::Arrived {
             ticket,
-            work,
+            work: command,
             deadline_ms: deadline.ms(),
         })
     }
@@ -164,11 +167,13 @@ impl Driver {
             mono_ms: clock.mono().ms(),
             wall_ms: clock.wall_ms(),
         };
-        let before = self.lane.conflicts();
-        for effect in self.lane.step(event, now) {
+        let before = self.sequencer.conflicts();
+        for effect in self.sequencer.step(event, now) {
             self.run_effect(effect)?;
         }
-        self.parts.metrics.conflicts(self.lane.conflicts() - before);
+        self.parts
+            .metrics
+            .conflicts(self.sequencer.conflicts() - before);
         Ok(())
     }
 
@@ -176,10 +181,10 @@ impl Driver {
         match effect {
             Effect::Prepare {
                 job,
-                work,
-                drawn,
+                work: command,
+                drawn: assigned,
                 overlay,
-            } => self.prepare(job, work, drawn, overlay),
+            } => self.prepare(job, command, assigned, overlay),
             Effect::Propose { term, batch, entry } => {
                 let Some(lead) = self.led.filter(|lead| lead.term() == term) else {
                     return Err(Fatal::new(
@@ -203,13 +208,13 @@ impl Driver {
                 // The proposer ends only when the node does.
                 let _ = self.proposals.send(to_propose);
             }
-            Effect::Reply { ticket, reply } => self.answer(ticket, Ok(reply)),
-            Effect::Refuse { ticket, refusal } => self.answer(ticket, Err(refusal)),
+            Effect::Reply { ticket, reply } => self.respond(ticket, Ok(reply)),
+            Effect::Refuse { ticket, refusal } => self.respond(ticket, Err(refusal)),
             Effect::Confirm {
                 ticket,
                 term,
-                judged,
-            } => self.confirm(ticket, term, judged),
+                judged: result,
+            } => self.confirm(ticket, term, result),
             Effect::WakeAt { mono_ms } => {
                 let at = Mono(Duration::from_millis(mono_ms));
                 let _ = self.deferred.send(Deferred::WakeAt(at));
@@ -219,33 +224,33 @@ impl Driver {
         Ok(())
     }
 
-    fn answer(&mut self, ticket: Ticket, answer: Result<Reply, Refusal>) {
+    fn respond(&mut self, ticket: Ticket, response: Result<Reply, Refusal>) {
         if let Some(mut waiting) = self.waiting.remove(&ticket) {
-            match &answer {
+            match &response {
                 Ok(reply) => self.observe(&mut waiting, Ok(reply)),
                 Err(Refusal::Problem(problem)) => self.observe(&mut waiting, Err(problem)),
                 Err(Refusal::Unknown) => self.observe(&mut waiting, Err(&super::unknown())),
                 Err(Refusal::NotLeading) => {}
             }
             // The caller may have gone away.
-            let _ = waiting.answer.send(answer);
+            let _ = waiting.sender.send(response);
         }
     }
 
     /// Replies with the validated outcome once a quorum confirms this node's leadership. The
     /// sequencer does not wait for that.
-    fn confirm(&mut self, ticket: Ticket, term: u64, judged: Result<Reply, Box<Problem>>) {
+    fn confirm(&mut self, ticket: Ticket, term: u64, result: Result<Reply, Box<Problem>>) {
         let Some(mut waiting) = self.waiting.remove(&ticket) else {
             return;
         };
-        self.observe(&mut waiting, judged.as_ref().map_err(|problem| &**problem));
+        self.observe(&mut waiting, result.as_ref().map_err(|problem| &**problem));
         let consensus = self.parts.consensus.clone();
         let confirmation = async move {
-            let answer = match consensus.still_leads(term, waiting.deadline).await {
-                true => judged.map_err(Refusal::Problem),
+            let response = match consensus.still_leads(term, waiting.deadline).await {
+                true => result.map_err(Refusal::Problem),
                 false => Err(Refusal::NotLeading),
             };
-            let _ = waiting.answer.send(answer);
+            let _ = waiting.sender.send(response);
         };
         let _ = self
             .deferred
@@ -271,9 +276,9 @@ impl Driver {
         evaluation: Evaluation,
         (outcome, reads): prepare::Outcome,
     ) -> Result<(), Fatal> {
-        self.charge(&evaluation.work, evaluation.times.1 - evaluation.times.0);
-        self.count(&evaluation.work, &outcome);
-        let caller = self.lane.first_caller(job);
+        self.charge(&evaluation.command, evaluation.times.1 - evaluation.times.0);
+        self.count(&evaluation.command, &outcome);
+        let caller = self.sequencer.first_caller(job);
         if let Some(waiting) = caller.and_then(|ticket| self.waiting.get_mut(&ticket)) {
             waiting.evaluation = Some(evaluation);
         }
@@ -284,44 +289,53 @@ impl Driver {
         })
     }
 
-    fn charge(&mut self, work: &Command, time: Duration) {
-        self.lane.charge(work, time);
+    fn charge(&mut self, command: &Command, time: Duration) {
+        self.sequencer.charge(command, time);
         // These are the group's own work.
         if !matches!(
-            work,
+            command,
             Command::Partitions(_) | Command::Mark(_) | Command::Trim { .. }
         ) {
-            self.parts.workers.meters().charge(work.partition(), time);
+            self.parts
+                .workers
+                .meters()
+                .charge(command.partition(), time);
         }
     }
 
     /// Counts an evaluation toward its partition's error rate. A mutation was counted on admission.
-    fn count(&self, work: &Command, outcome: &Prepared) {
+    fn count(&self, command: &Command, outcome: &Prepared) {
         let meters = self.parts.workers.meters();
         let problem = match outcome {
             Prepared::Refuse(problem) => Some(&**problem),
             _ => None,
         };
-        match (work.inner(), problem) {
-            (Command::Fire(_), _) => meters.ran(work.partition(), problem),
-            (Command::Mutate(_), Some(problem)) => meters.failed(work.partition(), problem),
+        match (command.inner(), problem) {
+            (Command::Fire(_), _) => meters.ran(command.partition(), problem),
+            (Command::Mutate(_), Some(problem)) => meters.failed(command.partition(), problem),
             _ => {}
         }
     }
 
     /// Queues a command for a worker. The view must be taken now: a later one could contain
     /// writes newer than the overlay. Overlaying a patch that it already contains is harmless.
-    fn prepare(&self, job: JobId, work: Arc<Command>, drawn: Drawn, mut overlay: Vec<Arc<Patch>>) {
+    fn prepare(
+        &self,
+        job: JobId,
+        command: Arc<Command>,
+        assigned: CommandStamp,
+        mut overlay: Vec<Arc<Patch>>,
+    ) {
         overlay.extend(self.held.clone());
         let newest = self.parts.consensus.view();
         let (workers, writer) = (&self.parts.workers, self.writer.clone());
-        let storage = StorageCheck::of(&work, &newest, &overlay, workers.meters());
-        let caller = self.lane.first_caller(job);
+        let storage = StorageCheck::of(&command, &newest, &overlay, workers.meters());
+        let caller = self.sequencer.first_caller(job);
         let caller = caller.and_then(|ticket| self.waiting.get(&ticket));
         let clock = self.parts.env.clock.clone();
         let queued = clock.mono();
-        let request = Request {
-            wall: match work.inner() {
+        let request = JobOptions {
+            wall: match command.inner() {
                 Command::Mutate(_) | Command::Fire(_) => workers.call_limit(),
                 _ => workers.backfill_limit(),
             },
@@ -333,17 +347,23 @@ impl Driver {
             scope: caller.map(|c| c.scope.clone()).unwrap_or_default(),
         };
         let (metrics, retention_ms) = (self.parts.metrics.clone(), self.parts.retention_ms);
-        let charged = work.clone();
+        let charged = command.clone();
         let run = move |isolates: &mut Isolates, deadline: &Deadline| {
             let started = clock.mono();
             let view: Arc<dyn View> = match overlay.is_empty() {
                 true => newest,
                 false => Arc::new(Overlay::new(newest, overlay)),
             };
-            let mut done =
-                prepare::prepare(isolates, view.clone(), &work, drawn, retention_ms, deadline);
+            let mut done = prepare::prepare(
+                isolates,
+                view.clone(),
+                &command,
+                assigned,
+                retention_ms,
+                deadline,
+            );
             if let Some(storage) = storage {
-                done = done.and_then(|outcome| storage.enforce(&*view, &work, outcome));
+                done = done.and_then(|outcome| storage.enforce(&*view, &command, outcome));
             }
             if let Some(cost) = isolates.take_cost() {
                 metrics.propagation(&cost);
@@ -371,7 +391,7 @@ impl Driver {
                 driver.prepared(
                     job,
                     Evaluation {
-                        work: charged,
+                        command: charged,
                         times,
                         report,
                     },

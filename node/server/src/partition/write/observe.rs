@@ -12,12 +12,12 @@ use flower_engine::{
 
 use crate::{
     env::Mono,
-    workers::{Ended, Observer, Report},
+    workers::{FinishedCall, Observer, Report},
 };
 
 /// One evaluation of a command.
 pub(super) struct Evaluation {
-    pub work: Arc<Command>,
+    pub command: Arc<Command>,
     /// Its start and its end.
     pub times: (Mono, Mono),
     pub report: Report,
@@ -31,7 +31,7 @@ impl Evaluation {
         (arrived, now): (Mono, Mono),
         outcome: Result<&Reply, &Problem>,
     ) {
-        let (kind, function) = match self.work.inner() {
+        let (kind, function) = match self.command.inner() {
             Command::Mutate(call) => (Kind::Mutation, &*call.name),
             Command::Fire(due) => match migration::name_of(due) {
                 Some(name) => (Kind::Migration, name),
@@ -53,8 +53,8 @@ impl Evaluation {
         if outcome.is_ok() && !cached {
             observer.span(scope, "commit", (self.times.1, now), None);
         }
-        let (partition, duration) = (self.work.partition(), now - arrived);
-        let call = Ended {
+        let (partition, duration) = (self.command.partition(), now - arrived);
+        let call = FinishedCall {
             kind,
             partition,
             function,

@@ -14,16 +14,16 @@ use flower_engine::{
     key::meta,
     partition::{self, Successor},
     receipt,
-    sequencer::{Command, Drawn, Prepared, Reply},
+    sequencer::{Command, CommandStamp, Prepared, Reply},
 };
-use flower_store::sabotage::{Break, is_broken};
+use flower_store::sabotage::{CoreBug, has_bug};
 
 use crate::workers::Isolates;
-use build::Pages;
+use backfill::BatchRunner;
 use marks::mark;
 use mutation::{earlier_outcome, mutate};
 
-mod build;
+mod backfill;
 pub(crate) mod cancel;
 mod features;
 mod import;
@@ -47,20 +47,20 @@ pub type Outcome = (Prepared, Option<Arc<ReadSet>>);
 pub fn prepare(
     isolates: &mut Isolates,
     view: Arc<dyn View>,
-    work: &Command,
-    drawn: Drawn,
+    command: &Command,
+    assigned: CommandStamp,
     retention_ms: u64,
     deadline: &Deadline,
 ) -> Result<Outcome, ViewError> {
-    isolates.wall_ms = drawn.wall_ms;
-    let successor = Successor::of(&*view)?.filter(|_| !is_upkeep(work));
-    partitions::confine(&view, work, |view| {
+    isolates.wall_ms = assigned.wall_ms;
+    let successor = Successor::of(&*view)?.filter(|_| !is_upkeep(command));
+    partitions::confine(&view, command, |view| {
         let Some(successor) = successor else {
-            return evaluate(isolates, view, work, drawn, retention_ms, deadline);
+            return evaluate(isolates, view, command, assigned, retention_ms, deadline);
         };
         // A retry still gets the outcome of its first attempt.
-        let earlier = match work {
-            Command::Mutate(call) => earlier_outcome(&*view, call, drawn.wall_ms, retention_ms)?,
+        let earlier = match command {
+            Command::Mutate(call) => earlier_outcome(&*view, call, assigned.wall_ms, retention_ms)?,
             _ => None,
         };
         Ok((earlier.unwrap_or_else(|| refuse(successor.refusal())), None))
@@ -68,12 +68,12 @@ pub fn prepare(
 }
 
 /// Whether a superseded group still runs the command. Its successor needs none of these.
-fn is_upkeep(work: &Command) -> bool {
+fn is_upkeep(command: &Command) -> bool {
     use partition::Command::{Identify, SetFirstTimeline, SetSuccessor};
-    match work {
+    match command {
         Command::Mark(_) | Command::Trim { .. } => true,
-        Command::Partitions(command) => {
-            matches!(**command, SetSuccessor(_) | Identify | SetFirstTimeline(_))
+        Command::Partitions(inner) => {
+            matches!(**inner, SetSuccessor(_) | Identify | SetFirstTimeline(_))
         }
         _ => false,
     }
@@ -82,20 +82,20 @@ fn is_upkeep(work: &Command) -> bool {
 fn evaluate(
     isolates: &mut Isolates,
     view: Arc<dyn View>,
-    work: &Command,
-    drawn: Drawn,
+    command: &Command,
+    assigned: CommandStamp,
     retention_ms: u64,
     deadline: &Deadline,
 ) -> Result<Outcome, ViewError> {
-    let alone = match work {
+    let alone = match command {
         Command::In(_, inner) => {
-            return evaluate(isolates, view, inner, drawn, retention_ms, deadline);
+            return evaluate(isolates, view, inner, assigned, retention_ms, deadline);
         }
-        Command::Partitions(command) => partitions::execute(&*view, command, drawn),
-        Command::Fire(due) => return jobs::fire(isolates, view, due, drawn, deadline),
-        Command::Jobs(command) => return jobs::execute(view, command, drawn),
+        Command::Partitions(inner) => partitions::execute(&*view, inner, assigned),
+        Command::Fire(due) => return jobs::fire(isolates, view, due, assigned, deadline),
+        Command::Jobs(inner) => return jobs::execute(view, inner, assigned),
         Command::Mutate(call) => {
-            return mutate(isolates, view, call, drawn, retention_ms, deadline);
+            return mutate(isolates, view, call, assigned, retention_ms, deadline);
         }
         Command::Deploy {
             source,
@@ -108,33 +108,36 @@ fn evaluate(
                 Some(problem) => Ok(refuse(problem)),
                 None => {
                     let manifest = (**manifest).clone();
-                    let revision = drawn.revision;
+                    let revision = assigned.revision;
                     let planned =
                         deploy::plan_deployment(&*view, source, manifest, managed_by, revision);
-                    build::deployed(planned)
+                    backfill::deployed(planned)
                 }
             }
         }
         Command::Stage(source, manifest) => match not_to_deploy(&*view, None, None)? {
             Some(problem) => Ok(refuse(problem)),
-            None => build::deployed(deploy::plan_staging(
+            None => backfill::deployed(deploy::plan_staging(
                 &*view,
                 source,
                 (**manifest).clone(),
-                drawn.revision,
+                assigned.revision,
             )),
         },
-        Command::Build { rows, hopeless } => {
-            let pages = Pages::new(isolates, drawn, deadline);
-            build::page(pages, view.clone(), *rows, hopeless.clone())
+        Command::Build {
+            rows,
+            hopeless: abort,
+        } => {
+            let runner = BatchRunner::new(isolates, assigned, deadline);
+            backfill::run_batch(runner, view.clone(), *rows, abort.clone())
         }
         Command::Mark(wanted) => mark(&*view, wanted),
-        Command::Import(step) => import::step(isolates, view.clone(), step, drawn, deadline),
+        Command::Import(step) => import::step(isolates, view.clone(), step, assigned, deadline),
         Command::Trim { cutoff_ms, limit } => {
-            trim(&*view, (*cutoff_ms, retention_ms), *limit, drawn.wall_ms)
+            trim(&*view, (*cutoff_ms, retention_ms), *limit, assigned.wall_ms)
         }
     };
-    Ok((features::gate(&*view, work, alone?)?, None))
+    Ok((features::gate(&*view, command, alone?)?, None))
 }
 
 /// Deletes expired receipts and the leftovers of earlier deployments.
@@ -185,9 +188,9 @@ fn application(
         .ok_or_else(no_application))
 }
 
-/// Returns `patch` unchanged, except under [`Break::ReaderRecordNotWritten`].
+/// Returns `patch` unchanged, except under [`CoreBug::ReaderRecordNotWritten`].
 fn with_readers(mut patch: PatchBuilder) -> PatchBuilder {
-    if is_broken(Break::ReaderRecordNotWritten) {
+    if has_bug(CoreBug::ReaderRecordNotWritten) {
         let written = patch.range(Space::Readers, Bound::Unbounded, Bound::Unbounded);
         let keys: Vec<_> = written.map(|((_, key), _)| key.clone()).collect();
         for key in keys {

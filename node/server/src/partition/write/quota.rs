@@ -27,22 +27,22 @@ pub(super) struct StorageCheck {
 }
 
 impl StorageCheck {
-    /// `None` if no quota applies to `work`. Backfills, migrations and moves are exempt, so that
+    /// `None` if no quota applies to `command`. Backfills, migrations and moves are exempt, so that
     /// one tenant cannot hold up the cluster's administration, and so is expiry.
     pub fn of(
-        work: &Command,
+        command: &Command,
         applied: &Arc<StateView>,
         pending: &[Arc<Patch>],
         meters: &Meters,
     ) -> Option<Self> {
-        let limited = match work.inner() {
+        let limited = match command.inner() {
             Command::Mutate(_) | Command::Import(_) => true,
             Command::Fire(due) => migration::name_of(due)
                 .or(expiry::table_of(&due.name))
                 .is_none(),
             _ => false,
         };
-        (limited && work.partition() != Partition::ROOT.name()).then(|| Self {
+        (limited && command.partition() != Partition::ROOT.name()).then(|| Self {
             applied: applied.clone(),
             pending: pending.to_vec(),
             meters: meters.clone(),
@@ -54,12 +54,12 @@ impl StorageCheck {
     pub fn enforce(
         mut self,
         view: &dyn View,
-        work: &Command,
+        command: &Command,
         (prepared, reads): Outcome,
     ) -> Result<Outcome, ViewError> {
         if let Prepared::Commit { patch, .. } = &prepared
-            && let Some(limit) = quota::of(view, work.partition())?.stored_bytes
-            && let Ok(partition) = Partition::new(work.partition())
+            && let Some(limit) = quota::of(view, command.partition())?.stored_bytes
+            && let Ok(partition) = Partition::new(command.partition())
             && let Some(problem) = self.refusal(view, &partition, patch, limit)?
         {
             self.meters.write_refused(partition.name());

@@ -28,7 +28,7 @@ const VERSION: u8 = 1;
 const WITH_CALLER: u8 = 2;
 
 #[derive(Serialize, Deserialize)]
-struct Request<'a> {
+struct RelayRequest<'a> {
     version: u8,
     id: &'a str,
     time_left: Duration,
@@ -53,7 +53,7 @@ enum Response {
     Failed(String),
 }
 
-type Outcome = Result<Reply, Box<Problem>>;
+type RelayResult = Result<Reply, Box<Problem>>;
 
 /// Runs `call` on the leader.
 pub(super) async fn send(
@@ -62,8 +62,8 @@ pub(super) async fn send(
     call: &Mutation,
     origin: &Origin,
     time_left: Duration,
-) -> Relayed<Outcome> {
-    let request = Request {
+) -> Relayed<RelayResult> {
+    let request = RelayRequest {
         version: if call.caller == Caller::Service {
             VERSION
         } else {
@@ -99,7 +99,7 @@ fn encode(message: &impl Serialize) -> Option<Bytes> {
         .map(Bytes::from)
 }
 
-fn decode(bytes: &[u8]) -> Option<Outcome> {
+fn decode(bytes: &[u8]) -> Option<RelayResult> {
     Some(match postcard::from_bytes(bytes).ok()? {
         Response::Mutated {
             receipt,
@@ -155,7 +155,7 @@ struct Leader {
 impl Leader {
     /// `None` sends the call to the HTTP route, which also deals with full volumes.
     async fn respond(&self, request: &[u8]) -> Option<Bytes> {
-        let (request, rest): (Request, _) = postcard::take_from_bytes(request).ok()?;
+        let (request, rest): (RelayRequest, _) = postcard::take_from_bytes(request).ok()?;
         let caller = match request.version {
             VERSION => Caller::Service,
             WITH_CALLER => postcard::from_bytes(rest).ok()?,
@@ -242,7 +242,7 @@ mod tests {
         fn garbage_is_never_a_reply(kind in 0_u8..3, body: Vec<u8>) {
             let bytes = encode(&(kind, &body)).unwrap();
             prop_assert!(decode(&bytes).is_none());
-            prop_assert!(postcard::from_bytes::<Request>(&bytes).is_err());
+            prop_assert!(postcard::from_bytes::<RelayRequest>(&bytes).is_err());
         }
     }
 }

@@ -117,8 +117,8 @@ impl Router {
         loop {
             match self.next() {
                 Next::Here => {
-                    let work = Command::Mutate(call.clone());
-                    let done = self.writer.submit(work, permit.clone(), origin.deadline);
+                    let command = Command::Mutate(call.clone());
+                    let done = self.writer.submit(command, permit.clone(), origin.deadline);
                     match done.await {
                         Ok(reply) => return Ok(Routed::Here(Box::new(reply))),
                         Err(Refusal::Problem(problem)) => {
@@ -163,11 +163,11 @@ impl Router {
             Relayed::Lost => Err(Outcome::Unknown),
             Relayed::Declined => {
                 let request = forwarded_mutation(call, origin, leader, self.left(origin));
-                let answer = Box::pin(self.forward(request, origin)).await?;
+                let response = Box::pin(self.forward(request, origin)).await?;
                 Ok(Ok(Routed::There(if maybe {
-                    mark_response_uncertain(answer, call.minted)
+                    mark_response_uncertain(response, call.minted)
                 } else {
-                    answer
+                    response
                 })))
             }
         }
@@ -192,10 +192,9 @@ impl Router {
         let left = self.left(origin);
         let request = onward(&Method::POST, path, origin, &at, left, call.clone());
         Some(match self.forwarder.send(request, origin.deadline).await {
-            Ok(answer) if answer.status.is_success() => {
-                serde_json::from_slice(&answer.body).map_err(|_| Box::new(unanswered(&leader, &at)))
-            }
-            Ok(answer) => Err(serde_json::from_slice(&answer.body)
+            Ok(response) if response.status.is_success() => serde_json::from_slice(&response.body)
+                .map_err(|_| Box::new(unanswered(&leader, &at))),
+            Ok(response) => Err(serde_json::from_slice(&response.body)
                 .unwrap_or_else(|_| Box::new(unanswered(&leader, &at)))),
             Err(NoAnswer::NotSent) => Err(Box::new(unreached(&leader, &at))),
             Err(NoAnswer::Broken) => Err(Box::new(unanswered(&leader, &at))),
@@ -206,11 +205,11 @@ impl Router {
     ///
     /// # Errors
     /// The sequencer's rejections; `not-leader` if another node leads.
-    pub async fn lead(&self, work: Command, deadline: Mono) -> Result<Reply, Box<Problem>> {
+    pub async fn lead(&self, command: Command, deadline: Mono) -> Result<Reply, Box<Problem>> {
         loop {
             let done = self
                 .writer
-                .submit(work.clone(), MemoryPermit::default(), deadline);
+                .submit(command.clone(), MemoryPermit::default(), deadline);
             match done.await {
                 Ok(reply) => return Ok(reply),
                 Err(Refusal::Problem(problem)) => return Err(problem),
@@ -244,8 +243,8 @@ impl Router {
                 Next::Here => return here().await.map(Ok),
                 Next::To(leader) if !origin.forwarded => {
                     let request = self.request(&Method::GET, path, origin, &leader, Bytes::new());
-                    if let Ok(answer) = self.forward(request, origin).await {
-                        return Ok(Err(answer));
+                    if let Ok(response) = self.forward(request, origin).await {
+                        return Ok(Err(response));
                     }
                 }
                 Next::To(_) => return Err(Box::new(not_leader())),
@@ -299,18 +298,18 @@ impl Router {
         request: Request<Full<Bytes>>,
         origin: &Origin,
     ) -> Result<BufferedResponse, Outcome> {
-        let answer = match self.forwarder.send(request, origin.deadline).await {
-            Ok(answer) => answer,
+        let response = match self.forwarder.send(request, origin.deadline).await {
+            Ok(response) => response,
             Err(NoAnswer::NotSent) => return Err(Outcome::NotApplied),
             Err(NoAnswer::Broken) => return Err(Outcome::Unknown),
         };
-        if !answer.status.is_server_error() {
-            return Ok(answer);
+        if !response.status.is_server_error() {
+            return Ok(response);
         }
-        match serde_json::from_slice::<Problem>(&answer.body) {
+        match serde_json::from_slice::<Problem>(&response.body) {
             Ok(p) if p.code == admin::code::NOT_LEADER => Err(p.outcome),
             Ok(p) if p.outcome == Outcome::Unknown => Err(Outcome::Unknown),
-            _ => Ok(answer),
+            _ => Ok(response),
         }
     }
 
@@ -448,17 +447,20 @@ pub(crate) fn mark_uncertain(problem: Box<Problem>, maybe: bool) -> Box<Problem>
 
 /// Like [`mark_uncertain`], for another node's error response. A declared fault under the caller's own key
 /// is exempt: it has a receipt, so it is the outcome of all attempts.
-pub(crate) fn mark_response_uncertain(answer: BufferedResponse, minted: bool) -> BufferedResponse {
-    if answer.status.is_success() {
-        return answer;
+pub(crate) fn mark_response_uncertain(
+    response: BufferedResponse,
+    minted: bool,
+) -> BufferedResponse {
+    if response.status.is_success() {
+        return response;
     }
-    match serde_json::from_slice::<Problem>(&answer.body) {
+    match serde_json::from_slice::<Problem>(&response.body) {
         Ok(problem) if minted || !problem.code.starts_with("fault:") => {
             let problem = mark_uncertain(Box::new(problem), true);
-            let body = serde_json::to_vec(&problem).map_or(answer.body, Bytes::from);
-            BufferedResponse { body, ..answer }
+            let body = serde_json::to_vec(&problem).map_or(response.body, Bytes::from);
+            BufferedResponse { body, ..response }
         }
-        _ => answer,
+        _ => response,
     }
 }
 
@@ -497,7 +499,7 @@ mod tests {
 
     #[test]
     fn outcome_stays_unknown_after_the_next_leader_rejects_a_retry() {
-        let answer = |status: u16, code: &str| {
+        let response = |status: u16, code: &str| {
             let problem = Problem::new(status, code, "Title", "detail");
             BufferedResponse {
                 status: StatusCode::from_u16(status).unwrap(),
@@ -506,7 +508,7 @@ mod tests {
             }
         };
         let outcome = |status, code, minted| {
-            let marked = mark_response_uncertain(answer(status, code), minted);
+            let marked = mark_response_uncertain(response(status, code), minted);
             serde_json::from_slice::<Problem>(&marked.body)
                 .unwrap()
                 .outcome

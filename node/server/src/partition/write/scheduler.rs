@@ -45,7 +45,7 @@ pub(crate) struct Scheduler {
     pub queue: usize,
 }
 
-enum Ran {
+enum RunResult {
     Committed,
     OverBudget,
     Other,
@@ -111,19 +111,19 @@ impl Scheduler {
             while let Some((ran, run)) = finished {
                 agenda.finish(&run);
                 width = match ran {
-                    Ran::Committed => (width + 1).min((self.queue / 4).clamp(1, MAX_RUNS)),
-                    Ran::OverBudget => MIN_RUNS,
-                    Ran::Other => width,
+                    RunResult::Committed => (width + 1).min((self.queue / 4).clamp(1, MAX_RUNS)),
+                    RunResult::OverBudget => MIN_RUNS,
+                    RunResult::Other => width,
                 };
                 finished = runs.next().now_or_never().flatten();
             }
         }
     }
 
-    async fn fire(&self, (partition, due): &Run) -> Ran {
-        let submit = |work: sequencer::Command| {
+    async fn fire(&self, (partition, due): &Run) -> RunResult {
+        let submit = |command: sequencer::Command| {
             self.router
-                .lead(work.within(partition), self.env.clock.mono() + RUN_LIMIT)
+                .lead(command.within(partition), self.env.clock.mono() + RUN_LIMIT)
         };
         let is_expiry = expiry::table_of(&due.name).is_some();
         if !self.has_room(is_expiry) {
@@ -135,9 +135,9 @@ impl Scheduler {
                     let late_ms = self.env.clock.wall_ms().saturating_sub(due.at);
                     self.metrics.timers.committed(late_ms);
                 }
-                return Ran::Committed;
+                return RunResult::Committed;
             }
-            Ok(_) => return Ran::Other,
+            Ok(_) => return RunResult::Other,
             // Not the handler's fault, so it does not count as an attempt.
             Err(problem) if problem.retryable => return self.pause().await,
             Err(problem) => problem,
@@ -150,8 +150,8 @@ impl Scheduler {
         )))
         .await
         {
-            Ok(_) if problem.code == code::BUDGET => Ran::OverBudget,
-            Ok(Reply::Jobs(changed)) if changed.count > 0 => Ran::Other,
+            Ok(_) if problem.code == code::BUDGET => RunResult::OverBudget,
+            Ok(Reply::Jobs(changed)) if changed.count > 0 => RunResult::Other,
             _ => self.pause().await,
         }
     }
@@ -184,8 +184,8 @@ impl Scheduler {
         }
     }
 
-    async fn pause(&self) -> Ran {
+    async fn pause(&self) -> RunResult {
         self.env.sleep(RETRY).await;
-        Ran::Other
+        RunResult::Other
     }
 }

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use flower_engine::{
     Deadline, Deployment, Isolate,
-    js::action::{Run, Step},
+    js::action::{ActionStep, Run},
 };
 
 use crate::workers::Isolates;
@@ -12,7 +12,7 @@ use crate::workers::Isolates;
 const MAX_SHARED: usize = 32;
 
 /// A step, and the size of the action's heap after it.
-pub(crate) type MeasuredStep = (Step, u64);
+pub(crate) type MeasuredStep = (ActionStep, u64);
 
 #[derive(Default)]
 pub(in crate::workers) struct Heaps {
@@ -109,9 +109,9 @@ impl Isolates {
 }
 
 fn not_loaded(error: flower_engine::CallError) -> MeasuredStep {
-    let step = Step {
+    let step = ActionStep {
         outcome: Some(Err(error.into())),
-        ..Step::default()
+        ..ActionStep::default()
     };
     (step, 0)
 }

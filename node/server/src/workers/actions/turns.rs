@@ -20,7 +20,7 @@ pub(crate) enum Placement {
     /// thread may replay the action.
     Preferred {
         thread: usize,
-        patience: Duration,
+        max_wait: Duration,
     },
     /// The thread that has the state of an action that cannot be replayed.
     Only(usize),
@@ -120,9 +120,9 @@ impl<T> Turns<T> {
         };
         match waiting.ticket.placement {
             Placement::Anywhere => free(now - waiting.since >= START_AFTER),
-            Placement::Preferred { thread, patience } => match self.threads[thread].running {
+            Placement::Preferred { thread, max_wait } => match self.threads[thread].running {
                 None => Some(thread),
-                Some((_, began)) => free(true).filter(|_| now - began >= patience),
+                Some((_, began)) => free(true).filter(|_| now - began >= max_wait),
             },
             Placement::Only(thread) => self.threads[thread].running.is_none().then_some(thread),
         }
@@ -167,7 +167,7 @@ mod tests {
         let mut turns = Turns::new(2);
         let preferred = Placement::Preferred {
             thread: 0,
-            patience: Duration::from_millis(100),
+            max_wait: Duration::from_millis(100),
         };
         turns.push(ticket("a", 1, Placement::Anywhere), "slow", at(0));
         turns.push(ticket("b", 2, Placement::Only(0)), "stays", at(0));

@@ -23,40 +23,40 @@ export const see = query({}, (db, { pet }) => db.get(used, { pet }));";
 
 /// Asserts that `many` exhausts this setting's budget in a cell and stores nothing, and that the
 /// next call succeeds.
-fn uses_up(world: &mut World, ns: &[u64], setting: &str) {
-    let before = world.view.entries().count();
-    let error = world.fails("many", json!({ "ns": ns }));
+fn uses_up(db: &mut TestDb, ns: &[u64], setting: &str) {
+    let before = db.view.entries().count();
+    let error = db.fails("many", json!({ "ns": ns }));
     let reported = (error.code.as_str(), error.setting.as_deref());
     assert_eq!(reported, ("budget", Some(setting)), "{ns:?}: {error}");
     let cell = "while evaluating used({\"pet\":\"";
     assert!(error.detail.contains(cell), "{ns:?}: {}", error.detail);
-    assert_eq!(world.view.entries().count(), before, "{ns:?}");
-    if world.isolate.must_recycle() {
+    assert_eq!(db.view.entries().count(), before, "{ns:?}");
+    if db.isolate.must_recycle() {
         // Replace the isolate, as the node does.
-        let deployment = Arc::clone(&world.deployment);
-        world.isolate = Isolate::new(deployment, &Limits::default()).unwrap();
+        let deployment = Arc::clone(&db.deployment);
+        db.isolate = Isolate::new(deployment, &Limits::default()).unwrap();
     }
-    world.deadline = Deadline::never();
-    let pet = world.mutate("add", json!({"n": 7}));
-    assert_eq!(world.query("see", json!({ "pet": pet })), 7);
+    db.deadline = Deadline::never();
+    let pet = db.mutate("add", json!({"n": 7}));
+    assert_eq!(db.query("see", json!({ "pet": pet })), 7);
 }
 
 #[test]
 fn a_derived_value_that_allocates_without_end_refuses_the_call() {
-    let mut world = world(USE);
+    let mut db = database(USE);
     for n in [1, 2] {
-        uses_up(&mut world, &[0, n], "FLOWER_LIMIT_HEAP");
+        uses_up(&mut db, &[0, n], "FLOWER_LIMIT_HEAP");
     }
 }
 
 #[test]
 fn a_derived_value_that_meets_the_deadline_refuses_the_call() {
-    let mut world = world(USE);
-    world.deadline = Deadline::new(Arc::new(AtomicBool::new(true)));
-    uses_up(&mut world, &[0, 3], "FLOWER_LIMIT_WALL_MS");
+    let mut db = database(USE);
+    db.deadline = Deadline::new(Arc::new(AtomicBool::new(true)));
+    uses_up(&mut db, &[0, 3], "FLOWER_LIMIT_WALL_MS");
     // Without a deadline the per-cell gas limit stops it, and that error becomes its value.
-    let pet = world.mutate("add", json!({"n": 3}));
-    let error = world.query_fails("see", json!({ "pet": pet }));
+    let pet = db.mutate("add", json!({"n": 3}));
+    let error = db.query_fails("see", json!({ "pet": pet }));
     assert_eq!(error.setting.as_deref(), Some("FLOWER_LIMIT_GAS"));
 }
 
@@ -66,17 +66,17 @@ fn read_and_evaluation_limits_fail_the_call() {
         rows_read: 90,
         ..Limits::default()
     };
-    let mut world = world_with(USE, limits);
+    let mut db = database_with(USE, limits);
     for _ in 0..10 {
-        world.mutate("many", json!({ "ns": vec![0; 10] }));
+        db.mutate("many", json!({ "ns": vec![0; 10] }));
     }
-    uses_up(&mut world, &[4], "FLOWER_LIMIT_ROWS_READ");
+    uses_up(&mut db, &[4], "FLOWER_LIMIT_ROWS_READ");
     let limits = Limits {
         cells: 2,
         ..Limits::default()
     };
-    let mut world = world_with(USE, limits);
-    uses_up(&mut world, &[0, 0, 0], "FLOWER_LIMIT_CELLS");
+    let mut db = database_with(USE, limits);
+    uses_up(&mut db, &[0, 0, 0], "FLOWER_LIMIT_CELLS");
 }
 
 #[test]
@@ -85,13 +85,13 @@ fn a_failed_call_reports_its_cost() {
         rows_read: 2,
         ..Limits::default()
     };
-    let mut world = world_with(USE, limits);
-    world.fails("many", json!({"ns": [0, 0, 0]}));
-    let cost = world.isolate.failed_cost().unwrap();
+    let mut db = database_with(USE, limits);
+    db.fails("many", json!({"ns": [0, 0, 0]}));
+    let cost = db.isolate.failed_cost().unwrap();
     assert_eq!(cost.rows_read, 3);
     assert!(cost.rows_written > 0);
-    assert!(world.mutate_raw("nobody", "{}").is_err());
-    assert_eq!(world.isolate.failed_cost(), None, "the call never started");
+    assert!(db.mutate_raw("nobody", "{}").is_err());
+    assert_eq!(db.isolate.failed_cost(), None, "the call never started");
 }
 
 /// An index entry that is inserted and deleted leaves nothing in the patch, but is still tracked
@@ -114,9 +114,9 @@ export const turn = mutation({}, (tx, { loop }) => {
         patch_bytes: 100_000,
         ..Limits::default()
     };
-    let mut plain = world_with(body, limits);
+    let mut plain = database_with(body, limits);
     assert_eq!(plain.mutate("turn", json!({"loop": false})), "written");
-    let mut with_value = world_with(&[body, value].concat(), limits);
+    let mut with_value = database_with(&[body, value].concat(), limits);
     for error in [
         plain.fails("turn", json!({"loop": true})),
         with_value.fails("turn", json!({"loop": false})),

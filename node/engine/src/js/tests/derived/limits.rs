@@ -109,21 +109,21 @@ const MISTAKES: [(&str, &str); 25] = [
 fn forbidden_operations_become_the_cells_error() {
     for (body, expected) in MISTAKES {
         // The key has a row, so its cell is stored.
-        let mut world = world(&app(
+        let mut db = database(&app(
             &format!("db.pets.byOwner.range(key).first(); {body}"),
             "",
         ));
-        world.mutate("pet", json!({"owner": "ann", "n": 1}));
-        let kept = world.mutate("keep", json!({"owner": "ann"}));
+        db.mutate("pet", json!({"owner": "ann", "n": 1}));
+        let kept = db.mutate("keep", json!({"owner": "ann"}));
         let text = kept.as_str().unwrap();
         assert!(
             text.starts_with(&format!("DerivedError: {KEY}: ")),
             "{body}: {text}"
         );
         assert!(text.contains(expected), "{body}: {text}");
-        let seen = world.query("see", json!({"owner": "ann"}));
+        let seen = db.query("see", json!({"owner": "ann"}));
         assert_eq!(seen, kept, "{body}: as stored");
-        assert_eq!(world.cells(), 1, "{body}: an error is stored");
+        assert_eq!(db.cells(), 1, "{body}: an error is stored");
     }
 }
 
@@ -137,8 +137,8 @@ fn a_limit_that_ends_a_cell_and_then_the_call_is_named() {
             "FLOWER_LIMIT_RECORD",
         ),
     ] {
-        let mut world = world_with(&app(body, ""), limits);
-        let error = world.fails("bare", json!({"owner": "ann"}));
+        let mut db = database_with(&app(body, ""), limits);
+        let error = db.fails("bare", json!({"owner": "ann"}));
         let reported = (error.status, error.code.as_str(), error.setting.as_deref());
         assert_eq!(reported, (500, "budget", Some(setting)), "{body}");
         assert!(error.detail.starts_with(KEY), "{body}: {}", error.detail);
@@ -148,8 +148,8 @@ fn a_limit_that_ends_a_cell_and_then_the_call_is_named() {
         "const f = () => f() + 1; return f()",
         "throw new Error('(FLOWER_LIMIT_GAS')",
     ] {
-        let mut world = world(&app(body, ""));
-        let error = world.fails("bare", json!({"owner": "ann"}));
+        let mut db = database(&app(body, ""));
+        let error = db.fails("bare", json!({"owner": "ann"}));
         let reported = (error.status, error.code.as_str(), error.setting.as_deref());
         assert_eq!(reported, (500, "internal", None), "{body}");
     }
@@ -169,8 +169,8 @@ fn allowed_operations_succeed() {
         ("return [...db.pets.byOwner.range(key)].length", json!(0)),
         ("try { db.now } catch (e) { return 3 }", json!(3)),
     ] {
-        let mut world = world(&app(body, ""));
-        let kept = world.mutate("keep", json!({"owner": "ann"}));
+        let mut db = database(&app(body, ""));
+        let kept = db.mutate("keep", json!({"owner": "ann"}));
         assert_eq!(kept, expected, "{body}");
     }
 }
@@ -181,51 +181,51 @@ fn a_function_that_fails_and_recovers() {
         if (p?.n === 1) for (;;);
         if (p?.n === 2) throw fault('sold', { data: { n: 2 }, message: 'gone' });
         return p?.n";
-    let mut world = world(&app(body, ""));
-    world.mutate("pet", json!({"owner": "ann", "n": 1}));
-    let gas = world.mutate("keep", json!({"owner": "ann"}));
+    let mut db = database(&app(body, ""));
+    db.mutate("pet", json!({"owner": "ann", "n": 1}));
+    let gas = db.mutate("keep", json!({"owner": "ann"}));
     assert!(gas.as_str().unwrap().contains("FLOWER_LIMIT_GAS"));
-    let above = world.mutate("top", json!({"owner": "ann"}));
+    let above = db.mutate("top", json!({"owner": "ann"}));
     assert!(above.as_str().unwrap().starts_with(KEY), "{above}");
     // Its reads before it was stopped are recorded.
-    let cost = world.cost("change", json!({"owner": "ann", "n": 2}));
+    let cost = db.cost("change", json!({"owner": "ann", "n": 2}));
     assert_eq!(cost.cells, 2);
-    let error = world.fails("keep", json!({"owner": "ann"}));
+    let error = db.fails("keep", json!({"owner": "ann"}));
     assert_eq!((error.status, error.code.as_str()), (410, "fault:sold"));
     let reported = (error.detail.as_str(), error.data);
     assert_eq!(reported, ("gone", Some(json!({"n": 2}))));
-    world.mutate("change", json!({"owner": "ann", "n": 5}));
-    assert_eq!(world.query("see", json!({"owner": "ann"})), 5);
+    db.mutate("change", json!({"owner": "ann", "n": 5}));
+    assert_eq!(db.query("see", json!({"owner": "ann"})), 5);
 }
 
 #[test]
 fn an_error_can_refuse_the_mutation() {
     let body = "const n = db.pets.byOwner.range(key).sum('n');
         if (n > 9) throw new Error('too much'); return n";
-    let mut world = world(&app(body, ", onError: 'reject'"));
-    world.mutate("pet", json!({"owner": "ann", "n": 5}));
-    world.mutate("keep", json!({"owner": "ann"}));
-    world.mutate("pet", json!({"owner": "ann", "n": 4}));
-    let before = world.view.entries().count();
-    let error = world.fails("pet", json!({"owner": "ann", "n": 1}));
+    let mut db = database(&app(body, ", onError: 'reject'"));
+    db.mutate("pet", json!({"owner": "ann", "n": 5}));
+    db.mutate("keep", json!({"owner": "ann"}));
+    db.mutate("pet", json!({"owner": "ann", "n": 4}));
+    let before = db.view.entries().count();
+    let error = db.fails("pet", json!({"owner": "ann", "n": 1}));
     let reported = (error.status, error.code.as_str());
     assert_eq!(reported, (409, "derived-rejected"));
     assert_eq!(error.detail, format!("{KEY}: too much"));
-    assert_eq!(world.view.entries().count(), before);
+    assert_eq!(db.view.entries().count(), before);
     // Both on creation and when a handler reads it, whether or not the handler catches the error.
-    world.mutate("pet", json!({"owner": "bob", "n": 50}));
+    db.mutate("pet", json!({"owner": "bob", "n": 50}));
     for name in ["keep", "top"] {
-        let error = world.fails(name, json!({"owner": "bob"}));
+        let error = db.fails(name, json!({"owner": "bob"}));
         assert_eq!(error.code, "derived-rejected", "{name}");
         assert_eq!(error.detail, "d({\"owner\":\"bob\"}): too much");
     }
-    let seen = world.query("see", json!({"owner": "bob"}));
+    let seen = db.query("see", json!({"owner": "bob"}));
     assert_eq!(seen, "DerivedError: d({\"owner\":\"bob\"}): too much");
 }
 
 /// An application with a total that may not exceed 9, and a derived value that reads it.
-fn strict(total: &str, above: &str) -> World {
-    world(&format!(
+fn strict(total: &str, above: &str) -> TestDb {
+    database(&format!(
         "import {{ derived, mutation, t, table }} from '@flower/sdk';
          const owners = table('owners', {{}});
          table('pets', {{ owner: t.id(owners), n: t.int() }}, {{ indexes: {{ byOwner: ['owner'] }} }});
@@ -252,18 +252,18 @@ fn only_stored_cells_can_reject_a_write() {
         ("", each, false, true),
     ] {
         let comma = if total.is_empty() { "" } else { ", " };
-        let mut world = strict(&format!("{comma}{total}"), above);
-        let owner = world.mutate("come", json!({}));
-        world.mutate("pet", json!({"owner": owner, "n": 5}));
+        let mut db = strict(&format!("{comma}{total}"), above);
+        let owner = db.mutate("come", json!({}));
+        db.mutate("pet", json!({"owner": owner, "n": 5}));
         if read_before {
-            world.mutate("read", json!({ "owner": owner }));
+            db.mutate("read", json!({ "owner": owner }));
         }
         let args = json!({"owner": owner, "n": 5}).to_string();
-        let written = world.mutate_raw("pet", &args);
+        let written = db.mutate_raw("pet", &args);
         assert_eq!(written.is_err(), refused, "{total} {above} {read_before}");
         // A mutation that reads it is always rejected.
         if !refused {
-            let error = world.fails("read", json!({ "owner": owner }));
+            let error = db.fails("read", json!({ "owner": owner }));
             assert_eq!(error.code, "derived-rejected");
         }
     }
@@ -271,7 +271,7 @@ fn only_stored_cells_can_reject_a_write() {
 
 #[test]
 fn keys_are_checked_where_they_are_read() {
-    let mut world = world(&app("return 1", ""));
+    let mut db = database(&app("return 1", ""));
     for (key, expected) in [
         (
             json!({}),
@@ -291,10 +291,10 @@ fn keys_are_checked_where_they_are_read() {
             "invalid key: it has 5005 bytes; the limit is 4096",
         ),
     ] {
-        let reported = world.query("wrong", json!({ "key": key }));
+        let reported = db.query("wrong", json!({ "key": key }));
         assert_eq!(reported, format!("TypeError: d: {expected}"));
     }
-    let error = world.query_fails("odd", json!({}));
+    let error = db.query_fails("odd", json!({}));
     let expected = "the first argument must be a value returned by derived(…)";
     assert!(error.detail.contains(expected), "{}", error.detail);
 }
@@ -318,12 +318,12 @@ fn evaluations_and_their_reads_are_charged() {
         (rows, "FLOWER_LIMIT_ROWS_READ"),
     ];
     for (limits, setting) in named {
-        let mut world = world_with(&source, limits);
+        let mut db = database_with(&source, limits);
         for _ in 0..4 {
-            world.mutate("pet", json!({"owner": "ann", "n": 1}));
+            db.mutate("pet", json!({"owner": "ann", "n": 1}));
         }
-        world.mutate("keep", json!({"owner": "bob"}));
-        let error = world.fails("top", json!({"owner": "ann"}));
+        db.mutate("keep", json!({"owner": "bob"}));
+        let error = db.fails("top", json!({"owner": "ann"}));
         assert_eq!(error.setting.as_deref(), Some(setting));
     }
 }

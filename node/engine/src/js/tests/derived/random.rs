@@ -39,22 +39,19 @@ fn act() -> impl Strategy<Value = Act> {
 }
 
 /// The value or error that a query returns for each name.
-fn seen(world: &mut World) -> BTreeMap<&'static str, String> {
-    let one = |world: &mut World, name| {
+fn seen(db: &mut TestDb) -> BTreeMap<&'static str, String> {
+    let one = |db: &mut TestDb, name| {
         let args = json!({ "names": [name] }).to_string();
-        match world.query_raw("see", &args) {
+        match db.query_raw("see", &args) {
             Ok(done) => done.result,
             Err(CallError::Refused(error)) if error.code == "internal" => {
-                let thrown = world.isolate.thrown().unwrap();
+                let thrown = db.isolate.thrown().unwrap();
                 thrown.lines().next().unwrap().to_owned()
             }
             Err(error) => error.to_string(),
         }
     };
-    NAMES
-        .iter()
-        .map(|name| (*name, one(world, *name)))
-        .collect()
+    NAMES.iter().map(|name| (*name, one(db, *name))).collect()
 }
 
 /// The view with rows and their index entries only.
@@ -73,17 +70,17 @@ fn rows_only(view: &MemoryView) -> MemoryView {
 }
 
 #[derive(Debug, Default)]
-struct Reached {
+struct Coverage {
     steps: u32,
     refused: u32,
     errors: u32,
     collected: u32,
 }
 
-fn run(world: &mut World, fresh: &mut World, acts: &[Act], reached: &mut Reached) {
+fn run(db: &mut TestDb, fresh: &mut TestDb, acts: &[Act], reached: &mut Coverage) {
     for act in acts {
-        let before = world.view.clone();
-        let cells = world.cells();
+        let before = db.view.clone();
+        let cells = db.cells();
         let (name, args) = match act {
             Act::Set(cells) => {
                 let cells: serde_json::Map<String, Value> = cells
@@ -95,38 +92,38 @@ fn run(world: &mut World, fresh: &mut World, acts: &[Act], reached: &mut Reached
             Act::Keep(names) => ("keep", json!({ "names": names })),
         };
         reached.steps += 1;
-        if let Err(error) = world.mutate_raw(name, &args.to_string()) {
+        if let Err(error) = db.mutate_raw(name, &args.to_string()) {
             let reported = error.to_string();
-            let thrown = world.isolate.thrown().is_some();
+            let thrown = db.isolate.thrown().is_some();
             assert!(thrown || reported.contains("cycle"), "{reported}");
-            assert!(before.entries().eq(world.view.entries()));
+            assert!(before.entries().eq(db.view.entries()));
             reached.refused += 1;
         }
-        reached.collected += u32::from(world.cells() < cells);
-        fresh.view = rows_only(&world.view);
-        let (kept, made) = (seen(world), seen(fresh));
+        reached.collected += u32::from(db.cells() < cells);
+        fresh.view = rows_only(&db.view);
+        let (kept, made) = (seen(db), seen(fresh));
         reached.errors += kept.values().filter(|v| v.contains("DerivedError")).count() as u32;
         // A cycle's message depends on the cell at which it is entered.
         for (name, value) in &kept {
             let other = &made[name];
-            let circle = value.contains("cycle") && other.contains("cycle");
-            assert!(circle || value == other, "{name}: {value} against {other}");
+            let cycle = value.contains("cycle") && other.contains("cycle");
+            assert!(cycle || value == other, "{name}: {value} against {other}");
         }
     }
 }
 
 #[test]
 fn maintained_values_match_a_fresh_evaluation() {
-    let (mut world, mut fresh) = (world(SHEET), world(SHEET));
-    let mut reached = Reached::default();
+    let (mut db, mut fresh) = (database(SHEET), database(SHEET));
+    let mut reached = Coverage::default();
     let mut runner = TestRunner::deterministic();
     for _ in 0..60 {
         let tree = prop::collection::vec(act(), 12)
             .new_tree(&mut runner)
             .unwrap();
-        world.view = MemoryView::default();
+        db.view = MemoryView::default();
         let acts = proptest::strategy::ValueTree::current(&tree);
-        run(&mut world, &mut fresh, &acts, &mut reached);
+        run(&mut db, &mut fresh, &acts, &mut reached);
     }
     assert!(
         reached.refused > 20 && reached.errors > 100 && reached.collected > 20,

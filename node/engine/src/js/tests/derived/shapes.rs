@@ -37,47 +37,47 @@ export const see = query({}, (db, { names }) => names.map((name) => db.get(value
 export const rank = query({}, (db) => db.value.byValue.range().all().map((r) => r.name));
 ";
 
-fn sheet(cells: Value) -> World {
-    let mut world = world(SHEET);
-    world.mutate("set", cells);
-    world
+fn sheet(cells: Value) -> TestDb {
+    let mut db = database(SHEET);
+    db.mutate("set", cells);
+    db
 }
 
-fn see(world: &mut World, names: Value) -> Value {
-    world.query("see", json!({ "names": names }))
+fn see(db: &mut TestDb, names: Value) -> Value {
+    db.query("see", json!({ "names": names }))
 }
 
 #[test]
 fn a_diamond_evaluates_each_cell_once() {
-    let mut world = sheet(json!({"a": "1", "b": "a+10", "c": "a+100", "d": "b+c"}));
-    assert_eq!(world.mutate("keep", json!({"names": ["d"]})), json!([112]));
-    assert_eq!(world.cells(), 4);
-    let cost = world.cost("set", json!({"a": "2"}));
+    let mut db = sheet(json!({"a": "1", "b": "a+10", "c": "a+100", "d": "b+c"}));
+    assert_eq!(db.mutate("keep", json!({"names": ["d"]})), json!([112]));
+    assert_eq!(db.cells(), 4);
+    let cost = db.cost("set", json!({"a": "2"}));
     assert_eq!(cost.cells, 4);
-    let seen = see(&mut world, json!(["a", "b", "c", "d"]));
+    let seen = see(&mut db, json!(["a", "b", "c", "d"]));
     assert_eq!(seen, json!([2, 12, 102, 114]));
     // A different formula with the same value does not touch the readers of `a`.
-    assert_eq!(world.cost("set", json!({"a": "1+1"})).cells, 1);
-    let ranked = world.query("rank", json!({}));
+    assert_eq!(db.cost("set", json!({"a": "1+1"})).cells, 1);
+    let ranked = db.query("rank", json!({}));
     assert_eq!(ranked, json!(["a", "b", "c", "d"]));
 }
 
 #[test]
 fn cells_appear_and_vanish_with_their_readers() {
-    let mut world = sheet(json!({"a": "1", "b": "a", "c": "b", "d": "1"}));
-    world.mutate("keep", json!({"names": ["c"]}));
-    assert_eq!(world.cells(), 3);
-    world.mutate("set", json!({"c": "d"}));
-    assert_eq!(world.cells(), 2, "b and a have no reader");
-    world.mutate("set", json!({"c": "d+x"}));
-    assert_eq!(world.cells(), 3, "a cell without a row is a cell");
-    assert_eq!(see(&mut world, json!(["x", "c"])), json!([null, 1]));
-    world.mutate("set", json!({"x": "5"}));
-    assert_eq!(see(&mut world, json!(["x", "c"])), json!([5, 6]));
-    world.mutate("set", json!({"c": null}));
-    assert_eq!(world.cells(), 0, "its inputs are deleted");
-    assert_eq!(world.count(Space::Readers), 0);
-    assert_eq!(world.query("rank", json!({})), json!([]));
+    let mut db = sheet(json!({"a": "1", "b": "a", "c": "b", "d": "1"}));
+    db.mutate("keep", json!({"names": ["c"]}));
+    assert_eq!(db.cells(), 3);
+    db.mutate("set", json!({"c": "d"}));
+    assert_eq!(db.cells(), 2, "b and a have no reader");
+    db.mutate("set", json!({"c": "d+x"}));
+    assert_eq!(db.cells(), 3, "a cell without a row is a cell");
+    assert_eq!(see(&mut db, json!(["x", "c"])), json!([null, 1]));
+    db.mutate("set", json!({"x": "5"}));
+    assert_eq!(see(&mut db, json!(["x", "c"])), json!([5, 6]));
+    db.mutate("set", json!({"c": null}));
+    assert_eq!(db.cells(), 0, "its inputs are deleted");
+    assert_eq!(db.count(Space::Readers), 0);
+    assert_eq!(db.query("rank", json!({})), json!([]));
 }
 
 #[test]
@@ -86,14 +86,14 @@ fn long_chains_need_no_deep_stack() {
     for n in 1..128 {
         cells[format!("c{n}")] = json!(format!("c{}+1", n - 1));
     }
-    let mut world = sheet(cells);
-    assert_eq!(see(&mut world, json!(["c127"])), json!([128]));
-    let kept = world.mutate("keep", json!({"names": ["c127"]}));
+    let mut db = sheet(cells);
+    assert_eq!(see(&mut db, json!(["c127"])), json!([128]));
+    let kept = db.mutate("keep", json!({"names": ["c127"]}));
     assert_eq!(kept, json!([128]));
-    assert_eq!(world.cells(), 128);
-    let cost = world.cost("set", json!({"c0": "2"}));
+    assert_eq!(db.cells(), 128);
+    let cost = db.cost("set", json!({"c0": "2"}));
     assert_eq!(cost.cells, 128);
-    assert_eq!(see(&mut world, json!(["c127"])), json!([129]));
+    assert_eq!(see(&mut db, json!(["c127"])), json!([129]));
 }
 
 #[test]
@@ -102,39 +102,39 @@ fn a_path_that_is_too_long_is_refused_with_its_cells() {
     for n in 1..130 {
         cells[format!("c{n}")] = json!(format!("c{}", n - 1));
     }
-    let mut world = sheet(cells);
-    let refused = |world: &mut World, name: &str, args: Value| {
+    let mut db = sheet(cells);
+    let refused = |db: &mut TestDb, name: &str, args: Value| {
         let result = match name {
-            "see" => world.query_raw(name, &args.to_string()),
-            _ => world.mutate_raw(name, &args.to_string()),
+            "see" => db.query_raw(name, &args.to_string()),
+            _ => db.mutate_raw(name, &args.to_string()),
         };
         let error = problem(result);
         assert_eq!((error.status, error.code.as_str()), (409, "derived-depth"));
         error.detail
     };
-    let detail = refused(&mut world, "keep", json!({"names": ["c128"]}));
+    let detail = refused(&mut db, "keep", json!({"names": ["c128"]}));
     let path = detail.split(": ").nth(1).unwrap();
     assert!(path.starts_with("value({\"name\":\"c128\"}"), "{detail}");
     assert!(detail.contains("… 117 more …"), "{detail}");
     assert!(detail.ends_with("value({\"name\":\"c0\"})"), "{detail}");
-    refused(&mut world, "see", json!({"names": ["c129"]}));
+    refused(&mut db, "see", json!({"names": ["c129"]}));
     // When the chain grows from below, the only reader evaluated is the one that exceeds the limit.
-    world.mutate("keep", json!({"names": ["c127"]}));
-    let detail = refused(&mut world, "set", json!({"c0": "z"}));
+    db.mutate("keep", json!({"names": ["c127"]}));
+    let detail = refused(&mut db, "set", json!({"c0": "z"}));
     assert!(detail.ends_with("value({\"name\":\"z\"})"), "{detail}");
 }
 
 #[test]
 fn a_cycle_error_lists_its_cells() {
-    let mut world = sheet(json!({"a": "1", "b": "a", "c": "b"}));
-    world.mutate("keep", json!({"names": ["c"]}));
+    let mut db = sheet(json!({"a": "1", "b": "a", "c": "b"}));
+    db.mutate("keep", json!({"names": ["c"]}));
     for cells in [
         json!({"a": "c"}),
         json!({"a": "?c"}),
         json!({"a": "a"}),
         json!({"b": "x", "x": "c"}),
     ] {
-        let error = world.fails("set", cells.clone());
+        let error = db.fails("set", cells.clone());
         let reported = (error.status, error.code.as_str());
         assert_eq!(reported, (409, "derived-cycle"), "{cells}");
         let path = error.detail.split(": ").nth(1).unwrap();
@@ -142,12 +142,12 @@ fn a_cycle_error_lists_its_cells() {
         assert_eq!(path.first(), path.last(), "{}", error.detail);
     }
     // Reversing the references forms a cycle only together with the old ones.
-    world.mutate("set", json!({"a": "c", "b": "a", "c": "1"}));
-    let kept = world.mutate("keep", json!({"names": ["b"]}));
+    db.mutate("set", json!({"a": "c", "b": "a", "c": "1"}));
+    let kept = db.mutate("keep", json!({"names": ["b"]}));
     assert_eq!(kept, json!([1]));
-    assert_eq!(see(&mut world, json!(["a", "b", "c"])), json!([1, 1, 1]));
-    let mut world = sheet(json!({"a": "b", "b": "a"}));
-    let error = world.query_fails("see", json!({"names": ["a"]}));
+    assert_eq!(see(&mut db, json!(["a", "b", "c"])), json!([1, 1, 1]));
+    let mut db = sheet(json!({"a": "b", "b": "a"}));
+    let error = db.query_fails("see", json!({"names": ["a"]}));
     assert_eq!(error.code, "derived-cycle");
     let path = "value({\"name\":\"a\"}) → value({\"name\":\"b\"}) → value({\"name\":\"a\"})";
     assert!(error.detail.ends_with(path), "{}", error.detail);
@@ -169,49 +169,49 @@ fn a_cycle_error_lists_all_ten_cells() {
         assert!(path.windows(2).all(|w| w[1] == (w[0] + 1) % 10), "{detail}");
     };
     // The first read finds it, from any cell.
-    let mut world = sheet(ring.clone());
-    whole(&world.query_fails("see", json!({"names": ["r4"]})).detail);
-    whole(&world.fails("keep", json!({"names": ["r0"]})).detail);
+    let mut db = sheet(ring.clone());
+    whole(&db.query_fails("see", json!({"names": ["r4"]})).detail);
+    whole(&db.fails("keep", json!({"names": ["r0"]})).detail);
     // A write below stored cells closes it, and they are re-evaluated at once.
-    world.mutate("set", json!({"r9": "1"}));
-    world.mutate("keep", json!({"names": ["r0"]}));
-    whole(&world.fails("set", json!({"r9": "r0"})).detail);
-    whole(&world.fails("set", ring).detail);
+    db.mutate("set", json!({"r9": "1"}));
+    db.mutate("keep", json!({"names": ["r0"]}));
+    whole(&db.fails("set", json!({"r9": "r0"})).detail);
+    whole(&db.fails("set", ring).detail);
 }
 
 /// A call can see such cells if another leader wrote concurrently. It is then retried, so it only
 /// has to terminate.
 #[test]
 fn stored_cells_that_read_each_other_are_refused() {
-    let mut world = sheet(json!({"a": "1", "b": "a", "c": "1", "e": "b"}));
-    world.mutate("keep", json!({"names": ["b", "c"]}));
-    let declared = &world.deployment.manifest.derived["value"];
+    let mut db = sheet(json!({"a": "1", "b": "a", "c": "1", "e": "b"}));
+    db.mutate("keep", json!({"names": ["b", "c"]}));
+    let declared = &db.deployment.manifest.derived["value"];
     let id = |name: &str| CellId::new("value", declared, &json!({ "name": name }).to_string());
     let mut patch = PatchBuilder::new();
     for (name, reads) in [("a", "b"), ("b", "a")] {
         let (space, key) = id(name).unwrap().location(declared, Generation(0));
-        let stored = world.view.get(space, &key).unwrap().unwrap();
+        let stored = db.view.get(space, &key).unwrap().unwrap();
         let mut cell = Cell::decode(&stored).unwrap();
         cell.height = limits::HEIGHT as u8;
         cell.deps = vec![cell_target(&id(reads).unwrap()).into()];
         patch.put(space, key, cell.encode(Revision(1)));
     }
-    world.view.apply(&patch.seal());
-    let error = world.fails("set", json!({"c": "b"}));
+    db.view.apply(&patch.seal());
+    let error = db.fails("set", json!({"c": "b"}));
     assert_eq!(error.code, "derived-cycle");
     let path = "value({\"name\":\"b\"}) → value({\"name\":\"a\"}) → value({\"name\":\"b\"})";
     assert!(error.detail.ends_with(path), "{}", error.detail);
-    let error = world.fails("keep", json!({"names": ["e"]}));
+    let error = db.fails("keep", json!({"names": ["e"]}));
     assert_eq!(error.code, "derived-depth");
 }
 
 #[test]
 fn heights_follow_edges_up_without_evaluating() {
-    let mut world = sheet(json!({"a": "0", "b": "a", "c": "b", "x": "y", "y": "0"}));
-    world.mutate("keep", json!({"names": ["c"]}));
+    let mut db = sheet(json!({"a": "0", "b": "a", "c": "b", "x": "y", "y": "0"}));
+    db.mutate("keep", json!({"names": ["c"]}));
     // The value of `a` stays but its dependencies change. The fixture checks the heights.
-    assert_eq!(world.cost("set", json!({"a": "x"})).cells, 3);
-    assert_eq!(world.cost("set", json!({"a": "0"})).cells, 1);
+    assert_eq!(db.cost("set", json!({"a": "x"})).cells, 3);
+    assert_eq!(db.cost("set", json!({"a": "0"})).cells, 1);
 }
 
 /// One chain is attached to another and loses its upper half, so no path has their combined length.
@@ -223,12 +223,12 @@ fn a_path_that_is_cut_in_the_same_mutation_is_never_too_long() {
             cells[format!("{chain}{n}")] = json!(format!("{chain}{}", n - 1));
         }
     }
-    let mut world = sheet(cells);
-    world.mutate("keep", json!({"names": ["p29", "p60", "q80"]}));
+    let mut db = sheet(cells);
+    db.mutate("keep", json!({"names": ["p29", "p60", "q80"]}));
     // The values do not change, so only heights propagate from `p1`.
-    world.mutate("set", json!({"p1": "q80", "p30": "1"}));
-    assert_eq!(world.cells(), 140);
-    let error = world.fails("set", json!({"p30": "p29"}));
+    db.mutate("set", json!({"p1": "q80", "p30": "1"}));
+    assert_eq!(db.cells(), 140);
+    let error = db.fails("set", json!({"p30": "p29"}));
     assert_eq!(error.code, "derived-depth");
 }
 
@@ -238,7 +238,7 @@ fn a_path_that_a_value_cuts_in_the_same_mutation_is_never_too_long() {
     let either = "const [on, name2] = cell.text.split(' and ');
         if (name2) return get(value, { name: on }) ? get(value, { name: name2 }) : 1;
         let sum = 0;";
-    let mut world = world(&SHEET.replace("let sum = 0;", either));
+    let mut db = database(&SHEET.replace("let sum = 0;", either));
     let mut cells = json!({"p1": "1", "q1": "1", "s": "1"});
     for (chain, length) in [("p", 60), ("q", 80)] {
         for n in 2..=length {
@@ -246,49 +246,49 @@ fn a_path_that_a_value_cuts_in_the_same_mutation_is_never_too_long() {
         }
     }
     cells["p30"] = json!("s and p29");
-    world.mutate("set", cells);
-    world.mutate("keep", json!({"names": ["p60", "q80"]}));
-    world.mutate("set", json!({"p1": "q80", "s": "0"}));
-    let error = world.fails("set", json!({"s": "1"}));
+    db.mutate("set", cells);
+    db.mutate("keep", json!({"names": ["p60", "q80"]}));
+    db.mutate("set", json!({"p1": "q80", "s": "0"}));
+    let error = db.fails("set", json!({"s": "1"}));
     assert_eq!(error.code, "derived-depth");
 }
 
 #[test]
 fn errors_are_values_that_are_thrown() {
-    let mut world = sheet(json!({"a": "!no", "b": "a+1", "c": "b", "d": "?b+5"}));
-    world.mutate("keep", json!({"names": ["d"]}));
-    assert_eq!(see(&mut world, json!(["d"])), json!([4]));
-    let error = world.query_fails("see", json!({"names": ["c"]}));
+    let mut db = sheet(json!({"a": "!no", "b": "a+1", "c": "b", "d": "?b+5"}));
+    db.mutate("keep", json!({"names": ["d"]}));
+    assert_eq!(see(&mut db, json!(["d"])), json!([4]));
+    let error = db.query_fails("see", json!({"names": ["c"]}));
     let expected = "DerivedError: value({\"name\":\"a\"}): !no\n";
     assert!(error.detail.starts_with(expected), "{}", error.detail);
-    let ranked = world.query("rank", json!({}));
+    let ranked = db.query("rank", json!({}));
     assert_eq!(ranked, json!(["d"]), "errors are not ranked");
-    world.mutate("set", json!({"a": "7"}));
-    assert_eq!(see(&mut world, json!(["c", "d"])), json!([8, 13]));
+    db.mutate("set", json!({"a": "7"}));
+    assert_eq!(see(&mut db, json!(["c", "d"])), json!([8, 13]));
     // Halfway through a propagation.
-    world.mutate("set", json!({"b": "a+!late"}));
-    assert_eq!(see(&mut world, json!(["a", "d"])), json!([7, 4]));
-    let error = world.query_fails("see", json!({"names": ["c"]}));
+    db.mutate("set", json!({"b": "a+!late"}));
+    assert_eq!(see(&mut db, json!(["a", "d"])), json!([7, 4]));
+    let error = db.query_fails("see", json!({"names": ["c"]}));
     let expected = "value({\"name\":\"b\"}): !late";
     assert!(error.detail.contains(expected), "{}", error.detail);
 }
 
 #[test]
 fn a_query_on_demand_reads_rows_and_stores_nothing() {
-    let mut world = sheet(json!({"a": "1", "b": "a"}));
+    let mut db = sheet(json!({"a": "1", "b": "a"}));
     let args = json!({"names": ["b", "b"]}).to_string();
-    let row = |world: &World| {
-        let mut entries = world.view.entries();
+    let row = |db: &TestDb| {
+        let mut entries = db.view.entries();
         let found = entries.find(|(s, ..)| *s == Space::Data);
         found.map(|(_, key, _)| key.clone()).unwrap()
     };
-    let done = world.query_raw("see", &args).unwrap();
+    let done = db.query_raw("see", &args).unwrap();
     assert_eq!(done.cost.cells, 2, "each once");
-    assert!(done.reads.touched_by_key(Space::Data, &row(&world)));
-    world.mutate("keep", json!({"names": ["b"]}));
-    let done = world.query_raw("see", &args).unwrap();
+    assert!(done.reads.touched_by_key(Space::Data, &row(&db)));
+    db.mutate("keep", json!({"names": ["b"]}));
+    let done = db.query_raw("see", &args).unwrap();
     assert_eq!(done.cost.cells, 0, "read from its record");
-    assert!(!done.reads.touched_by_key(Space::Data, &row(&world)));
+    assert!(!done.reads.touched_by_key(Space::Data, &row(&db)));
 }
 
 const NOTES: &str = "
@@ -319,22 +319,22 @@ export const renew = mutation({}, (tx, { room }) => {
 /// Only the state at the end of a call counts.
 #[test]
 fn transient_rows_do_not_affect_roots() {
-    let mut world = world(NOTES);
+    let mut db = database(NOTES);
     let room = json!({"room": 1});
-    let asked = world.mutate_raw("ask", &room.to_string()).unwrap();
+    let asked = db.mutate_raw("ask", &room.to_string()).unwrap();
     let (result, patch) = (asked.result.as_str(), asked.patch.unwrap());
     assert_eq!((result, patch.is_empty()), ("0", true), "{patch:?}");
-    assert_eq!(world.mutate("flicker", room.clone()), 1);
-    assert_eq!(world.count(Space::Cells), 0, "nothing is there");
-    world.mutate("add", room.clone());
-    assert_eq!(world.mutate("ask", room.clone()), 1);
-    assert_eq!(world.mutate("renew", room.clone()), 1);
-    assert_eq!(world.count(Space::Cells), 1, "something is there again");
-    world.mutate("drop", room.clone());
-    assert_eq!(world.count(Space::Cells), 0);
-    assert_eq!(world.count(Space::Readers), 0);
-    world.mutate("flicker", room);
-    assert_eq!(world.count(Space::Cells), 0);
+    assert_eq!(db.mutate("flicker", room.clone()), 1);
+    assert_eq!(db.count(Space::Cells), 0, "nothing is there");
+    db.mutate("add", room.clone());
+    assert_eq!(db.mutate("ask", room.clone()), 1);
+    assert_eq!(db.mutate("renew", room.clone()), 1);
+    assert_eq!(db.count(Space::Cells), 1, "something is there again");
+    db.mutate("drop", room.clone());
+    assert_eq!(db.count(Space::Cells), 0);
+    assert_eq!(db.count(Space::Readers), 0);
+    db.mutate("flicker", room);
+    assert_eq!(db.count(Space::Cells), 0);
 }
 
 const COUNTS: &str = "
@@ -352,18 +352,18 @@ export const drop = mutation({}, (tx, { id }) => tx.notes.delete(id));
 /// A cell is hollow if its dependencies are, regardless of their values.
 #[test]
 fn a_count_over_no_rows_is_hollow() {
-    let mut world = world(COUNTS);
+    let mut db = database(COUNTS);
     let key = json!({"a": 1, "b": 2});
-    assert_eq!(world.mutate("keep", key.clone()), 0);
-    assert_eq!(world.cells(), 0);
-    let first = world.mutate("add", json!({"room": 1}));
-    assert_eq!(world.mutate("keep", key), 0);
-    assert_eq!(world.cells(), 5, "a note is there, and half of it is none");
-    let second = world.mutate("add", json!({"room": 2}));
-    world.mutate("drop", json!({ "id": first }));
-    assert_eq!(world.cells(), 5, "the other room has one");
-    world.mutate("drop", json!({ "id": second }));
-    assert_eq!((world.cells(), world.count(Space::Readers)), (0, 0));
+    assert_eq!(db.mutate("keep", key.clone()), 0);
+    assert_eq!(db.cells(), 0);
+    let first = db.mutate("add", json!({"room": 1}));
+    assert_eq!(db.mutate("keep", key), 0);
+    assert_eq!(db.cells(), 5, "a note is there, and half of it is none");
+    let second = db.mutate("add", json!({"room": 2}));
+    db.mutate("drop", json!({ "id": first }));
+    assert_eq!(db.cells(), 5, "the other room has one");
+    db.mutate("drop", json!({ "id": second }));
+    assert_eq!((db.cells(), db.count(Space::Readers)), (0, 0));
 }
 
 const LOOSE: &str = "
@@ -391,19 +391,19 @@ export const close = mutation({}, (tx, { id, on, leave }) => {
 #[test]
 fn a_cycle_that_loses_its_readers_is_not_an_error() {
     for leave in ["row", "value", "nothing"] {
-        let mut world = world(LOOSE);
-        world.mutate("add", json!({"name": "a", "on": "b"}));
-        world.mutate("add", json!({"name": "b", "on": "c"}));
-        let id = world.mutate("watch", json!({"on": "a"}));
-        assert_eq!(world.count(Space::Cells), 3);
+        let mut db = database(LOOSE);
+        db.mutate("add", json!({"name": "a", "on": "b"}));
+        db.mutate("add", json!({"name": "b", "on": "c"}));
+        let id = db.mutate("watch", json!({"on": "a"}));
+        assert_eq!(db.count(Space::Cells), 3);
         let args = json!({"id": id, "on": "b", "leave": leave});
         if leave == "nothing" {
-            let refused = world.fails("close", args);
+            let refused = db.fails("close", args);
             assert_eq!(refused.code, "derived-cycle");
             continue;
         }
-        world.mutate("close", args);
-        assert_eq!(world.count(Space::Cells), 0);
+        db.mutate("close", args);
+        assert_eq!(db.count(Space::Cells), 0);
     }
 }
 
@@ -411,12 +411,12 @@ fn a_cycle_that_loses_its_readers_is_not_an_error() {
 #[test]
 fn a_caught_key_error_does_not_make_an_unread_cycle_fail() {
     let careless = "try { get(end, {}) } catch {}\n  const found =";
-    let mut world = world(&LOOSE.replace("const found =", careless));
-    world.mutate("add", json!({"name": "a", "on": "b"}));
-    world.mutate("add", json!({"name": "b", "on": "c"}));
-    let id = world.mutate("watch", json!({"on": "a"}));
-    world.mutate("close", json!({"id": id, "on": "b", "leave": "row"}));
-    assert_eq!(world.count(Space::Cells), 0);
+    let mut db = database(&LOOSE.replace("const found =", careless));
+    db.mutate("add", json!({"name": "a", "on": "b"}));
+    db.mutate("add", json!({"name": "b", "on": "c"}));
+    let id = db.mutate("watch", json!({"on": "a"}));
+    db.mutate("close", json!({"id": id, "on": "b", "leave": "row"}));
+    assert_eq!(db.count(Space::Cells), 0);
 }
 
 const DEEP: &str = "
@@ -438,14 +438,14 @@ export const see = query({}, (db, { owner, depth }) => down(depth, () => db.get(
 /// A value does not depend on its reader's stack depth, and a stack overflow leaves no trace.
 #[test]
 fn a_value_is_the_same_however_deep_its_reader_is() {
-    let mut world = world(DEEP);
-    let id = world.mutate("pet", json!({"owner": "ann"}));
+    let mut db = database(DEEP);
+    let id = db.mutate("pet", json!({"owner": "ann"}));
     let mut n = 0;
     let mut set = |depth: u32| {
         n += 1;
         let args = json!({"id": id, "owner": "ann", "n": n, "depth": depth});
-        let got = world.mutate("set", args);
-        let seen = world.query("see", json!({"owner": "ann", "depth": 0}));
+        let got = db.mutate("set", args);
+        let seen = db.query("see", json!({"owner": "ann", "depth": 0}));
         assert_eq!(
             seen,
             json!(2 * n),
@@ -465,7 +465,7 @@ fn a_value_is_the_same_however_deep_its_reader_is() {
 
 #[test]
 fn the_order_of_fields_within_a_row_counts() {
-    let mut world = world(
+    let mut db = database(
         "import { derived, mutation, t, table } from '@flower/sdk';
         const docs = table('docs', { columns: t.json() });
         const names = derived('names', { doc: t.id('docs') }, t.text(),
@@ -477,21 +477,21 @@ fn the_order_of_fields_within_a_row_counts() {
           return tx.get(names, { doc });
         });",
     );
-    let doc = world.mutate("put", json!({"columns": {"a": 1, "b": {"c": 1, "d": 1}}}));
+    let doc = db.mutate("put", json!({"columns": {"a": 1, "b": {"c": 1, "d": 1}}}));
     let turned = json!({"doc": doc, "columns": {"b": {"c": 1, "d": 1}, "a": 1}});
-    assert_eq!(world.mutate("set", turned.clone()), "b,a");
-    assert_eq!(world.cost("set", turned).cells, 0, "nothing has changed");
+    assert_eq!(db.mutate("set", turned.clone()), "b,a");
+    assert_eq!(db.cost("set", turned).cells, 0, "nothing has changed");
 }
 
 #[test]
 fn a_fault_with_an_unpaired_surrogate_keeps_its_code() {
-    let mut world = world(
+    let mut db = database(
         "import { derived, fault, mutation, t } from '@flower/sdk';
         const title = derived('title', { n: t.int() }, t.text(), () => {
           throw fault('long', { message: 'a\u{1f331}'.slice(0, 2) });
         });
         export const f = mutation({ errors: { long: 409 } }, (tx) => tx.get(title, { n: 1 }));",
     );
-    let error = world.fails("f", json!({}));
+    let error = db.fails("f", json!({}));
     assert_eq!((error.status, &*error.detail), (409, "a\u{fffd}"));
 }

@@ -46,37 +46,37 @@ export const see = query({}, (db) => [db.get(week, { shop: 'a', from: 0 }),
 
 #[test]
 fn windows_are_invalidated_only_by_writes_inside_them() {
-    let mut world = world(WINDOWS);
-    let visit = |world: &mut World, shop: &str, day: i64| {
+    let mut db = database(WINDOWS);
+    let visit = |db: &mut TestDb, shop: &str, day: i64| {
         let args = json!({"shop": shop, "day": day}).to_string();
-        let done = world.mutate_raw("visit", &args).unwrap();
+        let done = db.mutate_raw("visit", &args).unwrap();
         let id: Value = serde_json::from_str(&done.result).unwrap();
         (done.cost, id)
     };
-    visit(&mut world, "a", 3);
-    world.mutate("keep", json!({}));
-    assert_eq!(world.query("see", json!({})), json!([1, 0, 3, 0, 0]));
-    let cells = visit(&mut world, "a", 4).0.cells;
+    visit(&mut db, "a", 3);
+    db.mutate("keep", json!({}));
+    assert_eq!(db.query("see", json!({})), json!([1, 0, 3, 0, 0]));
+    let cells = visit(&mut db, "a", 4).0.cells;
     assert_eq!(cells, 2, "the week and the last");
-    let cells = visit(&mut world, "a", 2).0.cells;
+    let cells = visit(&mut db, "a", 2).0.cells;
     assert_eq!(cells, 1, "before the last: the week only");
-    assert_eq!(visit(&mut world, "b", 3).0.cells, 0);
-    let (cost, id) = visit(&mut world, "a", 9);
+    assert_eq!(visit(&mut db, "b", 3).0.cells, 0);
+    let (cost, id) = visit(&mut db, "a", 9);
     assert_eq!(cost.cells, 2);
     assert_eq!(cost.spans, 0, "the window over later shops is not examined");
-    assert_eq!(world.query("see", json!({})), json!([3, 1, 9, 0, 0]));
-    let cost = world.cost("move", json!({"id": id, "day": 5}));
+    assert_eq!(db.query("see", json!({})), json!([3, 1, 9, 0, 0]));
+    let cost = db.cost("move", json!({"id": id, "day": 5}));
     assert_eq!(cost.cells, 3);
     assert_eq!(cost.spans, 0);
-    assert_eq!(world.query("see", json!({})), json!([4, 0, 5, 0, 0]));
-    let cost = visit(&mut world, "z", 1).0;
+    assert_eq!(db.query("see", json!({})), json!([4, 0, 5, 0, 0]));
+    let cost = visit(&mut db, "z", 1).0;
     assert_eq!(
         (cost.cells, cost.spans),
         (1, 1),
         "the entry is in the window"
     );
-    world.mutate("visit", json!({"shop": "b", "day": 1, "paid": true}));
-    assert_eq!(world.query("see", json!({})), json!([4, 0, 5, 1, 1]));
+    db.mutate("visit", json!({"shop": "b", "day": 1, "paid": true}));
+    assert_eq!(db.query("see", json!({})), json!([4, 0, 5, 1, 1]));
 }
 
 const SPANS: &str = "
@@ -107,27 +107,27 @@ export const counts = query({}, (db, { froms }) => froms.map((from) =>
 /// A write examines only the windows that contain its entry.
 #[test]
 fn spanning_windows_that_do_not_hold_an_entry_cost_nothing() {
-    let mut world = world(SPANS);
+    let mut db = database(SPANS);
     for day in [1000, 1007, 7000] {
-        world.mutate("visit", json!({ "day": day }));
+        db.mutate("visit", json!({ "day": day }));
     }
-    let before = world.cost("visit", json!({"day": 1003}));
+    let before = db.cost("visit", json!({"day": 1003}));
     assert_eq!((before.cells, before.spans), (0, 0));
     let mut read = Vec::new();
     for part in 0..5 {
         let froms: Vec<u32> = (0..200).map(|n| part * 1400 + n * 7).collect();
-        world.mutate("keep", json!({ "froms": froms }));
+        db.mutate("keep", json!({ "froms": froms }));
         let days: Vec<u32> = (0..50).map(|n| 20_000 + part * 100 + n).collect();
-        world.mutate("keepSince", json!({ "days": days }));
-        let cost = world.cost("visit", json!({"day": 1003}));
+        db.mutate("keepSince", json!({ "days": days }));
+        let cost = db.cost("visit", json!({"day": 1003}));
         assert_eq!((cost.cells, cost.spans), (1, 1), "its week");
         read.push(cost.rows_read);
     }
     assert!(read[4] <= read[0] + 12, "{read:?}");
     let froms = json!([994, 1001, 1008, 6993]);
-    let counts = world.query("counts", json!({ "froms": froms }));
+    let counts = db.query("counts", json!({ "froms": froms }));
     assert_eq!(counts, json!([1, 7, 0, 0]));
-    let wrong = crate::derived::check(&world.view, &world.deployment);
+    let wrong = crate::derived::check(&db.view, &db.deployment);
     assert_eq!(wrong, Vec::<String>::new());
 }
 
@@ -136,11 +136,11 @@ fn spanning_windows_that_do_not_hold_an_entry_cost_nothing() {
 #[test]
 fn as_many_writes_as_a_call_may_make_fit_under_spanning_windows() {
     for weeks in [1, 365] {
-        let mut world = world(SPANS);
+        let mut db = database(SPANS);
         let froms: Vec<u32> = (0..weeks).map(|n| n * 7).collect();
-        world.mutate("keep", json!({ "froms": froms }));
+        db.mutate("keep", json!({ "froms": froms }));
         let count = flower_api::limits::ROWS_WRITTEN;
-        let cost = world.cost("visits", json!({"count": count, "days": weeks * 7}));
+        let cost = db.cost("visits", json!({"count": count, "days": weeks * 7}));
         let weeks = u64::from(weeks);
         assert_eq!((cost.cells, cost.spans), (weeks, weeks));
         // Each evaluation counts its visits; the remainder is the cost of finding the windows.
@@ -152,29 +152,29 @@ fn as_many_writes_as_a_call_may_make_fit_under_spanning_windows() {
 /// Reader records in the legacy format are found, and deleted when obsolete.
 #[test]
 fn legacy_reader_records_still_work() {
-    let mut world = world(WINDOWS);
-    world.mutate("visit", json!({"shop": "z", "day": 3}));
-    world.mutate("keep", json!({}));
-    let late = |world: &mut World| world.query("see", json!({}))[3].clone();
-    assert_eq!(late(&mut world), 1);
-    let before = world.count(Space::Readers);
-    let old = crate::derived::to_old_readers(&world.view, world.deployment.generation);
+    let mut db = database(WINDOWS);
+    db.mutate("visit", json!({"shop": "z", "day": 3}));
+    db.mutate("keep", json!({}));
+    let late = |db: &mut TestDb| db.query("see", json!({}))[3].clone();
+    assert_eq!(late(&mut db), 1);
+    let before = db.count(Space::Readers);
+    let old = crate::derived::to_old_readers(&db.view, db.deployment.generation);
     assert!(!old.is_empty());
-    world.view.apply(&old);
-    assert!(crate::derived::check(&world.view, &world.deployment).is_empty());
-    world.mutate("visit", json!({"shop": "z", "day": 3}));
-    assert_eq!(late(&mut world), 2);
+    db.view.apply(&old);
+    assert!(crate::derived::check(&db.view, &db.deployment).is_empty());
+    db.mutate("visit", json!({"shop": "z", "day": 3}));
+    assert_eq!(late(&mut db), 2);
     // One call evaluates it twice, and reads the window only the second time.
-    assert_eq!(world.mutate("blink", json!({})), 0);
-    assert!(crate::derived::check(&world.view, &world.deployment).is_empty());
-    world.mutate("visit", json!({"shop": "z", "day": 3}));
-    assert_eq!(late(&mut world), 3);
-    let old = crate::derived::to_old_readers(&world.view, world.deployment.generation);
-    world.view.apply(&old);
+    assert_eq!(db.mutate("blink", json!({})), 0);
+    assert!(crate::derived::check(&db.view, &db.deployment).is_empty());
+    db.mutate("visit", json!({"shop": "z", "day": 3}));
+    assert_eq!(late(&mut db), 3);
+    let old = crate::derived::to_old_readers(&db.view, db.deployment.generation);
+    db.view.apply(&old);
     // Deleting the rows deletes the roots and their reader records in both formats.
-    let cells = world.cells();
-    world.mutate("clear", json!({}));
-    assert!(world.cells() < cells);
-    assert!(world.count(Space::Readers) < before);
-    assert!(crate::derived::check(&world.view, &world.deployment).is_empty());
+    let cells = db.cells();
+    db.mutate("clear", json!({}));
+    assert!(db.cells() < cells);
+    assert!(db.count(Space::Readers) < before);
+    assert!(crate::derived::check(&db.view, &db.deployment).is_empty());
 }

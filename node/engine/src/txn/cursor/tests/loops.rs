@@ -7,7 +7,7 @@ use crate::{data::view::PatchBuilder, txn::versions::Versions};
 #[derive(Debug, Clone)]
 enum Move {
     Write(Op),
-    Begin(Ask),
+    Begin(RangeSpec),
     Next(usize, u64),
     Leave(usize),
 }
@@ -16,7 +16,7 @@ fn step() -> impl Strategy<Value = Move> {
     let write = op().prop_filter("one transaction", |op| !matches!(op, Op::Commit));
     prop_oneof![
         4 => write.prop_map(Move::Write),
-        2 => ask().prop_map(Move::Begin),
+        2 => spec().prop_map(Move::Begin),
         5 => (any::<usize>(), 1..4u64).prop_map(|(at, most)| Move::Next(at, most)),
         1 => any::<usize>().prop_map(Move::Leave),
     ]
@@ -29,17 +29,17 @@ struct Loop {
 }
 
 impl Loop {
-    fn begin(twins: &mut Twins, ask: &Ask) -> Self {
-        let range = ask.json(&twins.rows);
-        let wanted = Wanted {
+    fn begin(twins: &mut Twins, spec: &RangeSpec) -> Self {
+        let range = spec.json(&twins.rows);
+        let wanted = RangeRequest {
             table: "rows",
-            index: INDEXES[ask.index].0,
+            index: INDEXES[spec.index].0,
             range: &range,
-            descending: ask.descending,
-            limit: ask.limit,
+            descending: spec.descending,
+            limit: spec.limit,
         };
         let cursor = twins.tx.open(&wanted).unwrap();
-        let ids = ask.naive(&twins.rows);
+        let ids = spec.naive(&twins.rows);
         let ahead = ids.iter().map(|id| twins.whole(id)).collect();
         Self { cursor, ahead }
     }
@@ -75,7 +75,7 @@ proptest! {
         for step in steps {
             match step {
                 Move::Write(op) => twins.run(op),
-                Move::Begin(ask) => loops.push(Loop::begin(&mut twins, &ask)),
+                Move::Begin(spec) => loops.push(Loop::begin(&mut twins, &spec)),
                 Move::Next(at, most) if !loops.is_empty() => {
                     let at = at % loops.len();
                     loops[at].next(&mut twins.tx, most);

@@ -7,26 +7,26 @@ use crate::data::reads::ReadSet;
 #[derive(Debug, Clone)]
 enum Read {
     Get(usize),
-    Range(Ask, usize),
-    Count(Ask),
-    Page(Ask, u64),
+    Range(RangeSpec, usize),
+    Count(RangeSpec),
+    Page(RangeSpec, u64),
     /// A page after an offset, of the range alone or merged with those for other first values.
-    Offset(Ask, u64, Vec<Value>),
+    Offset(RangeSpec, u64, Vec<Value>),
 }
 
 fn read() -> impl Strategy<Value = Read> {
     prop_oneof![
         2 => any::<usize>().prop_map(Read::Get),
-        4 => (ask(), 0..12usize).prop_map(|(ask, most)| Read::Range(ask, most)),
-        2 => ask().prop_map(Read::Count),
-        2 => (ask(), 1..4u64).prop_map(|(ask, size)| Read::Page(ask, size)),
-        4 => ask().prop_flat_map(|ask| {
-            let first = INDEXES[ask.index].1.first().filter(|_| !ask.equal.is_empty());
+        4 => (spec(), 0..12usize).prop_map(|(spec, most)| Read::Range(spec, most)),
+        2 => spec().prop_map(Read::Count),
+        2 => (spec(), 1..4u64).prop_map(|(spec, size)| Read::Page(spec, size)),
+        4 => spec().prop_flat_map(|spec| {
+            let first = INDEXES[spec.index].1.first().filter(|_| !spec.equal.is_empty());
             let others = first.map_or_else(
                 || Just(Vec::new()).boxed(),
                 |field| prop::collection::vec(value_for(field), 0..4).boxed(),
             );
-            (0..4u64, others).prop_map(move |(skip, others)| Read::Offset(ask.clone(), skip, others))
+            (0..4u64, others).prop_map(move |(skip, others)| Read::Offset(spec.clone(), skip, others))
         }),
     ]
 }
@@ -54,50 +54,52 @@ fn run(view: &MemoryView, known: &Rows, own: &[Op], reads: &[Read]) -> (String, 
         seen.push_str(&format!("{done:?}\n"));
     }
     for read in reads {
-        let answer = match read {
+        let result = match read {
             Read::Get(at) => {
                 let id = pick(at).unwrap_or_else(|| "v".repeat(16));
                 format!("{:?}", tx.get("rows", &id).unwrap())
             }
-            Read::Range(ask, most) => first(&mut tx, &wanted(ask, &ask.json(known)), *most),
-            Read::Count(ask) => tx
-                .count(&wanted(ask, &ask.json(known)))
+            Read::Range(spec, most) => first(&mut tx, &wanted(spec, &spec.json(known)), *most),
+            Read::Count(spec) => tx
+                .count(&wanted(spec, &spec.json(known)))
                 .unwrap()
                 .to_string(),
-            Read::Page(ask, size) => tx.page(&wanted(ask, &ask.json(known)), "", *size).unwrap(),
-            Read::Offset(ask, skip, others) => {
-                let mut ranges = ask.json(known);
+            Read::Page(spec, size) => tx
+                .page(&wanted(spec, &spec.json(known)), "", *size)
+                .unwrap(),
+            Read::Offset(spec, skip, others) => {
+                let mut ranges = spec.json(known);
                 for other in others {
-                    let mut ask = ask.clone();
-                    ask.equal[0] = other.clone();
-                    ranges += &format!(",{}", ask.json(known));
+                    let mut spec = spec.clone();
+                    spec.equal[0] = other.clone();
+                    ranges += &format!(",{}", spec.json(known));
                 }
                 let request = match others.is_empty() {
                     true => format!("[{skip},{ranges}]"),
                     false => format!("[{skip},[{ranges}]]"),
                 };
-                tx.page(&wanted(ask, &request), "", 2).unwrap()
+                tx.page(&wanted(spec, &request), "", 2).unwrap()
             }
         };
-        seen.push_str(&answer);
+        seen.push_str(&result);
         seen.push('\n');
     }
     let set = std::mem::take(&mut tx.reads).finish();
     (seen, set)
 }
 
-fn wanted<'a>(ask: &Ask, range: &'a str) -> Wanted<'a> {
-    Wanted {
+fn wanted<'a>(spec: &RangeSpec, range: &'a str) -> RangeRequest<'a> {
+    RangeRequest {
         table: "rows",
-        index: INDEXES[ask.index].0,
+        index: INDEXES[spec.index].0,
         range,
-        descending: ask.descending,
-        limit: ask.limit,
+        descending: spec.descending,
+        limit: spec.limit,
     }
 }
 
 /// The first rows of a range, in chunks of two.
-fn first(tx: &mut Transaction, wanted: &Wanted, most: usize) -> String {
+fn first(tx: &mut Transaction, wanted: &RangeRequest, most: usize) -> String {
     let cursor = tx.open(wanted).unwrap();
     let mut rows = Vec::new();
     while rows.len() < most {
@@ -163,7 +165,7 @@ fn a_window_ends_where_the_reader_stopped() {
         record::index_key("rows", "two", &on, row.as_object().unwrap(), id).unwrap()
     };
     for (descending, inside, outside) in [(false, 0, 3), (true, 5, 2)] {
-        let wanted = Wanted {
+        let wanted = RangeRequest {
             table: "rows",
             index: "two",
             range: "{\"a\":\"a\"}",

@@ -210,8 +210,8 @@ fn fuzz_records_and_pins() {
     let record = entry(START_MS, Some(policy(30, 12, 7))).record;
     let document = (record, pin("audit", START_MS, false));
     let valid = [format::encode(&document).unwrap()];
-    let mend = |bytes: &mut Vec<u8>| another_leaf(&valid, bytes);
-    let tally = fuzz(1, &valid, 2_000, mend, |bytes| {
+    let fix = |bytes: &mut Vec<u8>| another_leaf(&valid, bytes);
+    let tally = fuzz(1, &valid, 2_000, fix, |bytes| {
         let decoded = format::decode::<(Option<Record>, Pin)>(bytes);
         assert!(decoded.iter().all(|decoded| *decoded == document));
         json_depth(bytes, &decoded)

@@ -1,14 +1,14 @@
 //! A leader whose disk hangs.
 
 use super::{leader, same_state, snapshots::occupy, three, until};
-use crate::env::LaneId;
+use crate::env::ThreadId;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_with_a_hung_disk_steps_down_and_follows_once_it_recovers() {
     let mut nodes = three().await;
     let hung = nodes.remove(0);
     hung.write(1).await;
-    let volume = occupy(&hung, LaneId::Log).await;
+    let volume = occupy(&hung, ThreadId::Log).await;
     // The write is applied either immediately or after the disk recovers.
     let write = async {
         let _ = hung.try_write(2, 16).await;

@@ -8,16 +8,16 @@ use std::{
 use super::{PATIENCE, Running, until};
 use crate::{
     consensus::{snapshot::transfer, transport::links::CallError, types::WireVote},
-    env::LaneId,
+    env::ThreadId,
 };
 
 /// Blocks a dedicated thread until the result is dropped.
-pub(super) async fn occupy(node: &Running, lane: LaneId) -> mpsc::Sender<()> {
+pub(super) async fn occupy(node: &Running, thread: ThreadId) -> mpsc::Sender<()> {
     let (release, released) = mpsc::channel::<()>();
     let (begin, begun) = tokio::sync::oneshot::channel();
     let block = move || begin.send(()).is_ok() && released.recv().is_err();
     let env = node.env.clone();
-    tokio::spawn(async move { env.run_on(lane, block).await });
+    tokio::spawn(async move { env.run_on(thread, block).await });
     begun.await.unwrap();
     release
 }
@@ -49,7 +49,7 @@ async fn refuses_a_snapshot_while_installing_one_whose_sender_disconnected() {
     for n in 1..=20 {
         lead.write(n).await;
     }
-    let busy = occupy(&other, LaneId::State).await;
+    let busy = occupy(&other, ThreadId::State).await;
     // The receiver adopts the sender's term when it starts to install.
     let term = lead.consensus().report().term;
     tokio::select! {
@@ -79,7 +79,7 @@ async fn aborts_a_snapshot_when_the_retained_log_grows_too_large() {
     let (lead, other) = (Running::fresh().await, Running::fresh().await);
     lead.bootstrap().await;
     lead.write(1).await;
-    let _busy = occupy(&other, LaneId::Image).await;
+    let _busy = occupy(&other, ThreadId::Image).await;
     let writes = async {
         for n in 2.. {
             lead.try_write(n, 256 << 10).await.unwrap();

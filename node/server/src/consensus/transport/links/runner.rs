@@ -21,7 +21,7 @@ use super::{Call, CallError, DIAL_PAUSE, IDLE_LIMIT, Links, STUCK_LIMIT, Stream,
 use crate::{
     consensus::{
         contact::Contacts,
-        transport::wire::{Purpose, Response, SMALL_FRAME, read_frame, write_frame},
+        transport::wire::{PeerResponse, Purpose, SMALL_FRAME, read_frame, write_frame},
         types::decode,
     },
     env::Mono,
@@ -47,7 +47,7 @@ pub(super) struct Open {
 }
 
 /// A request's deadline and response channel.
-type Waiter = (Mono, oneshot::Sender<Result<Response, CallError>>);
+type Waiter = (Mono, oneshot::Sender<Result<PeerResponse, CallError>>);
 
 #[derive(Default)]
 struct Waiting {
@@ -129,8 +129,8 @@ impl Runner {
         let (read, write) = tokio::io::split(stream);
         let waiting = Arc::new(Waiting::default());
         let peer = (self.links.clone(), self.member);
-        let answers = read_responses(read, waiting.clone(), peer);
-        self.links.env.tasks.spawn_brief("link answers", answers);
+        let responses = read_responses(read, waiting.clone(), peer);
+        self.links.env.tasks.spawn_brief("link answers", responses);
         Open {
             protocol,
             write,
@@ -188,20 +188,22 @@ async fn take_responses(
     member: MemberId,
 ) -> io::Error {
     loop {
-        let answer = match read_frame(read, SMALL_FRAME).await {
-            Ok(Some((number, body))) => decode::<Response>(&body).map(|answer| (number, answer)),
+        let response = match read_frame(read, SMALL_FRAME).await {
+            Ok(Some((number, body))) => {
+                decode::<PeerResponse>(&body).map(|response| (number, response))
+            }
             Ok(None) => Err(io::ErrorKind::UnexpectedEof.into()),
             Err(error) => Err(error),
         };
-        match answer {
-            Ok((number, answer)) => {
+        match response {
+            Ok((number, response)) => {
                 // Record the mark even if the caller has gone: a heartbeat times out long before a
                 // distant member responds.
-                if let Response::Append { mark, .. } = &answer {
-                    contacts.answered(member, *mark);
+                if let PeerResponse::Append { mark, .. } = &response {
+                    contacts.record_response(member, *mark);
                 }
                 if let Some((_, reply)) = waiting.replies.lock().remove(&number) {
-                    let _ = reply.send(Ok(answer));
+                    let _ = reply.send(Ok(response));
                 }
             }
             Err(error) => return error,

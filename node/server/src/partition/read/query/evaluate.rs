@@ -16,7 +16,7 @@ use flower_engine::{
 };
 use flower_store::StateView;
 
-use super::{Key, Landed, Outcome, Queries, index, landed};
+use super::{FinishedEvaluation, Key, Queries, QueryOutcome, finished, index};
 use crate::{
     env::Mono,
     net::permit::MemoryPermit,
@@ -24,13 +24,13 @@ use crate::{
         evaluation::{read_stamp, unreadable},
         registry::ResultSender,
     },
-    workers::{Call, Class, Ended, Isolates, Purpose, Request},
+    workers::{Call, Class, FinishedCall, Isolates, JobOptions, Purpose},
 };
 
 /// How long the evaluation of a watched query may wait for a worker.
 const WATCH_WAIT: Duration = Duration::from_secs(30);
 
-type Evaluated = Result<Arc<Outcome>, Box<Problem>>;
+type Evaluated = Result<Arc<QueryOutcome>, Box<Problem>>;
 
 /// A query and the state to evaluate it in.
 pub(super) struct Evaluation {
@@ -43,14 +43,17 @@ pub(super) struct Evaluation {
 
 impl Evaluation {
     /// Exceeding the time limit is an outcome of the query; other worker errors are not.
-    fn finish(&self, result: Result<Evaluated, Box<Problem>>) -> Result<Landed, Box<Problem>> {
+    fn finish(
+        &self,
+        result: Result<Evaluated, Box<Problem>>,
+    ) -> Result<FinishedEvaluation, Box<Problem>> {
         let outcome = match result {
             Err(problem) if problem.code == code::BUDGET => {
-                Arc::new(Outcome::new(&self.key, Err(*problem), None))
+                Arc::new(QueryOutcome::new(&self.key, Err(*problem), None))
             }
             result => result??,
         };
-        Ok(landed(outcome, &self.view, &self.deployment))
+        Ok(finished(outcome, &self.view, &self.deployment))
     }
 }
 
@@ -60,7 +63,7 @@ impl Queries {
         &self,
         query: Evaluation,
         deadline: Mono,
-    ) -> Result<Landed, Box<Problem>> {
+    ) -> Result<FinishedEvaluation, Box<Problem>> {
         let query = Arc::new(query);
         let request = self.request(&query, Class::Query, deadline);
         let run = self.0.workers.run_request(request, self.job(query.clone()));
@@ -72,7 +75,7 @@ impl Queries {
     pub(super) fn start_shared(
         &self,
         query: Evaluation,
-        flight: u64,
+        number: u64,
         permit: MemoryPermit,
         deadline: Mono,
     ) {
@@ -80,18 +83,18 @@ impl Queries {
         let request = self.request(&query, Class::Query, deadline);
         let (queries, finished) = (self.clone(), query.clone());
         let done = move |result| {
-            let landed = finished.finish(result);
-            queries.keep(&finished.key, &landed, false);
+            let evaluated = finished.finish(result);
+            queries.keep(&finished.key, &evaluated, false);
             queries
                 .registry()
-                .finish_flight(&finished.key, flight, landed);
+                .finish_evaluation(&finished.key, number, evaluated);
             drop(permit);
         };
         let admitted = workers.admit(&request);
         let submit = |()| workers.submit(request, self.job(query.clone()), done);
         if let Err(problem) = admitted.and_then(submit) {
             self.registry()
-                .finish_flight(&query.key, flight, Err(problem));
+                .finish_evaluation(&query.key, number, Err(problem));
         }
     }
 
@@ -99,7 +102,7 @@ impl Queries {
     pub(super) fn start_watched(&self, query: Evaluation, sender: ResultSender) {
         let query = Arc::new(query);
         let deadline = self.0.env.clock.mono() + WATCH_WAIT;
-        let request = Request {
+        let request = JobOptions {
             // It belongs to no single request.
             scope: LogScope::default(),
             ..self.request(&query, Class::Watch, deadline)
@@ -114,33 +117,38 @@ impl Queries {
             if let Some(outcome) = queries.known(&mut registry, key, &queued.deployment, at) {
                 return Ok(outcome);
             }
-            start.get_or_init(|| (queries.0.env.clock.mono(), registry.start_flight(key, at)));
+            start.get_or_init(|| {
+                (
+                    queries.0.env.clock.mono(),
+                    registry.start_evaluation(key, at),
+                )
+            });
             drop(registry);
             queries.job(queued)(isolates, deadline)
         };
         let (queries, finished) = (self.clone(), query.clone());
         let done = move |result| {
-            let (key, landed) = (&finished.key, finished.finish(result));
-            if let Some((begun, flight)) = started.get() {
+            let (key, evaluated) = (&finished.key, finished.finish(result));
+            if let Some((begun, number)) = started.get() {
                 let time = queries.0.env.clock.mono() - *begun;
                 queries.0.pace.lock().took(time);
-                if let Ok(landed) = &landed {
-                    let problem = landed.answered.outcome.result.as_ref().err();
+                if let Ok(evaluated) = &evaluated {
+                    let problem = evaluated.answered.outcome.result.as_ref().err();
                     queries
                         .0
                         .workers
                         .meters()
                         .ran(key.split().0.name(), problem);
                 }
-                queries.keep(key, &landed, true);
-                if let Some(flight) = flight {
+                queries.keep(key, &evaluated, true);
+                if let Some(number) = number {
                     queries
                         .registry()
-                        .finish_flight(key, *flight, landed.clone());
+                        .finish_evaluation(key, *number, evaluated.clone());
                 }
             }
             queries.registry().dequeue(key, index(&finished.view));
-            let _ = sender.send(Some(landed));
+            let _ = sender.send(Some(evaluated));
         };
         // This fails only during shutdown. Dropping `sender` then ends the watches' wait.
         if self.0.workers.submit(request, work, done).is_err() {
@@ -148,8 +156,8 @@ impl Queries {
         }
     }
 
-    fn request<'a>(&self, query: &'a Evaluation, class: Class, deadline: Mono) -> Request<'a> {
-        Request {
+    fn request<'a>(&self, query: &'a Evaluation, class: Class, deadline: Mono) -> JobOptions<'a> {
+        JobOptions {
             wall: self.0.workers.call_limit(),
             class,
             account: query.account,
@@ -210,7 +218,7 @@ impl Queries {
                 let (report, scope) = (isolates.take_report(), &LogScope::current());
                 let observer = workers.observer();
                 observer.span(scope, "evaluate", (started, ended), Some(report.rows_read));
-                let call = Ended {
+                let call = FinishedCall {
                     kind: Kind::Query,
                     partition: partition.name(),
                     function: name,
@@ -222,7 +230,7 @@ impl Queries {
                 observer.evaluated(&call, report);
             }
             let reads = reads.map(|reads| partition.reads(reads));
-            Ok(Arc::new(Outcome::new(&query.key, result, reads)))
+            Ok(Arc::new(QueryOutcome::new(&query.key, result, reads)))
         }
     }
 }

@@ -9,7 +9,7 @@ use std::{
 
 use super::{
     doorkeeper::Doorkeeper,
-    key::{Key, Outcome},
+    key::{Key, QueryOutcome},
 };
 use crate::consensus::storage::recent::{Ring, Touched};
 
@@ -36,9 +36,9 @@ pub struct CacheStats {
 
 /// The result of a cache lookup.
 #[derive(Debug)]
-pub enum Found {
+pub enum CacheLookup {
     /// The result, and a log index at which it is known to be valid.
-    Valid(Arc<Outcome>, u64),
+    Valid(Arc<QueryOutcome>, u64),
     /// The cached result is from a later state.
     Newer,
     /// No valid result is cached.
@@ -59,11 +59,11 @@ pub struct Cache {
 }
 
 /// An entry's eviction class and last use.
-type Rank = (Kept, u64);
+type Rank = (EvictionClass, u64);
 
 /// Eviction classes, in eviction order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Kept {
+enum EvictionClass {
     /// An unwatched result.
     Result,
     /// A watched result.
@@ -72,7 +72,7 @@ enum Kept {
     Reads,
 }
 
-impl Kept {
+impl EvictionClass {
     fn of(watched: bool) -> Self {
         match watched {
             true => Self::Watched,
@@ -84,7 +84,7 @@ impl Kept {
 #[derive(Debug)]
 struct Entry {
     /// `None` once only the read set is kept.
-    outcome: Option<Arc<Outcome>>,
+    outcome: Option<Arc<QueryOutcome>>,
     deployment: Arc<str>,
     /// The log index of the evaluation.
     at: u64,
@@ -115,19 +115,19 @@ impl Cache {
     }
 
     /// The result of `key` under `deployment` for the state that has applied `at`.
-    pub fn find(&mut self, key: &Key, deployment: &str, at: u64, ring: &Ring) -> Found {
+    pub fn find(&mut self, key: &Key, deployment: &str, at: u64, ring: &Ring) -> CacheLookup {
         let Some(entry) = self.entries.get_mut(key) else {
-            return Found::Nothing;
+            return CacheLookup::Nothing;
         };
         let Some(outcome) = entry.outcome.clone() else {
-            return Found::Nothing;
+            return CacheLookup::Nothing;
         };
         if at < entry.at {
-            return Found::Newer;
+            return CacheLookup::Newer;
         }
         if &*entry.deployment != deployment || !entry.holds_at(&outcome, at, ring) {
             self.release(key);
-            return Found::Nothing;
+            return CacheLookup::Nothing;
         }
         let ((kept, used), holds) = (entry.rank, entry.holds);
         // An entry that is far from eviction need not move to the back of the order.
@@ -135,7 +135,7 @@ impl Cache {
         if self.ticks - used >= self.limit / bytes_each / 8 {
             self.rank(key, kept);
         }
-        Found::Valid(outcome, holds)
+        CacheLookup::Valid(outcome, holds)
     }
 
     /// Counts a hit or a miss.
@@ -153,10 +153,10 @@ impl Cache {
         key: &Key,
         deployment: &Arc<str>,
         at: u64,
-        outcome: &Arc<Outcome>,
+        outcome: &Arc<QueryOutcome>,
         watched: bool,
     ) -> Vec<Key> {
-        self.store(key, deployment, at, outcome, Kept::of(watched))
+        self.store(key, deployment, at, outcome, EvictionClass::of(watched))
     }
 
     /// Accounts for the read set of a watched query whose result is cached under another key.
@@ -165,9 +165,9 @@ impl Cache {
         key: &Key,
         deployment: &Arc<str>,
         at: u64,
-        outcome: &Arc<Outcome>,
+        outcome: &Arc<QueryOutcome>,
     ) -> Vec<Key> {
-        self.store(key, deployment, at, outcome, Kept::Reads)
+        self.store(key, deployment, at, outcome, EvictionClass::Reads)
     }
 
     fn store(
@@ -175,10 +175,10 @@ impl Cache {
         key: &Key,
         deployment: &Arc<str>,
         at: u64,
-        outcome: &Arc<Outcome>,
-        kept: Kept,
+        outcome: &Arc<QueryOutcome>,
+        kept: EvictionClass,
     ) -> Vec<Key> {
-        let watched = kept != Kept::Result;
+        let watched = kept != EvictionClass::Result;
         let selective = !watched && self.entries.len() >= OPEN_ENTRIES;
         match self.entries.get(key) {
             Some(entry) if entry.at > at => return Vec::new(),
@@ -204,10 +204,10 @@ impl Cache {
             holds: at,
             bytes,
             bare,
-            rank: (Kept::of(watched), self.ticks),
+            rank: (EvictionClass::of(watched), self.ticks),
         };
         self.insert(key, Box::new(entry));
-        if bytes > largest || outcome.is_shaky() || kept == Kept::Reads {
+        if bytes > largest || outcome.is_shaky() || kept == EvictionClass::Reads {
             self.release(key);
         }
         self.evict()
@@ -225,13 +225,13 @@ impl Cache {
             && let Some((rank, first)) = self.order.first_key_value()
         {
             let (kept, first) = (rank.0, first.clone());
-            if kept == Kept::Reads {
+            if kept == EvictionClass::Reads {
                 self.remove(&first);
             } else {
                 self.release(&first);
                 self.stats.evictions += 1;
             }
-            if kept != Kept::Watched {
+            if kept != EvictionClass::Watched {
                 gone.push(first);
             }
         }
@@ -241,24 +241,24 @@ impl Cache {
     /// Sets whether `key` is watched.
     pub fn watch(&mut self, key: &Key, watched: bool) {
         match self.entries.get(key).map(|entry| entry.rank.0) {
-            Some(Kept::Reads) if !watched => drop(self.remove(key)),
-            Some(Kept::Reads) | None => {}
-            Some(_) => self.rank(key, Kept::of(watched)),
+            Some(EvictionClass::Reads) if !watched => drop(self.remove(key)),
+            Some(EvictionClass::Reads) | None => {}
+            Some(_) => self.rank(key, EvictionClass::of(watched)),
         }
     }
 
     /// Evicts a result, but keeps the read set of a watched query.
     fn release(&mut self, key: &Key) {
         let entry = self.remove(key);
-        if let Some(mut entry) = entry.filter(|entry| entry.rank.0 != Kept::Result) {
+        if let Some(mut entry) = entry.filter(|entry| entry.rank.0 != EvictionClass::Result) {
             entry.outcome = None;
             entry.bytes = entry.bare;
-            entry.rank.0 = Kept::Reads;
+            entry.rank.0 = EvictionClass::Reads;
             self.insert(key, entry);
         }
     }
 
-    fn rank(&mut self, key: &Key, kept: Kept) {
+    fn rank(&mut self, key: &Key, kept: EvictionClass) {
         self.ticks += 1;
         if let Some(entry) = self.entries.get_mut(key) {
             let stored = self.order.remove(&entry.rank);
@@ -282,7 +282,7 @@ impl Cache {
 }
 
 impl Entry {
-    fn holds_at(&mut self, outcome: &Outcome, at: u64, ring: &Ring) -> bool {
+    fn holds_at(&mut self, outcome: &QueryOutcome, at: u64, ring: &Ring) -> bool {
         if at <= self.holds {
             return true;
         }

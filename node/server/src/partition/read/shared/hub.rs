@@ -16,7 +16,7 @@ use flower_engine::ReadSet;
 
 use super::{
     index::{Id, Index},
-    key::{Etag, Key, Outcome},
+    key::{Etag, Key, QueryOutcome},
 };
 
 /// Identifies a watch on this node.
@@ -37,7 +37,7 @@ pub struct Bounds {
 
 /// A watch's subscription to one query.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct WatchedQuery {
     /// The client's id for the query.
     pub id: Arc<str>,
     /// The query.
@@ -69,11 +69,11 @@ pub struct ChangedResult {
     /// Id of the query.
     pub id: Arc<str>,
     /// Its outcome.
-    pub outcome: Arc<Outcome>,
+    pub outcome: Arc<QueryOutcome>,
 }
 
 #[doc(hidden)]
-pub use ChangedResult as Told;
+pub use self::{ChangedResult as Told, WatchedQuery as Ask};
 
 /// The state of all watches on this node.
 #[derive(Debug)]
@@ -190,7 +190,7 @@ impl Hub {
     pub fn open(
         &mut self,
         number: Number,
-        subscriptions: &[Ask],
+        subscriptions: &[WatchedQuery],
         at: Revision,
     ) -> Result<(), Refused> {
         if self.watches.len() >= self.bounds.watches {
@@ -219,7 +219,7 @@ impl Hub {
         &mut self,
         number: Number,
         remove: &[Arc<str>],
-        add: &[Ask],
+        add: &[WatchedQuery],
     ) -> Result<Vec<Key>, Refused> {
         let watch = self.watches.get(&number).ok_or(Refused::Gone)?;
         let mut names: BTreeSet<Arc<str>> = watch.names.keys().cloned().collect();
@@ -261,7 +261,12 @@ impl Hub {
         left
     }
 
-    fn check(&self, names: &BTreeSet<Arc<str>>, freed: u64, add: &[Ask]) -> Result<(), Refused> {
+    fn check(
+        &self,
+        names: &BTreeSet<Arc<str>>,
+        freed: u64,
+        add: &[WatchedQuery],
+    ) -> Result<(), Refused> {
         let most = self.bounds.queries;
         if names.len() + add.len() > most {
             return Err(Refused::Queries(most));
@@ -280,7 +285,7 @@ impl Hub {
         }
     }
 
-    fn add(&mut self, number: Number, ask: &Ask) {
+    fn add(&mut self, number: Number, ask: &WatchedQuery) {
         let query = match self.ids.get(&ask.key) {
             Some(query) => *query,
             None => self.distinct(&ask.key),
@@ -345,9 +350,14 @@ impl Hub {
     }
 
     /// Whether a watch has invalidated queries or still needs its first update.
-    pub fn has_news(&self, number: Number) -> bool {
+    pub fn has_update(&self, number: Number) -> bool {
         let watch = self.watches.get(&number);
         watch.is_some_and(|watch| !watch.begun || !watch.due.is_empty())
+    }
+
+    #[doc(hidden)]
+    pub fn has_news(&self, number: Number) -> bool {
+        self.has_update(number)
     }
 
     /// The queries to evaluate for a watch's next update, and the minimum index of their view. That

@@ -115,7 +115,7 @@ pub fn is_named(header: &str, etag: Etag) -> bool {
 
 /// The outcome of an evaluation.
 #[derive(Debug)]
-pub struct Outcome {
+pub struct QueryOutcome {
     /// The result as JSON, or the error.
     pub result: Result<Bytes, Problem>,
     /// The ETag of the result or the error.
@@ -126,7 +126,7 @@ pub struct Outcome {
     pub reads: Option<Arc<ReadSet>>,
 }
 
-impl Outcome {
+impl QueryOutcome {
     /// Creates the outcome of an evaluation of `key`.
     pub fn new(key: &Key, result: Result<String, Problem>, reads: Option<ReadSet>) -> Self {
         let (etag, size) = match &result {
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn etags_distinguish_results_and_round_trip() {
-        let tag = |args, result: &str| Outcome::new(&key(args), Ok(result.into()), None).etag;
+        let tag = |args, result: &str| QueryOutcome::new(&key(args), Ok(result.into()), None).etag;
         assert_eq!(tag("{}", "1"), tag("{}", "1"));
         assert_ne!(tag("{}", "1"), tag("{}", "2"));
         assert_ne!(tag("{}", "1"), tag("{\"a\":1}", "1"));
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn foreign_etags_match_nothing() {
-        let tag = Outcome::new(&key("{}"), Ok("1".into()), None).etag;
+        let tag = QueryOutcome::new(&key("{}"), Ok("1".into()), None).etag;
         let good = tag.to_string();
         assert!(is_named(&good, tag) && is_named("*", tag));
         assert!(is_named(&format!("\"x\", W/{good}"), tag));

@@ -10,9 +10,9 @@ use flower_api::{Revision, wire::Problem};
 use tokio::sync::{oneshot, watch};
 
 use super::{
-    cache::{Cache, Found},
-    hub::{Ask, Hub, Number, Refused},
-    key::{Key, Outcome},
+    cache::{Cache, CacheLookup},
+    hub::{Hub, Number, Refused, WatchedQuery},
+    key::{Key, QueryOutcome},
 };
 use crate::consensus::storage::recent::Ring;
 
@@ -20,16 +20,16 @@ use crate::consensus::storage::recent::Ring;
 const VOLATILE: usize = 10_000;
 
 /// Receives the result of a watch evaluation.
-pub(crate) type ResultReceiver = watch::Receiver<Option<Result<Landed, Box<Problem>>>>;
+pub(crate) type ResultReceiver = watch::Receiver<Option<Result<FinishedEvaluation, Box<Problem>>>>;
 
 /// One caller's result of a shared evaluation.
-pub(crate) type SharedResult = oneshot::Receiver<Result<Landed, Box<Problem>>>;
+pub(crate) type SharedResult = oneshot::Receiver<Result<FinishedEvaluation, Box<Problem>>>;
 
 /// An outcome with its revision and deployment.
 #[derive(Debug, Clone)]
-pub struct Answered {
+pub struct VersionedOutcome {
     /// The outcome.
-    pub outcome: Arc<Outcome>,
+    pub outcome: Arc<QueryOutcome>,
     /// A revision at which the outcome is valid.
     pub revision: Revision,
     /// Hash of the deployment that produced it.
@@ -39,18 +39,18 @@ pub struct Answered {
 /// The waker of each watch.
 pub(crate) type Wakers = BTreeMap<Number, Arc<tokio::sync::Notify>>;
 pub(crate) type Invalidated = BTreeSet<Number>;
-pub(crate) type ResultSender = watch::Sender<Option<Result<Landed, Box<Problem>>>>;
+pub(crate) type ResultSender = watch::Sender<Option<Result<FinishedEvaluation, Box<Problem>>>>;
 
 /// A finished evaluation.
 #[derive(Debug, Clone)]
-pub struct Landed {
+pub struct FinishedEvaluation {
     /// The log index of its view.
     pub at: u64,
     /// Its outcome.
-    pub answered: Answered,
+    pub answered: VersionedOutcome,
 }
 
-impl Landed {
+impl FinishedEvaluation {
     /// Whether a call that joined later, and needs index `at` or newer, can use the outcome.
     pub(crate) fn serves(&self, at: u64) -> bool {
         self.at >= at && !self.answered.outcome.is_volatile()
@@ -63,22 +63,22 @@ pub struct QueryRegistry {
     /// The watches and their queries.
     pub hub: Hub,
     /// Evaluations that calls may share.
-    flights: HashMap<Key, Flight>,
+    running: HashMap<Key, SharedEvaluation>,
     /// Evaluations for watches, by the position of their view.
     queue: BTreeMap<(Key, u64), ResultReceiver>,
     /// Functions that have used the time or a random number.
     volatile: BTreeSet<Arc<str>>,
-    last_flight: u64,
+    last_number: u64,
     wakers: Wakers,
 }
 
-struct Flight {
+struct SharedEvaluation {
     number: u64,
     at: u64,
-    callers: Vec<oneshot::Sender<Result<Landed, Box<Problem>>>>,
+    callers: Vec<oneshot::Sender<Result<FinishedEvaluation, Box<Problem>>>>,
 }
 
-impl Flight {
+impl SharedEvaluation {
     fn join(&mut self) -> SharedResult {
         let (send, arrival) = oneshot::channel();
         self.callers.push(send);
@@ -89,7 +89,7 @@ impl Flight {
 /// The next action of a call.
 pub(crate) enum Next {
     /// The outcome is cached.
-    Known(Arc<Outcome>),
+    Known(Arc<QueryOutcome>),
     /// The cache holds a newer outcome, so take a newer view.
     Renew,
     /// Evaluate for this call alone.
@@ -105,10 +105,10 @@ impl QueryRegistry {
         Self {
             cache: Cache::new(cache_bytes),
             hub,
-            flights: HashMap::new(),
+            running: HashMap::new(),
             queue: BTreeMap::new(),
             volatile: BTreeSet::new(),
-            last_flight: 0,
+            last_number: 0,
             wakers: Wakers::new(),
         }
     }
@@ -125,12 +125,12 @@ impl QueryRegistry {
         deployment: &str,
         at: u64,
         ring: &Ring,
-    ) -> Option<Arc<Outcome>> {
+    ) -> Option<Arc<QueryOutcome>> {
         if self.volatile.contains(&key.name) {
             return None;
         }
         match self.cache.find(key, deployment, at, ring) {
-            Found::Valid(outcome, _) if outcome.result.is_ok() => {
+            CacheLookup::Valid(outcome, _) if outcome.result.is_ok() => {
                 self.cache.count(true);
                 Some(outcome)
             }
@@ -152,19 +152,19 @@ impl QueryRegistry {
             return Next::Alone;
         }
         match self.cache.find(key, deployment, at, ring) {
-            Found::Valid(outcome, _) if !outcome.is_logged() => {
+            CacheLookup::Valid(outcome, _) if !outcome.is_logged() => {
                 self.cache.count(true);
                 return Next::Known(outcome);
             }
-            Found::Newer => return Next::Renew,
-            Found::Valid(..) | Found::Nothing => {}
+            CacheLookup::Newer => return Next::Renew,
+            CacheLookup::Valid(..) | CacheLookup::Nothing => {}
         }
-        if !leads && !self.flights.contains_key(key) {
+        if !leads && !self.running.contains_key(key) {
             self.cache.count(false);
             return Next::Alone;
         }
-        let (flight, new) = self.flight(key, at);
-        let (number, arrival) = (flight.number, flight.join());
+        let (shared, new) = self.evaluation(key, at);
+        let (number, arrival) = (shared.number, shared.join());
         if !new {
             return Next::Join(arrival);
         }
@@ -173,40 +173,40 @@ impl QueryRegistry {
     }
 
     /// Starts a shared evaluation at `at` and returns its number, unless one is in progress.
-    pub(crate) fn start_flight(&mut self, key: &Key, at: u64) -> Option<u64> {
-        let (flight, new) = self.flight(key, at);
-        new.then_some(flight.number)
+    pub(crate) fn start_evaluation(&mut self, key: &Key, at: u64) -> Option<u64> {
+        let (shared, new) = self.evaluation(key, at);
+        new.then_some(shared.number)
     }
 
     /// The shared evaluation of `key`, and whether it is new.
-    fn flight(&mut self, key: &Key, at: u64) -> (&mut Flight, bool) {
-        self.last_flight += 1;
-        let number = self.last_flight;
-        let flight = self.flights.entry(key.clone()).or_insert(Flight {
+    fn evaluation(&mut self, key: &Key, at: u64) -> (&mut SharedEvaluation, bool) {
+        self.last_number += 1;
+        let number = self.last_number;
+        let shared = self.running.entry(key.clone()).or_insert(SharedEvaluation {
             number,
             at,
             callers: Vec::new(),
         });
-        let new = flight.number == number;
-        (flight, new)
+        let new = shared.number == number;
+        (shared, new)
     }
 
     /// Ends a shared evaluation and wakes its callers.
-    pub(crate) fn finish_flight(
+    pub(crate) fn finish_evaluation(
         &mut self,
         key: &Key,
         number: u64,
-        landed: Result<Landed, Box<Problem>>,
+        evaluated: Result<FinishedEvaluation, Box<Problem>>,
     ) {
-        match self.flights.remove_entry(key) {
-            Some((_, flight)) if flight.number == number => {
-                debug_assert!(landed.as_ref().map_or(true, |l| l.at == flight.at));
-                let results = std::iter::repeat_n(landed, flight.callers.len());
-                for (caller, result) in flight.callers.into_iter().zip(results) {
+        match self.running.remove_entry(key) {
+            Some((_, shared)) if shared.number == number => {
+                debug_assert!(evaluated.as_ref().map_or(true, |l| l.at == shared.at));
+                let results = std::iter::repeat_n(evaluated, shared.callers.len());
+                for (caller, result) in shared.callers.into_iter().zip(results) {
                     let _ = caller.send(result);
                 }
             }
-            other => self.flights.extend(other),
+            other => self.running.extend(other),
         }
     }
 
@@ -244,8 +244,8 @@ impl QueryRegistry {
         at: u64,
         ring: &Ring,
         now_ms: u64,
-    ) -> Option<Arc<Outcome>> {
-        let Found::Valid(outcome, holds) = self.cache.find(key, deployment, at, ring) else {
+    ) -> Option<Arc<QueryOutcome>> {
+        let CacheLookup::Valid(outcome, holds) = self.cache.find(key, deployment, at, ring) else {
             return None;
         };
         self.hub.learn(key, holds, &outcome, ring, now_ms);
@@ -256,16 +256,16 @@ impl QueryRegistry {
     pub(crate) fn keep(
         &mut self,
         key: &Key,
-        landed: &Landed,
+        evaluated: &FinishedEvaluation,
         for_watches: bool,
         ring: &Ring,
         now_ms: u64,
     ) {
-        let Answered {
+        let VersionedOutcome {
             outcome,
             deployment,
             ..
-        } = &landed.answered;
+        } = &evaluated.answered;
         if outcome.is_volatile() {
             if self.volatile.len() >= VOLATILE {
                 self.volatile.clear();
@@ -277,27 +277,36 @@ impl QueryRegistry {
             return;
         }
         let watched = self.hub.watched(key);
-        self.hub.learn(key, landed.at, outcome, ring, now_ms);
+        self.hub.learn(key, evaluated.at, outcome, ring, now_ms);
         // Transient and volatile outcomes are useful only to watches. The hub keeps the read set of
         // a failure, and the cache must account for its memory like any other.
         if (outcome.is_shaky() || outcome.is_volatile()) && !watched {
             return;
         }
-        for gone in self.cache.put(key, deployment, landed.at, outcome, watched) {
+        for gone in self
+            .cache
+            .put(key, deployment, evaluated.at, outcome, watched)
+        {
             self.hub.forget(&gone);
         }
     }
 
     /// Registers the read set of a shared outcome for one user's watched query.
-    pub(crate) fn follow_shared(&mut self, key: &Key, landed: &Landed, ring: &Ring, now_ms: u64) {
-        let Answered {
+    pub(crate) fn follow_shared(
+        &mut self,
+        key: &Key,
+        evaluated: &FinishedEvaluation,
+        ring: &Ring,
+        now_ms: u64,
+    ) {
+        let VersionedOutcome {
             outcome,
             deployment,
             ..
-        } = &landed.answered;
+        } = &evaluated.answered;
         if self.hub.watched(key) {
-            self.hub.learn(key, landed.at, outcome, ring, now_ms);
-            for gone in self.cache.put_reads(key, deployment, landed.at, outcome) {
+            self.hub.learn(key, evaluated.at, outcome, ring, now_ms);
+            for gone in self.cache.put_reads(key, deployment, evaluated.at, outcome) {
                 self.hub.forget(&gone);
             }
         }
@@ -330,7 +339,7 @@ impl QueryRegistry {
         &mut self,
         number: Number,
         remove: &[Arc<str>],
-        add: &[Ask],
+        add: &[WatchedQuery],
     ) -> Result<usize, Refused> {
         let left = self.hub.change(number, remove, add)?;
         self.unwatch(left);
@@ -392,13 +401,16 @@ mod tests {
         tests::{ask, bounds, key, outcome, written},
     };
 
-    fn landed(outcome: Arc<Outcome>) -> Landed {
-        let answered = Answered {
+    fn finished(outcome: Arc<QueryOutcome>) -> FinishedEvaluation {
+        let versioned = VersionedOutcome {
             outcome,
             revision: Revision(1),
             deployment: "d".into(),
         };
-        Landed { at: 1, answered }
+        FinishedEvaluation {
+            at: 1,
+            answered: versioned,
+        }
     }
 
     /// Sets up a watch with a result that depends on one key, lets an evaluation time out, then
@@ -408,18 +420,18 @@ mod tests {
         let (mut ring, key) = (Ring::new(1 << 20, 1), key("q"));
         registry.hub.open(1, &[ask("a", "q")], Revision(0)).unwrap();
         let good = outcome(&key, "1", &[7]);
-        registry.keep(&key, &landed(good.clone()), true, &ring, 0);
+        registry.keep(&key, &finished(good.clone()), true, &ring, 0);
         let outcomes = BTreeMap::from([(key.clone(), good)]);
         registry.hub.settle(1, 1, Revision(1), &outcomes);
-        assert!(!registry.hub.has_news(1));
+        assert!(!registry.hub.has_update(1));
 
         let problem = Problem::new(500, code::BUDGET, "Budget", "too long");
-        let late = landed(Arc::new(Outcome::new(&key, Err(problem), None)));
+        let late = finished(Arc::new(QueryOutcome::new(&key, Err(problem), None)));
         registry.keep(&key, &late, used_up_by_watches, &ring, 0);
 
         ring.note(written(2, &[7]));
         registry.catch_up(&ring, Revision(2), 1);
-        registry.hub.has_news(1)
+        registry.hub.has_update(1)
     }
 
     #[test]
@@ -437,8 +449,8 @@ mod tests {
             let mut reads = ReadSetBuilder::default();
             reads.record(Space::Data, &[7; 2_000]);
             let problem = Problem::new(500, code::BUDGET, "Budget", "too many rows");
-            let failed = Arc::new(Outcome::new(key, Err(problem), Some(reads.finish())));
-            registry.keep(key, &landed(failed.clone()), true, &ring, 0);
+            let failed = Arc::new(QueryOutcome::new(key, Err(problem), Some(reads.finish())));
+            registry.keep(key, &finished(failed.clone()), true, &ring, 0);
             let outcomes = BTreeMap::from([(key.clone(), failed)]);
             registry.hub.settle(number, 1, Revision(1), &outcomes);
             assert!((2_000..=10_000).contains(&registry.cache_stats().bytes));
@@ -446,7 +458,7 @@ mod tests {
         // The write is outside their read sets, so only queries whose read set was evicted are due.
         ring.note(written(2, &[9]));
         registry.catch_up(&ring, Revision(2), 60_000);
-        let looks = (0..8).map(|number| registry.hub.has_news(number));
+        let looks = (0..8).map(|number| registry.hub.has_update(number));
         let looks: Vec<bool> = looks.collect();
         assert_eq!(looks, [true, true, true, true, false, false, false, false]);
         // Their memory is released once they are no longer watched.

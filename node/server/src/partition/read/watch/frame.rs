@@ -186,7 +186,7 @@ mod tests {
     use flower_api::watch::Step;
 
     use super::*;
-    use crate::partition::read::shared::key::{Key, Outcome};
+    use crate::partition::read::shared::key::{Key, QueryOutcome};
 
     fn change(id: &str, result: Result<String, Problem>) -> ChangedResult {
         let key = Key {
@@ -196,7 +196,7 @@ mod tests {
         };
         ChangedResult {
             id: id.into(),
-            outcome: Arc::new(Outcome::new(&key, result, None)),
+            outcome: Arc::new(QueryOutcome::new(&key, result, None)),
         }
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::diff::diff;
-use crate::partition::read::shared::key::{Etag, Key, Outcome};
+use crate::partition::read::shared::key::{Etag, Key, QueryOutcome};
 
 /// Smaller results are always sent whole.
 pub(super) const MIN_BYTES: u64 = 4 << 10;
@@ -57,7 +57,7 @@ impl Patches {
     }
 
     /// Records a result that is about to be sent, and returns the patch from `base` to it.
-    pub fn between(&self, key: &Key, base: Option<Etag>, outcome: &Outcome) -> Option<Patch> {
+    pub fn between(&self, key: &Key, base: Option<Etag>, outcome: &QueryOutcome) -> Option<Patch> {
         let (etag, json) = (outcome.etag, outcome.result.as_ref().ok()?);
         let patch = |operations| {
             Some(Patch {
@@ -141,15 +141,15 @@ mod tests {
         Key::new(&Partition::ROOT, name, "{}".to_owned())
     }
 
-    fn result(key: &Key, count: u32) -> Outcome {
+    fn result(key: &Key, count: u32) -> QueryOutcome {
         let json = format!(r#"{{"count":{count},"text":"{}"}}"#, "x".repeat(5_000));
-        Outcome::new(key, Ok(json), None)
+        QueryOutcome::new(key, Ok(json), None)
     }
 
     #[test]
     fn a_patch_needs_a_recent_version_of_the_same_query() {
         let (patches, own, other) = (Patches::new(1 << 20), query("own"), query("other"));
-        let between = |base: &Outcome, count| {
+        let between = |base: &QueryOutcome, count| {
             let patch = patches.between(&own, Some(base.etag), &result(&own, count));
             patch.map(|patch| patch.operations)
         };

@@ -21,14 +21,14 @@ use flower_store::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
-use super::{Allowed, STUCK, Wanted, Watches, frame::Frame, outbox::Outbox, patches};
+use super::{Allowed, STUCK, WatchRequest, Watches, frame::Frame, outbox::Outbox, patches};
 use crate::{
     env::Mono,
     partition::read::{
         query::index,
         shared::{
             hub::ChangedResult,
-            key::{Etag, Key, Outcome},
+            key::{Etag, Key, QueryOutcome},
         },
     },
 };
@@ -68,7 +68,7 @@ enum Attempt {
 #[derive(Default)]
 struct PendingUpdate {
     /// The changed outcomes.
-    changed: BTreeMap<Key, Arc<Outcome>>,
+    changed: BTreeMap<Key, Arc<QueryOutcome>>,
     /// The outcomes that the client already has.
     same: BTreeMap<Key, Etag>,
     /// The memory permit for the changed outcomes.
@@ -95,7 +95,7 @@ impl Session {
         id: WatchId,
         invalidated: Arc<Notify>,
         outbox: Outbox,
-        wanted: Wanted,
+        wanted: WatchRequest,
     ) -> Self {
         Self {
             watches,
@@ -197,7 +197,7 @@ impl Session {
             .queries
             .registry()
             .hub
-            .has_news(self.id.number)
+            .has_update(self.id.number)
     }
 
     /// Builds the next update, sending keepalives meanwhile.
@@ -310,11 +310,11 @@ impl Session {
             let Some(outcome) = self.outcome(&key, &deployment, &view).await else {
                 return Ok(Attempt::Later(PAUSE));
             };
-            let untold = queries.registry().hub.untold(number, &key, outcome.etag);
-            if untold == 0 {
+            let unsent = queries.registry().hub.unsent(number, &key, outcome.etag);
+            if unsent == 0 {
                 made.same.insert(key, outcome.etag);
             } else {
-                bytes += untold as u64 * outcome.size;
+                bytes += unsent as u64 * outcome.size;
                 self.fits(bytes)?;
                 let now = due.peek().is_none() || self.is_little(bytes, &made.permit);
                 if now && self.hold(&mut made.permit, bytes)?.is_ok() {
@@ -351,7 +351,7 @@ impl Session {
         key: &Key,
         deployment: &Arc<str>,
         view: &Arc<StateView>,
-    ) -> Option<Arc<Outcome>> {
+    ) -> Option<Arc<QueryOutcome>> {
         let outcome = self.watches.0.queries.outcome_at(key, deployment, view);
         let outcome = outcome.await;
         if let Err(problem) = &outcome {

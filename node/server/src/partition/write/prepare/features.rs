@@ -17,13 +17,13 @@ fn is_enabled(view: &dyn View, level: FeatureLevel) -> Result<bool, ViewError> {
 /// Runs after all other checks, so that an invalid command never raises the level.
 pub(super) fn gate(
     view: &dyn View,
-    work: &Command,
+    command: &Command,
     prepared: Prepared,
 ) -> Result<Prepared, ViewError> {
-    let level = work.feature_level_in(view)?;
-    let only_enables = match work {
-        Command::Partitions(command) => {
-            matches!(**command, EnableTenantOperations | EnableWorkflows)
+    let level = command.feature_level_in(view)?;
+    let only_enables = match command {
+        Command::Partitions(inner) => {
+            matches!(**inner, EnableTenantOperations | EnableWorkflows)
         }
         _ => false,
     };

@@ -13,7 +13,7 @@ use flower_engine::{
     derived::PAGE_ROWS,
     import::{self, ImportError, Mark, Roots},
     key::meta,
-    sequencer::{Drawn, Import, Prepared, Reply},
+    sequencer::{CommandStamp, Import, Prepared, Reply},
 };
 
 use super::{bad_bundle, commit, marks::owned_by_another, no_application, not_formed, refuse};
@@ -26,16 +26,16 @@ pub(super) fn step(
     isolates: &mut Isolates,
     view: Arc<dyn View>,
     call: &Import,
-    drawn: Drawn,
+    assigned: CommandStamp,
     deadline: &Deadline,
 ) -> Result<Prepared, ViewError> {
     if let Step::Begin(header) = &call.step {
-        return begin(&*view, call, header, drawn);
+        return begin(&*view, call, header, assigned);
     }
     let Some(mut mark) = Mark::read(&*view)?.filter(|mark| mark.import == call.import) else {
         return Ok(match import::imported(&*view)? {
             // A retry after a lost response.
-            Some(done) if done == call.import => answer(done_already(&call.step)),
+            Some(done) if done == call.import => reply(done_already(&call.step)),
             _ => refuse(position(
                 "no import of this export is in progress; start the import again",
             )),
@@ -52,17 +52,17 @@ pub(super) fn step(
             _ => refuse(no_application()),
         });
     };
-    let (before, stamp) = (mark.clone(), drawn.into());
+    let (before, stamp) = (mark.clone(), assigned.into());
     let mut build =
         |view, roots: &Roots| isolates.store(&deployment.hash, roots, view, stamp, deadline);
     match &call.step {
-        Step::Begin(_) | Step::Finish(_) => Ok(answer(mark.told(false))),
-        Step::Page { at } if *at != mark.written.imported() => Ok(answer(mark.told(false))),
+        Step::Begin(_) | Step::Finish(_) => Ok(reply(mark.progress(false))),
+        Step::Page { at } if *at != mark.written.imported() => Ok(reply(mark.progress(false))),
         Step::Page { .. } => match page(&*view, &deployment, &mut mark, &call.lines)? {
-            Page::Done(prepared) => Ok(prepared),
-            Page::Roots(roots) => built(build(view, &roots), &before, &mark),
+            BatchOutcome::Done(prepared) => Ok(prepared),
+            BatchOutcome::Roots(roots) => built(build(view, &roots), &before, &mark),
         },
-        Step::Build { .. } if mark.all_built => Ok(answer(mark.told(false))),
+        Step::Build { .. } if mark.all_built => Ok(reply(mark.progress(false))),
         Step::Build { most } => {
             let most = (*most).clamp(1, PAGE_ROWS) as usize;
             let roots = Roots::of_next_rows(&*view, &deployment, &mut mark, most)?;
@@ -75,7 +75,7 @@ pub(super) fn step(
 }
 
 /// The outcome of one import batch.
-enum Page {
+enum BatchOutcome {
     Done(Prepared),
     /// These roots still need evaluating.
     Roots(Roots),
@@ -86,15 +86,15 @@ fn page(
     deployment: &Deployment,
     mark: &mut Mark,
     lines: &str,
-) -> Result<Page, ViewError> {
-    let refused = |problem| Ok(Page::Done(refuse(problem)));
+) -> Result<BatchOutcome, ViewError> {
+    let refused = |problem| Ok(BatchOutcome::Done(refuse(problem)));
     let lines = match import::parse(lines) {
         Ok(lines) => lines,
         Err(why) => return refused(bad_export(&why)),
     };
     match (import::only_roots(&lines), mark.all_built) {
         (None, false) => match import::write(view, deployment, mark, &lines) {
-            Ok(patch) => Ok(Page::Done(moved(patch, mark))),
+            Ok(patch) => Ok(BatchOutcome::Done(moved(patch, mark))),
             Err(ImportError::Bad(why)) => refused(bad_export(&why)),
             Err(ImportError::Storage(error)) => Err(error),
         },
@@ -107,7 +107,7 @@ fn page(
         (Some(roots), true) => match Roots::of_lines(deployment, &roots) {
             Ok(found) => {
                 mark.written.roots += roots.len() as u64;
-                Ok(Page::Roots(found))
+                Ok(BatchOutcome::Roots(found))
             }
             Err(why) => refused(bad_export(&why)),
         },
@@ -118,11 +118,11 @@ fn begin(
     view: &dyn View,
     call: &Import,
     header: &Header,
-    drawn: Drawn,
+    assigned: CommandStamp,
 ) -> Result<Prepared, ViewError> {
     if let Some(mark) = Mark::read(view)? {
         return Ok(match mark.import == call.import {
-            true => answer(mark.told(false)),
+            true => reply(mark.progress(false)),
             false => refuse(another(&mark)),
         });
     }
@@ -146,7 +146,7 @@ fn begin(
             }
             let manifest = (**manifest).clone();
             let planned =
-                deploy::plan_deployment(view, &bundle.source, manifest, None, drawn.revision);
+                deploy::plan_deployment(view, &bundle.source, manifest, None, assigned.revision);
             match planned {
                 // Without rows, no backfill is needed, unless one of the same bundle had already
                 // started.
@@ -176,12 +176,12 @@ fn finish(mark: &Mark, counts: Counts) -> Result<Prepared, ViewError> {
     }
     let mut patch = PatchBuilder::new();
     mark.finish(&mut patch);
-    Ok(commit(patch, Reply::Imported(mark.told(true))))
+    Ok(commit(patch, Reply::Imported(mark.progress(true))))
 }
 
 fn moved(mut patch: PatchBuilder, mark: &Mark) -> Prepared {
     mark.put(&mut patch);
-    commit(patch, Reply::Imported(mark.told(false)))
+    commit(patch, Reply::Imported(mark.progress(false)))
 }
 
 /// Advances the import's mark from `before` to `after` once nothing is left to evaluate. Otherwise
@@ -198,7 +198,7 @@ fn built(
     }
 }
 
-fn answer(progress: Imported) -> Prepared {
+fn reply(progress: Imported) -> Prepared {
     Prepared::Answer(Reply::Imported(progress))
 }
 

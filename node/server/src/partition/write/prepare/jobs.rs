@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flower_engine::{
     CallError, Deadline, ReadSet, Stamp, View, ViewError, deploy,
     jobs::{self, Command, Due, Executed, migration},
-    sequencer::{Drawn, Prepared, Reply},
+    sequencer::{CommandStamp, Prepared, Reply},
 };
 use flower_store::sabotage::{Fix, is_reverted};
 
@@ -16,7 +16,7 @@ pub(super) fn fire(
     isolates: &mut Isolates,
     view: Arc<dyn View>,
     due: &Due,
-    drawn: Drawn,
+    assigned: CommandStamp,
     deadline: &Deadline,
 ) -> Result<Outcome, ViewError> {
     let hash = match application(isolates, &*view)? {
@@ -29,7 +29,7 @@ pub(super) fn fire(
     {
         return outcome(Err(error), None);
     }
-    let fired = isolates.fire(&hash, due, view, drawn.into(), deadline);
+    let fired = isolates.fire(&hash, due, view, assigned.into(), deadline);
     outcome(fired, isolates.take_failed_reads())
 }
 
@@ -37,7 +37,7 @@ pub(super) fn fire(
 pub(super) fn execute(
     view: Arc<dyn View>,
     command: &Command,
-    drawn: Drawn,
+    assigned: CommandStamp,
 ) -> Result<Outcome, ViewError> {
     if let Some(problem) = import::under_way(&*view)? {
         return Ok((refuse(problem), None));
@@ -46,8 +46,8 @@ pub(super) fn execute(
         return Ok((refuse(no_application()), None));
     };
     let stamp = Stamp {
-        now_ms: drawn.wall_ms,
-        ..drawn.into()
+        now_ms: assigned.wall_ms,
+        ..assigned.into()
     };
     outcome(jobs::execute(view, deployment, command, stamp), None)
 }

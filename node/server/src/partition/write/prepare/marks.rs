@@ -6,7 +6,7 @@ use flower_engine::{
     key::meta,
     sequencer::{Mark, Prepared, Reply},
 };
-use flower_store::sabotage::{Break, is_broken};
+use flower_store::sabotage::{CoreBug, has_bug};
 
 use super::{commit, features, import, refuse};
 
@@ -22,7 +22,7 @@ pub(crate) fn not_to_deploy(
     if let Some(problem) = owned_by_another(view, managed_by)? {
         return Ok(Some(problem));
     }
-    let newest = deploy::newest(view)?.filter(|_| !is_broken(Break::StaleAdminCall));
+    let newest = deploy::newest(view)?.filter(|_| !has_bug(CoreBug::StaleAdminCall));
     Ok(match (newest, seen) {
         (Some(newest), Some(seen)) if newest > seen => Some(Problem::new(
             409,

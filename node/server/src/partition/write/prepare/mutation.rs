@@ -5,10 +5,10 @@ use std::sync::Arc;
 use flower_api::access::Caller;
 use flower_engine::{
     CallError, Deadline, Evaluated, PatchBuilder, ReadSet, ReadSetBuilder, Space, View, ViewError,
-    receipt::{self, Ended, Judged, Receipt},
-    sequencer::{Drawn, Mutation, Prepared, Reply},
+    receipt::{self, Ended, Receipt, ReceiptCheck},
+    sequencer::{CommandStamp, Mutation, Prepared, Reply},
 };
-use flower_store::sabotage::{Break, FeatureBug, is_broken, is_injected};
+use flower_store::sabotage::{CoreBug, FeatureBug, has_bug, is_injected};
 
 use super::{Outcome, application, cancel, commit, refuse, with_readers};
 use crate::workers::{Call, Isolates, Purpose};
@@ -17,13 +17,13 @@ pub(super) fn mutate(
     isolates: &mut Isolates,
     view: Arc<dyn View>,
     call: &Mutation,
-    drawn: Drawn,
+    assigned: CommandStamp,
     retention_ms: u64,
     deadline: &Deadline,
 ) -> Result<Outcome, ViewError> {
     let (scope, key, print) = (&call.scope, &call.key, call.fingerprint);
-    if let Some(answer) = earlier_outcome(&*view, call, drawn.wall_ms, retention_ms)? {
-        return Ok((answer, None));
+    if let Some(response) = earlier_outcome(&*view, call, assigned.wall_ms, retention_ms)? {
+        return Ok((response, None));
     }
     let hash = match application(isolates, &*view)? {
         Ok(hash) => hash,
@@ -32,7 +32,7 @@ pub(super) fn mutate(
     let cancelled = (call.name == cancel::NAME).then(|| cancel::target(&call.args));
     let (evaluated, failed_reads) = match cancelled {
         Some(_) => (Err(cancel::outcome()), None),
-        None => run_handler(isolates, view.clone(), call, &hash, drawn, deadline),
+        None => run_handler(isolates, view.clone(), call, &hash, assigned, deadline),
     };
     // Only a key with a time can be recognized as expired, so other keys keep the full retention.
     let declared_ms = isolates.retention_ms(&hash, &call.name);
@@ -42,7 +42,7 @@ pub(super) fn mutate(
         cancelled.as_deref().unwrap_or(&call.name),
     );
     if let Some(problem) =
-        receipt::judge_retention(&*view, mutation, key, drawn.wall_ms, declared_ms)?
+        receipt::check_retention(&*view, mutation, key, assigned.wall_ms, declared_ms)?
     {
         return Ok((refuse(problem), None));
     }
@@ -51,7 +51,12 @@ pub(super) fn mutate(
             let ended = receipt::keep(&done.result);
             let unkept = (ended == Ended::ResultNotKept).then(|| done.result.into());
             let patch = with_readers(done.patch.unwrap_or_default());
-            (patch, ended, unkept, Some(certified(done.reads, call)))
+            (
+                patch,
+                ended,
+                unkept,
+                Some(with_injected_bugs(done.reads, call)),
+            )
         }
         Err(CallError::Storage(error)) => return Err(error),
         Err(CallError::Fault(problem)) if !call.minted => {
@@ -63,14 +68,14 @@ pub(super) fn mutate(
         }
     };
     let receipt = Receipt {
-        revision: drawn.revision,
+        revision: assigned.revision,
         mutation: call.name.clone(),
         fingerprint: print,
         ended,
-        created_ms: drawn.now_ms,
-        until_ms: receipt::until_ms(key, drawn.now_ms, declared_ms.unwrap_or(retention_ms)),
+        created_ms: assigned.now_ms,
+        until_ms: receipt::until_ms(key, assigned.now_ms, declared_ms.unwrap_or(retention_ms)),
     };
-    if !is_broken(Break::ReceiptOutsidePatch) {
+    if !has_bug(CoreBug::ReceiptOutsidePatch) {
         match is_repeatable(call) {
             true => receipt::record_with_fields(&mut patch, scope, key, &receipt, &call.args),
             false => receipt::record(&mut patch, scope, key, &receipt),
@@ -99,16 +104,16 @@ pub(super) fn earlier_outcome(
 ) -> Result<Option<Prepared>, ViewError> {
     let (scope, key, print) = (&call.scope, &call.key, call.fingerprint);
     Ok(
-        match receipt::judge(view, scope, key, print, wall_ms, retention_ms)? {
-            Judged::New => None,
-            Judged::Refuse(mut problem) => {
+        match receipt::check(view, scope, key, print, wall_ms, retention_ms)? {
+            ReceiptCheck::New => None,
+            ReceiptCheck::Refuse(mut problem) => {
                 if is_repeatable(call) {
                     let fields = receipt::changed_fields(view, scope, key, &call.args)?;
                     problem.data = fields.map(|fields| serde_json::json!({ "fields": fields }));
                 }
                 Some(Prepared::Refuse(problem))
             }
-            Judged::Replay(receipt) => Some(Prepared::Answer(Reply::Mutated {
+            ReceiptCheck::Replay(receipt) => Some(Prepared::Answer(Reply::Mutated {
                 receipt,
                 unkept: None,
                 replayed: true,
@@ -124,11 +129,11 @@ fn run_handler(
     view: Arc<dyn View>,
     call: &Mutation,
     hash: &str,
-    mut drawn: Drawn,
+    mut assigned: CommandStamp,
     deadline: &Deadline,
 ) -> (Result<Evaluated, CallError>, Option<ReadSet>) {
     if is_injected(FeatureBug::TimestampFollowsClock) {
-        drawn.now_ms = drawn.wall_ms;
+        assigned.now_ms = assigned.wall_ms;
     }
     let evaluation = Call {
         hash,
@@ -136,15 +141,15 @@ fn run_handler(
         name: &call.name,
         args: &call.args,
         view,
-        stamp: drawn.into(),
+        stamp: assigned.into(),
     };
     let evaluated = isolates.evaluate_as(call.caller.clone(), evaluation, deadline);
     (evaluated, isolates.take_failed_reads())
 }
 
 /// Returns `reads` unchanged, unless an injected bug drops some of them.
-fn certified(reads: ReadSet, call: &Mutation) -> ReadSet {
-    let drops_ranges = is_broken(Break::CertificateForgetsRange)
+fn with_injected_bugs(reads: ReadSet, call: &Mutation) -> ReadSet {
+    let drops_ranges = has_bug(CoreBug::CertificateForgetsRange)
         || is_injected(FeatureBug::UniqueNotValidated) && matches!(call.caller, Caller::User(_));
     let drops_totals = is_injected(FeatureBug::TotalsNotValidated);
     if !drops_ranges && !drops_totals {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flower_engine::{
     CallError, View, ViewError,
     partition::{self, Command, Partition},
-    sequencer::{self, Drawn, Prepared, Reply},
+    sequencer::{self, CommandStamp, Prepared, Reply},
 };
 
 use super::{Outcome, commit, refuse};
@@ -15,13 +15,13 @@ use super::{Outcome, commit, refuse};
 /// Changes of ownership are evaluated alone, so the check need not be in the read set.
 pub(super) fn confine(
     group: &Arc<dyn View>,
-    work: &sequencer::Command,
+    command: &sequencer::Command,
     evaluate: impl FnOnce(Arc<dyn View>) -> Result<Outcome, ViewError>,
 ) -> Result<Outcome, ViewError> {
-    if let sequencer::Command::Partitions(_) = work {
+    if let sequencer::Command::Partitions(_) = command {
         return evaluate(group.clone());
     }
-    let partition = match crate::partition::parse(work.partition()) {
+    let partition = match crate::partition::parse(command.partition()) {
         Ok(partition) => partition,
         Err(problem) => return Ok((Prepared::Refuse(problem), None)),
     };
@@ -50,9 +50,9 @@ fn translate(
 pub(super) fn execute(
     view: &dyn View,
     command: &Command,
-    drawn: Drawn,
+    assigned: CommandStamp,
 ) -> Result<Prepared, ViewError> {
-    match partition::execute(view, command, drawn) {
+    match partition::execute(view, command, assigned) {
         Ok(patch) if patch.is_empty() => Ok(Prepared::Answer(Reply::Marked)),
         Ok(patch) => Ok(commit(patch, Reply::Marked)),
         Err(CallError::Storage(error)) => Err(error),

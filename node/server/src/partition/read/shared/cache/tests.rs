@@ -14,10 +14,14 @@ fn key(name: &str) -> Key {
     }
 }
 
-fn outcome(key: &Key, result: &str, read: &[u8]) -> Arc<Outcome> {
+fn outcome(key: &Key, result: &str, read: &[u8]) -> Arc<QueryOutcome> {
     let mut reads = ReadSetBuilder::default();
     reads.record(Space::Data, read);
-    Arc::new(Outcome::new(key, Ok(result.into()), Some(reads.finish())))
+    Arc::new(QueryOutcome::new(
+        key,
+        Ok(result.into()),
+        Some(reads.finish()),
+    ))
 }
 
 fn write(ring: &mut Ring, index: u64, written: &[u8]) {
@@ -32,14 +36,14 @@ fn write(ring: &mut Ring, index: u64, written: &[u8]) {
     ring.note(Written::of(index, &entry));
 }
 
-fn value(found: Found) -> Option<String> {
+fn value(found: CacheLookup) -> Option<String> {
     match found {
-        Found::Valid(outcome, _) => {
+        CacheLookup::Valid(outcome, _) => {
             let json = outcome.result.as_ref().unwrap();
             Some(String::from_utf8(json.to_vec()).unwrap())
         }
-        Found::Newer => Some("newer".into()),
-        Found::Nothing => None,
+        CacheLookup::Newer => Some("newer".into()),
+        CacheLookup::Nothing => None,
     }
 }
 
@@ -74,7 +78,7 @@ fn another_deployment_or_evicted_history_is_a_miss() {
     ring.reset(20);
     assert_eq!(value(cache.find(&q, "live", 20, &ring)), None);
     // The read set is unknown, or the result is too large.
-    let untracked = Arc::new(Outcome::new(&q, Ok("1".into()), None));
+    let untracked = Arc::new(QueryOutcome::new(&q, Ok("1".into()), None));
     cache.put(&q, &live, 20, &untracked, false);
     let large = outcome(&q, &"x".repeat(1 << 19), b"a");
     cache.put(&q, &live, 20, &large, false);

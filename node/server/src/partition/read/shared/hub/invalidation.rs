@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use flower_api::Revision;
-use flower_store::sabotage::{Break, is_broken};
+use flower_store::sabotage::{CoreBug, has_bug};
 
 use super::{Hub, Id, Number};
 use crate::{
     consensus::storage::recent::{Ring, Touched, Written},
-    partition::read::shared::key::{Key, Outcome},
+    partition::read::shared::key::{Key, QueryOutcome},
 };
 
 /// The initial retry delay after a transient failure, in milliseconds. It doubles with each further
@@ -38,7 +38,7 @@ impl Hub {
             None => {}
             Some(written) => {
                 let marked = self.marked;
-                let skips = |w: &Written| is_broken(Break::WatchSkips) && w.index.is_multiple_of(8);
+                let skips = |w: &Written| has_bug(CoreBug::WatchSkips) && w.index.is_multiple_of(8);
                 for one in written.iter().filter(|w| w.index > marked && !skips(w)) {
                     let mut touched = self.untracked.clone();
                     for (space, key) in one.keys.iter() {
@@ -104,7 +104,7 @@ impl Hub {
     }
 
     /// Records the read set of an evaluation at `at`, if its query is watched.
-    pub fn learn(&mut self, key: &Key, at: u64, outcome: &Outcome, ring: &Ring, now_ms: u64) {
+    pub fn learn(&mut self, key: &Key, at: u64, outcome: &QueryOutcome, ring: &Ring, now_ms: u64) {
         let Some(query) = self.ids.get(key).copied() else {
             return;
         };

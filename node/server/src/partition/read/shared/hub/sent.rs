@@ -5,17 +5,22 @@ use std::{collections::BTreeMap, sync::Arc};
 use flower_api::Revision;
 
 use super::{ChangedResult, Hub, Number};
-use crate::partition::read::shared::key::{Etag, Key, Outcome};
+use crate::partition::read::shared::key::{Etag, Key, QueryOutcome};
 
 impl Hub {
     /// The number of ids under which this outcome has yet to be sent to the watch.
-    pub fn untold(&self, number: Number, key: &Key, etag: Etag) -> usize {
+    pub fn unsent(&self, number: Number, key: &Key, etag: Etag) -> usize {
         let watch = self.watches.get(&number);
         let subscription = watch.and_then(|watch| watch.subscriptions.get(self.ids.get(key)?));
         let sent = subscription
             .into_iter()
             .flat_map(|subscription| subscription.sent.values());
         sent.filter(|sent| **sent != Some(etag)).count()
+    }
+
+    #[doc(hidden)]
+    pub fn untold(&self, number: Number, key: &Key, etag: Etag) -> usize {
+        self.unsent(number, key, etag)
     }
 
     /// A watch's query with this id, and the ETag of the result that its client has.
@@ -30,7 +35,7 @@ impl Hub {
     pub fn changes(
         &self,
         number: Number,
-        outcomes: &BTreeMap<Key, Arc<Outcome>>,
+        outcomes: &BTreeMap<Key, Arc<QueryOutcome>>,
     ) -> Vec<ChangedResult> {
         let Some(watch) = self.watches.get(&number) else {
             return Vec::new();
@@ -60,7 +65,7 @@ impl Hub {
     /// it has subscribed to again since the comparison stays due.
     pub fn still(&mut self, number: Number, at: u64, same: &BTreeMap<Key, Etag>) {
         for (key, etag) in same {
-            if self.untold(number, key, *etag) == 0 {
+            if self.unsent(number, key, *etag) == 0 {
                 self.has(number, key, at, *etag);
             }
         }
@@ -73,7 +78,7 @@ impl Hub {
         number: Number,
         at: u64,
         revision: Revision,
-        outcomes: &BTreeMap<Key, Arc<Outcome>>,
+        outcomes: &BTreeMap<Key, Arc<QueryOutcome>>,
     ) -> Revision {
         for (key, outcome) in outcomes {
             self.has(number, key, at, outcome.etag);

@@ -17,8 +17,8 @@ pub(crate) fn key(name: &str) -> Key {
     }
 }
 
-pub(crate) fn ask(id: &str, name: &str) -> Ask {
-    Ask {
+pub(crate) fn ask(id: &str, name: &str) -> WatchedQuery {
+    WatchedQuery {
         id: id.into(),
         key: key(name),
         has: None,
@@ -47,18 +47,22 @@ pub(crate) fn written(index: u64, cells: &[u8]) -> Written {
     Written::of(index, &entry)
 }
 
-pub(crate) fn outcome(key: &Key, result: &str, cells: &[u8]) -> Arc<Outcome> {
+pub(crate) fn outcome(key: &Key, result: &str, cells: &[u8]) -> Arc<QueryOutcome> {
     let mut reads = ReadSetBuilder::default();
     for cell in cells {
         reads.record(Space::Index, &[*cell]);
     }
-    Arc::new(Outcome::new(key, Ok(result.into()), Some(reads.finish())))
+    Arc::new(QueryOutcome::new(
+        key,
+        Ok(result.into()),
+        Some(reads.finish()),
+    ))
 }
 
 #[test]
 fn enforces_limits_and_a_rejection_changes_nothing() {
     let mut hub = Hub::new(bounds(), 0, Revision(0));
-    let four: Vec<Ask> = ["a", "b", "c", "d"].map(|n| ask(n, n)).to_vec();
+    let four: Vec<WatchedQuery> = ["a", "b", "c", "d"].map(|n| ask(n, n)).to_vec();
     assert_eq!(hub.open(1, &four, Revision(0)), Err(Refused::Queries(3)));
     let twice = [ask("a", "x"), ask("a", "y")];
     assert_eq!(
@@ -102,34 +106,34 @@ fn retries_a_failed_query_with_backoff() {
     let mut ring = Ring::new(1 << 20, 1);
     hub.open(1, &[ask("a", "q")], Revision(0)).unwrap();
     let problem = flower_api::wire::Problem::new(500, "budget", "Budget", "too long");
-    let failed = Arc::new(Outcome::new(&key("q"), Err(problem), None));
+    let failed = Arc::new(QueryOutcome::new(&key("q"), Err(problem), None));
     hub.learn(&key("q"), 1, &failed, &ring, 1_000);
     hub.settle(1, 1, Revision(1), &BTreeMap::from([(key("q"), failed)]));
-    assert!(!hub.has_news(1));
+    assert!(!hub.has_update(1));
     let write = written(2, &[9]);
     ring.note(write.clone());
     assert!(hub.mark(Some(&[write]), 2, Revision(2), 2_000).is_empty());
-    assert!(hub.tick(5_999).is_empty() && !hub.has_news(1));
+    assert!(hub.tick(5_999).is_empty() && !hub.has_update(1));
     assert_eq!(hub.tick(6_000), BTreeSet::from([1]));
-    assert!(hub.has_news(1));
+    assert!(hub.has_update(1));
     // After a second failure with no writes in between, the delay doubles.
     let problem = flower_api::wire::Problem::new(500, "budget", "Budget", "too long");
-    let failed = Arc::new(Outcome::new(&key("q"), Err(problem), None));
+    let failed = Arc::new(QueryOutcome::new(&key("q"), Err(problem), None));
     hub.learn(&key("q"), 2, &failed, &ring, 6_000);
     hub.settle(1, 2, Revision(2), &BTreeMap::from([(key("q"), failed)]));
-    assert!(hub.tick(15_999).is_empty() && !hub.has_news(1));
+    assert!(hub.tick(15_999).is_empty() && !hub.has_update(1));
     assert_eq!(hub.tick(16_000), BTreeSet::from([1]));
     let problem = flower_api::wire::Problem::new(500, "budget", "Budget", "too long");
-    let failed = Arc::new(Outcome::new(&key("q"), Err(problem), None));
+    let failed = Arc::new(QueryOutcome::new(&key("q"), Err(problem), None));
     hub.learn(&key("q"), 2, &failed, &ring, 16_000);
     hub.settle(1, 2, Revision(2), &BTreeMap::from([(key("q"), failed)]));
     // Any successful evaluation ends the backoff, because the watch still has the failure.
     let result = outcome(&key("q"), "1", &[1]);
     hub.learn(&key("q"), 2, &result, &ring, 16_100);
     assert_eq!(hub.tick(16_100), BTreeSet::from([1]));
-    assert!(hub.has_news(1));
+    assert!(hub.has_update(1));
     hub.settle(1, 2, Revision(2), &BTreeMap::from([(key("q"), result)]));
-    assert!(hub.tick(1 << 40).is_empty() && !hub.has_news(1));
+    assert!(hub.tick(1 << 40).is_empty() && !hub.has_update(1));
 }
 
 #[test]
@@ -140,7 +144,11 @@ fn reevaluates_an_exception_when_its_read_set_is_written() {
     let mut reads = ReadSetBuilder::default();
     reads.record(Space::Index, &[7]);
     let problem = flower_api::wire::Problem::new(500, "internal", "Internal error", "thrown");
-    let thrown = Arc::new(Outcome::new(&key("q"), Err(problem), Some(reads.finish())));
+    let thrown = Arc::new(QueryOutcome::new(
+        &key("q"),
+        Err(problem),
+        Some(reads.finish()),
+    ));
     hub.learn(&key("q"), 1, &thrown, &ring, 0);
     hub.settle(1, 1, Revision(1), &BTreeMap::from([(key("q"), thrown)]));
     for (index, cell, invalidated) in [(2, 9, false), (3, 7, true)] {
@@ -148,7 +156,7 @@ fn reevaluates_an_exception_when_its_read_set_is_written() {
         ring.note(write.clone());
         let changed = hub.mark(Some(&[write]), index, Revision(index), 0);
         assert_eq!(
-            (!changed.is_empty(), hub.has_news(1)),
+            (!changed.is_empty(), hub.has_update(1)),
             (invalidated, invalidated),
             "{index}"
         );
@@ -160,12 +168,12 @@ fn does_not_resend_a_result_that_the_client_has() {
     let mut hub = Hub::new(bounds(), 5, Revision(5));
     let ring = Ring::new(1 << 20, 5);
     let result = outcome(&key("q"), "1", &[1]);
-    let has = Ask {
+    let has = WatchedQuery {
         has: Some(result.etag),
         ..ask("a", "q")
     };
     hub.open(1, &[has, ask("b", "q")], Revision(3)).unwrap();
-    assert!(hub.has_news(1));
+    assert!(hub.has_update(1));
     assert_eq!(hub.same(1), None, "no update was sent yet");
     hub.learn(&key("q"), 5, &result, &ring, LIVE);
     let outcomes = BTreeMap::from([(key("q"), result)]);
@@ -284,10 +292,14 @@ impl Walk {
         let invalidated = self
             .hub
             .mark(written.as_deref(), last, Revision(last), LIVE);
-        assert!(invalidated.iter().all(|number| self.hub.has_news(*number)));
+        assert!(
+            invalidated
+                .iter()
+                .all(|number| self.hub.has_update(*number))
+        );
     }
 
-    fn evaluate(&mut self, query: usize, at: u64) -> Arc<Outcome> {
+    fn evaluate(&mut self, query: usize, at: u64) -> Arc<QueryOutcome> {
         let key = key(&query.to_string());
         let outcome = outcome(
             &key,
@@ -349,13 +361,13 @@ impl Walk {
         let (model, as_of) = self.models.get_mut(&number).unwrap();
         *as_of = now;
         let names = self.hub.watches[&number].names.keys();
-        let asks = names.map(|id| Ask {
+        let asks = names.map(|id| WatchedQuery {
             has: model
                 .get(id)
                 .map(|shown| outcome(&key(id), shown, &[]).etag),
             ..ask(id, id)
         });
-        let asks: Vec<Ask> = asks.collect();
+        let asks: Vec<WatchedQuery> = asks.collect();
         self.hub.close(number);
         self.hub.open(number, &asks, Revision(now)).unwrap();
     }
@@ -417,7 +429,7 @@ proptest! {
         }
         for number in [1, 2] {
             walk.step(number, 0);
-            prop_assert!(!walk.hub.has_news(number));
+            prop_assert!(!walk.hub.has_update(number));
             let names = walk.hub.size(number).unwrap();
             prop_assert_eq!(walk.models[&number].0.len(), names);
         }

@@ -17,8 +17,8 @@ use redb::{Durability, WriteTransaction};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{
-    BLOCKS, CHANGES, FORMAT, HEADER, Header, ImageError, ImageReader, MAGIC, PIECE, RUN, TRAILER,
-    Trailer, decoded, open_frame, refused,
+    BLOCKS, CHANGES, FORMAT, HEADER, Header, MAGIC, PIECE, RUN, SnapshotError, SnapshotReader,
+    TRAILER, Trailer, decoded, open_frame, refused,
 };
 use crate::{
     backend::{self, OpenFile},
@@ -29,7 +29,7 @@ use crate::{
     record::LogPosition,
     state::{self, Checkpointed, State},
     tables,
-    view::{Standing, StateView, Totals},
+    view::{StateMetadata, StateView, Totals},
 };
 
 pub use replay::Readable;
@@ -144,7 +144,7 @@ impl Receiving {
     ///
     /// # Errors
     /// `Refused` for a bad frame, `Fatal` when the disk fails.
-    pub fn accept(mut self, frame: &[u8]) -> Result<Received, ImageError> {
+    pub fn accept(mut self, frame: &[u8]) -> Result<Received, SnapshotError> {
         let (kind, body) = open_frame(frame)?;
         match (kind, self.header.is_some()) {
             (HEADER, false) => self.take_header(body)?,
@@ -170,7 +170,7 @@ impl Receiving {
         Ok(Received::More(Box::new(self)))
     }
 
-    fn take_header(&mut self, body: &[u8]) -> Result<(), ImageError> {
+    fn take_header(&mut self, body: &[u8]) -> Result<(), SnapshotError> {
         let Some(rest) = body.strip_prefix(&MAGIC[..]) else {
             return Err(refused("it is not a Flower snapshot"));
         };
@@ -186,13 +186,16 @@ impl Receiving {
         }
     }
 
-    fn take_run(&mut self, body: &[u8]) -> Result<(), ImageError> {
+    fn take_run(&mut self, body: &[u8]) -> Result<(), SnapshotError> {
         let (space, rows) = self.take_entries(body)?;
         self.insert(space, &rows)
     }
 
     /// The space of a run, and its keys and values.
-    fn take_entries<'a>(&mut self, mut body: &'a [u8]) -> Result<(Space, Entries<'a>), ImageError> {
+    fn take_entries<'a>(
+        &mut self,
+        mut body: &'a [u8],
+    ) -> Result<(Space, Entries<'a>), SnapshotError> {
         if self.partial.is_some() {
             return Err(refused("a large value is truncated"));
         }
@@ -200,7 +203,7 @@ impl Receiving {
         Ok((space, entries(body)?))
     }
 
-    fn take_piece(&mut self, mut body: &[u8]) -> Result<(), ImageError> {
+    fn take_piece(&mut self, mut body: &[u8]) -> Result<(), SnapshotError> {
         let space = self.take_space(&mut body)?;
         if body.remaining() < 5 {
             return Err(refused("a part of a value is truncated"));
@@ -229,7 +232,7 @@ impl Receiving {
         }
     }
 
-    fn take_space(&mut self, body: &mut &[u8]) -> Result<Space, ImageError> {
+    fn take_space(&mut self, body: &mut &[u8]) -> Result<Space, SnapshotError> {
         let Some((&number, rest)) = body.split_first() else {
             return Err(refused("an empty frame"));
         };
@@ -242,7 +245,7 @@ impl Receiving {
     }
 
     /// Appends records, which must sort after all others in their space.
-    fn insert(&mut self, space: Space, rows: &[(&[u8], &[u8])]) -> Result<(), ImageError> {
+    fn insert(&mut self, space: Space, rows: &[(&[u8], &[u8])]) -> Result<(), SnapshotError> {
         let last = self.last.as_ref().filter(|(of, _)| *of == space);
         let keys = (last.map(|(_, key)| &key[..]).into_iter()).chain(rows.iter().map(|row| row.0));
         if !keys.is_sorted_by(|a, b| a < b) {
@@ -311,7 +314,7 @@ impl Receiving {
         }
     }
 
-    fn take_trailer(&mut self, body: &[u8]) -> Result<(), ImageError> {
+    fn take_trailer(&mut self, body: &[u8]) -> Result<(), SnapshotError> {
         let trailer: Trailer = decoded("trailer", body)?;
         if self.partial.is_some() {
             return Err(refused("a large value is truncated"));
@@ -344,11 +347,11 @@ impl Verified {
         disk: Arc<dyn Disk>,
         cache_bytes: u64,
     ) -> Result<Box<Self>, Fatal> {
-        let failed = |e: ImageError| Fatal::new(format!("cannot copy the state: {e}"));
+        let failed = |e: SnapshotError| Fatal::new(format!("cannot copy the state: {e}"));
         let mut receiving = Receiving::start(disk, cache_bytes)?;
         receiving.wanted = receiving.wanted.or(view.storage_format());
         receiving.checksums.get_or_insert(view.has_checksums());
-        for frame in ImageReader::new(view) {
+        for frame in SnapshotReader::new(view) {
             match receiving.accept(&frame?).map_err(failed)? {
                 Received::More(more) => receiving = *more,
                 Received::Whole(verified) => return Ok(verified),
@@ -421,14 +424,14 @@ impl Verified {
         if let Some((position, bytes)) = header.membership {
             state::put_membership(&txn, position, &bytes.into())?;
         }
-        let standing = Standing {
+        let metadata = StateMetadata {
             applied: header.applied,
             revision: header.revision,
             totals: header.totals,
             installed,
             images,
         };
-        state::put_standing(&txn, &standing)?;
+        state::put_metadata(&txn, &metadata)?;
         receiving.open_file()?.pages.mark_complete()?;
         txn.commit()?;
         Ok(())
@@ -437,7 +440,7 @@ impl Verified {
 
 type Entries<'a> = Vec<(&'a [u8], &'a [u8])>;
 
-fn entries(mut body: &[u8]) -> Result<Entries<'_>, ImageError> {
+fn entries(mut body: &[u8]) -> Result<Entries<'_>, SnapshotError> {
     let (mut rows, truncated) = (Vec::new(), || refused("a run of records is truncated"));
     while !body.is_empty() {
         if body.remaining() < 8 {

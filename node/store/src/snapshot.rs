@@ -1,4 +1,4 @@
-//! Snapshots (`image` in identifiers): the whole state as a stream of checksummed frames of at most
+//! Snapshots: the whole state as a stream of checksummed frames of at most
 //! 1 MiB.
 //!
 //! A snapshot is read from a single view, so its contents match its log position. It is received
@@ -12,10 +12,13 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub use self::{
-    reader::ImageReader,
+    reader::SnapshotReader,
     receiving::{Readable, Received, Receiving, Verified},
 };
 use crate::{error::Fatal, record::LogPosition, view::Totals};
+
+#[doc(hidden)]
+pub use self::{SnapshotError as ImageError, SnapshotReader as ImageReader};
 
 const MAGIC: &[u8; 8] = b"flwimage";
 /// The format version of snapshots.
@@ -49,7 +52,7 @@ struct Trailer {
 
 /// Why a snapshot was not installed.
 #[derive(Debug, Clone, thiserror::Error)]
-pub enum ImageError {
+pub enum SnapshotError {
     /// It is corrupt, truncated, out of order or of another format. The state is unchanged.
     #[error("snapshot rejected: {0}. The state is unchanged, and the transfer can be retried")]
     Refused(String),
@@ -58,12 +61,12 @@ pub enum ImageError {
     Fatal(#[from] Fatal),
 }
 
-fn refused(why: impl Into<String>) -> ImageError {
-    ImageError::Refused(why.into())
+fn refused(why: impl Into<String>) -> SnapshotError {
+    SnapshotError::Refused(why.into())
 }
 
 /// Decodes a frame's body, rejecting trailing bytes.
-fn decoded<T: serde::de::DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, ImageError> {
+fn decoded<T: serde::de::DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, SnapshotError> {
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Ok(value),
         Ok(_) => Err(refused(format!("trailing bytes after its {what}"))),
@@ -80,7 +83,7 @@ pub fn position(frame: &[u8]) -> Option<LogPosition> {
     decoded::<Header>("header", header).ok()?.applied
 }
 
-fn open_frame(frame: &[u8]) -> Result<(u8, &[u8]), ImageError> {
+fn open_frame(frame: &[u8]) -> Result<(u8, &[u8]), SnapshotError> {
     if frame.len() as u64 > FRAME_BYTES {
         return Err(refused(format!(
             "a frame is larger than {FRAME_BYTES} bytes"

@@ -6,8 +6,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::{
-    history::{Kept, Lists, Outcome, Snapshot},
-    target::Ended,
+    history::{Lists, Outcome, Snapshot, StoredReceipt},
+    target::AttemptResult,
 };
 
 /// Characters of an unreadable response that are shown.
@@ -54,24 +54,24 @@ pub fn written(name: &str, value: &Value, revision: u64) -> Outcome {
 }
 
 /// The result of a receipt lookup. A call that is still in flight gives no information.
-pub fn receipt(ended: &Ended) -> Outcome {
+pub fn receipt(ended: &AttemptResult) -> Outcome {
     let value = match ended {
-        Ended::Result { value, .. } => value,
-        Ended::Problem(problem) if problem.code == code::UNKNOWN_RECEIPT => {
-            return Outcome::Receipt(Kept::Nothing);
+        AttemptResult::Result { value, .. } => value,
+        AttemptResult::Problem(problem) if problem.code == code::UNKNOWN_RECEIPT => {
+            return Outcome::Receipt(StoredReceipt::Nothing);
         }
-        Ended::Problem(problem) => return refused(problem).unwrap_or(Outcome::None),
-        Ended::None(_) => return Outcome::None,
+        AttemptResult::Problem(problem) => return refused(problem).unwrap_or(Outcome::None),
+        AttemptResult::None(_) => return Outcome::None,
     };
     let fault = value["problem"]["code"].as_str();
     let reported = (returned(&value["result"]), value["revision"].as_u64());
     match (value["state"].as_str(), fault, reported) {
         (Some("in-flight"), _, _) => Outcome::None,
         (Some("stored"), Some(code), _) if code.starts_with("fault:") => {
-            Outcome::Receipt(Kept::Fault)
+            Outcome::Receipt(StoredReceipt::Fault)
         }
         (Some("stored"), None, (Some(version), Some(revision))) => {
-            Outcome::Receipt(Kept::Written { version, revision })
+            Outcome::Receipt(StoredReceipt::Written { version, revision })
         }
         _ => unreadable(value),
     }
@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn parses_receipts() {
         let reported = |value| {
-            receipt(&Ended::Result {
+            receipt(&AttemptResult::Result {
                 value,
                 replayed: false,
                 revision: 0,
@@ -152,7 +152,7 @@ mod tests {
         };
         let stored = |result, problem| json!({ "state": "stored", "result": result, "problem": problem, "revision": 9 });
         let written = |version| {
-            Outcome::Receipt(Kept::Written {
+            Outcome::Receipt(StoredReceipt::Written {
                 version,
                 revision: 9,
             })
@@ -163,15 +163,15 @@ mod tests {
         let fault = json!({ "code": "fault:too-little" });
         assert_eq!(
             reported(stored(none(), fault)),
-            Outcome::Receipt(Kept::Fault)
+            Outcome::Receipt(StoredReceipt::Fault)
         );
         assert_eq!(reported(json!({ "state": "in-flight" })), Outcome::None);
         assert!(is_refused(&reported(none())));
         let refuse = |status, code| {
             let problem = Problem::new(status, code, "", "");
-            receipt(&Ended::Problem(Box::new(problem)))
+            receipt(&AttemptResult::Problem(Box::new(problem)))
         };
-        let nothing = Outcome::Receipt(Kept::Nothing);
+        let nothing = Outcome::Receipt(StoredReceipt::Nothing);
         assert_eq!(refuse(404, code::UNKNOWN_RECEIPT), nothing);
         assert!(is_refused(&refuse(400, code::MALFORMED)));
         assert_eq!(refuse(503, code::NO_QUORUM), Outcome::None);

@@ -3,7 +3,7 @@
 use flower_api::{GroupId, export::Line};
 
 use super::{
-    pages::{SUM, kits, tight_pages},
+    batches::{SUM, kits, tight_pages},
     *,
 };
 use crate::{
@@ -32,7 +32,7 @@ fn paid() -> String {
     )
 }
 
-impl World {
+impl TestDb {
     fn export(&self) -> Vec<Line> {
         let source = Source {
             cluster: None,
@@ -43,8 +43,8 @@ impl World {
         };
         let mut exporter = Exporter::new(Arc::new(self.view.clone()), source);
         let mut text = Vec::new();
-        while let Some(page) = exporter.page(1 << 20).unwrap() {
-            text.extend_from_slice(&page);
+        while let Some(batch) = exporter.page(1 << 20).unwrap() {
+            text.extend_from_slice(&batch);
         }
         import::parse(std::str::from_utf8(&text).unwrap()).unwrap()
     }
@@ -102,20 +102,20 @@ impl World {
 /// Deployments and imports carry roots over regardless of what their code reads.
 #[test]
 fn hollow_roots_kept_by_a_deployment_are_imported() {
-    let mut world = World::deployed(ORDERS);
-    world.mutate("place", json!({ "customer": "ann", "lines": [1000] }));
-    world.mutate("watch", json!({ "customer": "ann" }));
-    assert!(world.begin(&paid()));
-    assert_eq!(world.build(100), PageEnd::Active);
-    world.take_over();
-    assert_eq!(world.count(Space::Cells), 1 + 1, "of both deployments");
+    let mut db = TestDb::deployed(ORDERS);
+    db.mutate("place", json!({ "customer": "ann", "lines": [1000] }));
+    db.mutate("watch", json!({ "customer": "ann" }));
+    assert!(db.begin(&paid()));
+    assert_eq!(db.backfill(100), BatchEnd::Active);
+    db.take_over();
+    assert_eq!(db.count(Space::Cells), 1 + 1, "of both deployments");
 
-    let mut copy = World::deployed(&paid());
-    copy.import(world.export());
-    assert_eq!(copy.stored(), world.stored());
-    for world in [&mut world, &mut copy] {
-        world.mutate("pay", json!({ "customer": "ann", "cents": 7 }));
-        let spenders = world.query("spenders", json!({}));
+    let mut copy = TestDb::deployed(&paid());
+    copy.import(db.export());
+    assert_eq!(copy.stored(), db.stored());
+    for db in [&mut db, &mut copy] {
+        db.mutate("pay", json!({ "customer": "ann", "cents": 7 }));
+        let spenders = db.query("spenders", json!({}));
         assert_eq!(spenders, json!([{ "customer": "ann", "value": 7 }]));
     }
 }
@@ -123,15 +123,15 @@ fn hollow_roots_kept_by_a_deployment_are_imported() {
 /// A backfill needs several batches for such a value, and so does an import.
 #[test]
 fn a_large_cell_is_imported_in_several_steps() {
-    let mut world = World::deployed(&kits(SUM));
-    let kit = world.mutate("kit", json!({}));
-    world.mutate("many", json!({ "kit": kit, "parts": 600 }));
-    let mut copy = World::deployed(&kits(SUM));
+    let mut db = TestDb::deployed(&kits(SUM));
+    let kit = db.mutate("kit", json!({}));
+    db.mutate("many", json!({ "kit": kit, "parts": 600 }));
+    let mut copy = TestDb::deployed(&kits(SUM));
     copy.isolate = Isolate::new(Arc::clone(&copy.deployment), &tight_pages()).unwrap();
-    assert!(copy.import(world.export()) > 1);
+    assert!(copy.import(db.export()) > 1);
     let of = copy.take_over();
-    assert_eq!(copy.cells_of(of), world.cells_of(of));
-    assert_eq!(copy.count(Space::Readers), world.count(Space::Readers));
+    assert_eq!(copy.cells_of(of), db.cells_of(of));
+    assert_eq!(copy.count(Space::Readers), db.count(Space::Readers));
 }
 
 /// Earlier versions stored NaN as null, so their exports can contain such rows.
@@ -147,11 +147,11 @@ fn an_import_stores_an_error_that_a_mutation_would_reject() {
              export const read = query((db, key) => db.mean.get(key));"
         )
     };
-    let mut world = World::deployed(&source("null"));
-    let id = world.mutate("add", json!({}));
-    let mut copy = World::deployed(&source("NaN"));
-    copy.import(world.export());
-    assert_eq!(copy.stored(), world.stored());
+    let mut db = TestDb::deployed(&source("null"));
+    let id = db.mutate("add", json!({}));
+    let mut copy = TestDb::deployed(&source("NaN"));
+    copy.import(db.export());
+    assert_eq!(copy.stored(), db.stored());
     let detail = copy.query_fails("read", json!({ "a": id })).detail;
     assert!(detail.contains("is NaN"), "{detail}");
 }

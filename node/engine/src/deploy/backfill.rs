@@ -14,7 +14,7 @@ use flower_api::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Deployment, record::damaged, walk::Stretch};
+use super::{Deployment, record::damaged, walk::ScanChunk};
 use crate::{
     data::{
         cell::Generation,
@@ -62,7 +62,7 @@ const MISFIT_CHARS: usize = 1_000;
 /// A table whose rows must be validated against the new schema.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Fitting {
+pub(crate) struct TableCheck {
     pub table: String,
     /// The fields of the new declaration.
     pub fields: Vec<(String, FieldType)>,
@@ -73,9 +73,9 @@ pub(crate) struct Fitting {
     pub renamed: BTreeMap<String, String>,
 }
 
-impl Fitting {
+impl TableCheck {
     /// Why this row prevents the deployment; `None` if it is valid.
-    pub(crate) fn misfit(&self, id: &str, row: &Row) -> Option<String> {
+    pub(crate) fn row_error(&self, id: &str, row: &Row) -> Option<String> {
         let mut errors = Errors::default();
         let mut row = Cow::Borrowed(row);
         if !self.renamed.is_empty() {
@@ -102,7 +102,7 @@ impl Fitting {
 /// One scan of a backfill.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Step {
+pub(crate) enum BackfillStep {
     /// Scan a table's rows to validate them and add them to its new indexes.
     Indexes { table: String },
     /// Scan a table's rows to evaluate the derived values stored for each row.
@@ -114,7 +114,7 @@ pub(crate) enum Step {
 /// A backfill in progress.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Build {
+pub struct Backfill {
     /// The hash of the new bundle.
     pub hash: String,
     /// The revision at which it began.
@@ -140,9 +140,9 @@ pub struct Build {
     pub(crate) indexes: Vec<NewIndex>,
     /// The schemas that existing and concurrently written rows must match.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) fitting: Vec<Fitting>,
+    pub(crate) fitting: Vec<TableCheck>,
     /// The remaining steps, in order.
-    pub(crate) steps: VecDeque<Step>,
+    pub(crate) steps: VecDeque<BackfillStep>,
     /// The last key that the current step has processed, in hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) after: Option<String>,
@@ -158,7 +158,7 @@ pub struct Build {
     pub(crate) failed: Option<String>,
 }
 
-impl Build {
+impl Backfill {
     /// A backfill of the active deployment without steps. Imports use it and supply the roots.
     pub(crate) fn of_running(deployment: &Deployment) -> Self {
         Self {
@@ -193,13 +193,13 @@ impl Build {
     }
 
     /// Advances the current step past a scanned chunk, and returns the number of matching records.
-    pub(crate) fn walked(&mut self, stretch: &Stretch) -> u64 {
-        let more = stretch.found.len() as u64;
-        if let Some(last) = &stretch.last {
+    pub(crate) fn walked(&mut self, chunk: &ScanChunk) -> u64 {
+        let more = chunk.found.len() as u64;
+        if let Some(last) = &chunk.last {
             self.after = Some(hex::encode(last));
             self.done += more;
         }
-        if stretch.end {
+        if chunk.end {
             self.steps.pop_front();
             self.after = None;
         }
@@ -215,7 +215,7 @@ impl Build {
 /// A failed backfill. It is reported until the next deployment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct FailedBuild {
+pub struct FailedBackfill {
     /// The bundle's hash.
     pub hash: String,
     /// The revision at which it began.
@@ -230,7 +230,7 @@ pub struct FailedBuild {
 ///
 /// # Errors
 /// When the state cannot be read.
-pub fn pending(view: &dyn View) -> Result<Option<Build>, ViewError> {
+pub fn pending(view: &dyn View) -> Result<Option<Backfill>, ViewError> {
     read(view, meta::BUILD, "the backfill record")
 }
 
@@ -238,7 +238,7 @@ pub fn pending(view: &dyn View) -> Result<Option<Build>, ViewError> {
 ///
 /// # Errors
 /// When the state cannot be read.
-pub fn failed(view: &dyn View) -> Result<Option<FailedBuild>, ViewError> {
+pub fn failed(view: &dyn View) -> Result<Option<FailedBackfill>, ViewError> {
     read(view, meta::BUILD_FAILED, "the record of a failed backfill")
 }
 

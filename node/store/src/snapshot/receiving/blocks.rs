@@ -7,13 +7,13 @@ use flower_engine::{Space, Write};
 use super::{Receiving, entries, failed};
 use crate::{
     dense,
-    image::{DELETED, ImageError, PRESENT, refused},
+    snapshot::{DELETED, PRESENT, SnapshotError, refused},
     state::write_run,
 };
 
 impl Receiving {
     /// Verifies blocks, and stores them as they are if the file is dense.
-    pub(super) fn take_blocks(&mut self, body: &[u8]) -> Result<(), ImageError> {
+    pub(super) fn take_blocks(&mut self, body: &[u8]) -> Result<(), SnapshotError> {
         let (space, blocks) = self.take_entries(body)?;
         self.prepare_for(space)?;
         let (before, wanted) = (self.totals, self.wanted);
@@ -39,7 +39,7 @@ impl Receiving {
         Ok(())
     }
 
-    fn unpack(&mut self, space: Space, first: &[u8], block: &[u8]) -> Result<(), ImageError> {
+    fn unpack(&mut self, space: Space, first: &[u8], block: &[u8]) -> Result<(), SnapshotError> {
         let mut records = Vec::new();
         let visit = &mut |key: &[u8], value: &[u8]| {
             records.push((key.to_vec(), value.to_vec()));
@@ -51,7 +51,7 @@ impl Receiving {
     }
 
     /// Applies sorted writes to the records received so far. No more records can follow.
-    pub(super) fn take_changes(&mut self, body: &[u8]) -> Result<(), ImageError> {
+    pub(super) fn take_changes(&mut self, body: &[u8]) -> Result<(), SnapshotError> {
         let damaged = || refused("a run of changes is damaged");
         let (&number, body) = body.split_first().ok_or_else(damaged)?;
         let space = Space::from_number(number).ok_or_else(damaged)?;

@@ -5,9 +5,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Api;
 
 use super::{
-    act::Acted,
+    act::StepOutcome,
     admission, apply, classes,
-    converge::{self, Outcome, objection},
+    converge::{self, GroupOutcome, objection},
     cordons, deletion, expansions, expose,
     groups::{self, Checks, Group},
     observe, origin,
@@ -16,7 +16,7 @@ use super::{
         cluster::{self, ClusterPlan, ClusterState},
     },
     references,
-    report::{save, summarize, tell},
+    report::{publish_events, save, summarize},
     requests, sources,
     status::{self, refused},
     tls,
@@ -242,7 +242,7 @@ async fn execute(
         outcomes[0].plan.prefer_unexpected(hold);
     }
     let status = summarize(ctx, &object, &groups, &outcomes, plan.app.as_ref()).await;
-    tell(ctx, &object, old, &status).await;
+    publish_events(ctx, &object, old, &status).await;
     save(ctx, object, status).await?;
     outcomes
         .into_iter()
@@ -289,7 +289,7 @@ async fn refuse(
         Some(status) => status,
         None => status::refused(old, generation, &refusal, (ctx.now)()),
     };
-    tell(ctx, &object, old, &status).await;
+    publish_events(ctx, &object, old, &status).await;
     save(ctx, object, status).await?;
     Ok(End::Refused)
 }
@@ -320,7 +320,7 @@ async fn watch(
 ) -> Result<Option<FlowerClusterStatus>, Error> {
     let known = groups
         .first()
-        .is_some_and(|first| refused::can_be_told(&first.cluster, &first.observed));
+        .is_some_and(|first| refused::can_be_reported(&first.cluster, &first.observed));
     let mut outcomes = Vec::new();
     for Group {
         cluster,
@@ -341,9 +341,9 @@ async fn watch(
         }
         let mut plan = refused::plan(cluster, refusal);
         plan.also(first_objection);
-        outcomes.push(Outcome {
+        outcomes.push(GroupOutcome {
             plan,
-            acted: Acted::Nothing,
+            acted: StepOutcome::Nothing,
             error: None,
         });
     }
@@ -353,11 +353,11 @@ async fn watch(
     Ok(Some(summarize(ctx, object, groups, &outcomes, None).await))
 }
 
-fn end(plan: &Plan, acted: &Acted) -> End {
+fn end(plan: &Plan, acted: &StepOutcome) -> End {
     match (acted, plan.requeue) {
-        (Acted::Held(_) | Acted::Stale(_), _) => End::Waiting,
-        (Acted::Nothing, Requeue::Now) if plan.step != Step::None => End::Stepped,
-        (Acted::Done | Acted::Saved(_), _) | (_, Requeue::Now) => End::Stepped,
+        (StepOutcome::Held(_) | StepOutcome::Stale(_), _) => End::Waiting,
+        (StepOutcome::Nothing, Requeue::Now) if plan.step != Step::None => End::Stepped,
+        (StepOutcome::Done | StepOutcome::Saved(_), _) | (_, Requeue::Now) => End::Stepped,
         (_, Requeue::Soon) => End::Waiting,
         (_, Requeue::Later) => End::Settled,
     }

@@ -47,7 +47,7 @@ pub struct Shape {
 }
 
 /// A node's host.
-pub struct Place {
+pub struct SimHost {
     /// Its volume.
     pub disk: SimDisk,
     /// Its fault controls.
@@ -57,14 +57,14 @@ pub struct Place {
     /// Number of volumes that it has had.
     pub volumes: u64,
     /// The volume is corrupt, so the node may report broken data.
-    pub rotten: bool,
+    pub corrupted: bool,
 }
 
 /// A simulation. Create and use it inside [`entropy::with_seed`].
-pub struct World {
-    sim: Sim<'static>,
+pub struct Simulation {
+    turmoil: Sim<'static>,
     /// Hosts of nodes.
-    pub places: BTreeMap<String, Place>,
+    pub places: BTreeMap<String, SimHost>,
     /// Processes.
     pub registry: Registry,
     /// The hash and event log.
@@ -77,19 +77,19 @@ pub struct World {
     auth: tempfile::TempDir,
 }
 
-impl World {
+impl Simulation {
     /// Creates a simulation whose processes all start at once.
     ///
     /// # Panics
     /// When there is no room for four small files.
     pub fn new(shape: &Shape) -> Self {
-        let mut sim = turmoil::Builder::new()
+        let mut turmoil = turmoil::Builder::new()
             .simulation_duration(Duration::from_secs(24 * 3_600))
             .tick_duration(Duration::from_millis(1))
             .min_message_latency(Duration::from_micros(100))
             .max_message_latency(Duration::from_millis(shape.latency_ms.max(1)))
             .tcp_capacity(4_096)
-            // For links broken by `World::set_loss`.
+            // For links broken by `Simulation::set_loss`.
             .repair_rate(0.2)
             .rng_seed(shape.seed)
             .build();
@@ -113,18 +113,18 @@ impl World {
                 audit: audit.clone(),
                 registry: registry.clone(),
             };
-            sim.host(name.as_str(), move || program.clone().run());
-            let place = Place {
+            turmoil.host(name.as_str(), move || program.clone().run());
+            let place = SimHost {
                 disk,
                 controls,
                 up: true,
                 volumes: 1,
-                rotten: false,
+                corrupted: false,
             };
             places.insert(name.clone(), place);
         }
         Self {
-            sim,
+            turmoil,
             places,
             registry,
             audit,
@@ -151,7 +151,7 @@ impl World {
 
     /// Simulated time since the start.
     pub fn elapsed(&self) -> Duration {
-        self.sim.elapsed()
+        self.turmoil.elapsed()
     }
 
     /// Advances time by one millisecond.
@@ -159,14 +159,14 @@ impl World {
     /// # Errors
     /// When a script fails.
     pub fn step(&mut self) -> Result<(), String> {
-        self.sim.step().map_err(|e| e.to_string())?;
-        entropy::set_clock(self.sim.elapsed());
+        self.turmoil.step().map_err(|e| e.to_string())?;
+        entropy::set_clock(self.turmoil.elapsed());
         Ok(())
     }
 
     /// Starts a script on its own host, `name`.
     pub fn spawn(&mut self, name: &str, work: impl Future<Output = ()> + 'static) {
-        self.sim.client(name, async move {
+        self.turmoil.client(name, async move {
             work.await;
             Ok(())
         });
@@ -175,7 +175,7 @@ impl World {
     /// Starts the operator on its host, `op`.
     pub fn spawn_operator(&mut self, kube: &Kube) {
         let (kube, audit) = (kube.clone(), self.audit.clone());
-        self.sim.host("op", move || {
+        self.turmoil.host("op", move || {
             let (kube, audit) = (kube.clone(), audit.clone());
             async move {
                 operator::run("op".into(), kube, audit).await;
@@ -186,8 +186,8 @@ impl World {
 
     /// Kills the operator at an arbitrary point and restarts it.
     pub fn restart_operator(&mut self) {
-        self.sim.crash("op");
-        self.sim.bounce("op");
+        self.turmoil.crash("op");
+        self.turmoil.bounce("op");
     }
 
     /// Runs a script on its own host, and advances the simulation until it finishes.
@@ -238,13 +238,13 @@ impl World {
     /// Advances the simulation until the nodes of these hosts have the same state.
     ///
     /// # Panics
-    /// As [`World::until`].
+    /// As [`Simulation::until`].
     pub fn same_state(&mut self, hosts: &[String]) {
-        self.until("all nodes have the same state", |world| {
+        self.until("all nodes have the same state", |sim| {
             let states: Vec<_> = hosts
                 .iter()
                 .map(|name| {
-                    let view = world.registry.live(name)?.consensus?.view();
+                    let view = sim.registry.live(name)?.consensus?.view();
                     Some((view.applied()?, view.checksum()))
                 })
                 .collect::<Option<_>>()?;
@@ -254,7 +254,7 @@ impl World {
 
     /// The node on a host, once it runs.
     pub fn node(&mut self, name: &str) -> Live {
-        self.until("a node runs", |world| world.registry.live(name))
+        self.until("a node runs", |sim| sim.registry.live(name))
     }
 
     /// The leader's host, if there is exactly one leader.
@@ -278,7 +278,7 @@ impl World {
 
     /// The sender and receiver of a snapshot in transfer: the receiver has an incoming file, and
     /// the sender reports the transfer.
-    pub fn image(&self) -> Option<(String, String)> {
+    pub fn snapshot_transfer(&self) -> Option<(String, String)> {
         let running = self.registry.running();
         let mut receivers = running.iter().filter(|(name, _)| {
             let arriving = self.places[name].disk.len(FileName::Incoming);
@@ -295,7 +295,7 @@ impl World {
     /// Kills a process. With `power`, the power is cut first, so that dropping the process writes
     /// nothing more and some unsynced writes are lost.
     pub fn crash(&mut self, name: &str, power: bool) {
-        match self.image() {
+        match self.snapshot_transfer() {
             Some((sender, _)) if sender == name => sabotage::reach("image lost its sender"),
             Some((_, receiver)) if receiver == name => sabotage::reach("image lost its receiver"),
             _ => {}
@@ -310,11 +310,11 @@ impl World {
         }
         place.up = false;
         self.registry.forget(name);
-        self.sim.crash(name);
+        self.turmoil.crash(name);
         // The kernel of a killed process refuses connections; a host without power stays silent.
         self.set_refusing(name, !power);
         let how = if power { "power cut" } else { "killed" };
-        self.audit.say(format!("{name}: {how}"));
+        self.audit.log(format!("{name}: {how}"));
     }
 
     /// Restarts the process of a host that is down.
@@ -323,8 +323,8 @@ impl World {
             && !place.up
         {
             place.up = true;
-            self.audit.say(format!("{name}: starts"));
-            self.sim.bounce(name);
+            self.audit.log(format!("{name}: starts"));
+            self.turmoil.bounce(name);
             self.set_refusing(name, false);
         }
     }
@@ -340,19 +340,19 @@ impl World {
         if let Some(place) = self.places.get_mut(name) {
             place.disk.wipe();
             place.volumes += 1;
-            place.rotten = false;
-            self.audit.say(format!("{name}: has an empty volume"));
+            place.corrupted = false;
+            self.audit.log(format!("{name}: has an empty volume"));
         }
     }
 
     /// Sets how many of 10,000 messages break their link, in both directions.
     pub fn set_loss(&mut self, of_10_000: u32) {
-        self.sim.set_fail_rate(f64::from(of_10_000) / 10_000.0);
+        self.turmoil.set_fail_rate(f64::from(of_10_000) / 10_000.0);
     }
 
     /// The network.
     pub fn net(&self) -> &Sim<'static> {
-        &self.sim
+        &self.turmoil
     }
 }
 

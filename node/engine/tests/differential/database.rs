@@ -7,7 +7,7 @@ use flower_api::{Revision, wire::Problem};
 use flower_engine::{
     CallError, Deadline, Deployment, Isolate, Limits, Patch, PatchBuilder, ReadSet, Stamp, View,
     ViewError,
-    deploy::{self, PageEnd, PageTask, Planted},
+    deploy::{self, BatchEnd, BatchTask, Planted},
     inspect,
     view::MemoryView,
 };
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::steps::Step;
 
 /// An application loaded into the engine.
-pub struct World {
+pub struct TestDb {
     pub deployment: Arc<Deployment>,
     isolate: Isolate,
     /// Number of calls after which the isolate is replaced.
@@ -28,15 +28,15 @@ pub struct World {
 }
 
 /// The outcome of a call.
-pub struct Played {
+pub struct EngineOutcome {
     /// The response in the reference's format. Refusals have no detail.
-    pub answer: Value,
+    pub response: Value,
     pub patch: Option<Patch>,
     /// The read set, unless the call failed.
     pub reads: Option<ReadSet>,
 }
 
-impl World {
+impl TestDb {
     /// Loads a bundle, with `planted` as an optional injected bug.
     pub fn new(bundle: &str, planted: Option<Planted>, fresh_after: u32) -> Result<Self, String> {
         let limits = Limits::default();
@@ -57,11 +57,11 @@ impl World {
 
     /// Deploys a bundle to an empty database.
     pub fn deployed(bundle: &str, revision: u64) -> Result<Self, String> {
-        let mut world = Self::new(bundle, None, u32::MAX)?;
-        world.deployed = true;
-        world.begin(bundle, revision)?;
-        world.take_over()?;
-        Ok(world)
+        let mut db = Self::new(bundle, None, u32::MAX)?;
+        db.deployed = true;
+        db.begin(bundle, revision)?;
+        db.take_over()?;
+        Ok(db)
     }
 
     /// Starts a deployment. Returns whether it needs a backfill.
@@ -76,15 +76,15 @@ impl World {
     }
 
     /// Runs the next backfill batch in a fresh isolate.
-    pub fn page(&mut self, rows: u64, revision: u64) -> Result<PageEnd, String> {
+    pub fn page(&mut self, rows: u64, revision: u64) -> Result<BatchEnd, String> {
         let view: Arc<dyn View> = Arc::clone(&self.view) as _;
         let stamp = stamp(revision);
-        let mut evaluate = |task: PageTask| {
+        let mut evaluate = |task: BatchTask| {
             let loaded = Isolate::new(Arc::clone(&task.deployment), &Limits::default());
             let mut isolate = loaded.map_err(|e| ViewError(e.to_string()))?;
             isolate.build(&task, stamp, &Deadline::never())
         };
-        let page = deploy::page(&view, rows, None, stamp.revision, &mut evaluate);
+        let page = deploy::run_batch(&view, rows, None, stamp.revision, &mut evaluate);
         let page = page.map_err(|e| e.to_string())?.ok_or("no build")?;
         drop(view);
         Arc::make_mut(&mut self.view).apply(&page.patch);
@@ -103,16 +103,20 @@ impl World {
     }
 
     /// Runs a call and applies its writes.
-    pub fn play(&mut self, step: &Step) -> Result<Played, String> {
-        let played = self.evaluate(step, Arc::clone(&self.view))?;
-        if let Some(patch) = &played.patch {
+    pub fn execute(&mut self, step: &Step) -> Result<EngineOutcome, String> {
+        let executed = self.evaluate(step, Arc::clone(&self.view))?;
+        if let Some(patch) = &executed.patch {
             Arc::make_mut(&mut self.view).apply(patch);
         }
-        Ok(played)
+        Ok(executed)
     }
 
     /// Evaluates a call against any view.
-    pub fn evaluate(&mut self, step: &Step, view: Arc<MemoryView>) -> Result<Played, String> {
+    pub fn evaluate(
+        &mut self,
+        step: &Step,
+        view: Arc<MemoryView>,
+    ) -> Result<EngineOutcome, String> {
         if self.calls >= self.fresh_after || self.isolate.must_recycle() {
             self.isolate = isolate(&self.deployment)?;
             self.calls = 0;
@@ -128,15 +132,15 @@ impl World {
             Ok(done) => {
                 let result: Value = serde_json::from_str(&done.result)
                     .map_err(|e| format!("the result is not JSON: {e}"))?;
-                Ok(Played {
-                    answer: json!({ "result": result }),
+                Ok(EngineOutcome {
+                    response: json!({ "result": result }),
                     patch: done.patch.map(PatchBuilder::seal),
                     reads: Some(done.reads),
                 })
             }
             Err(CallError::Storage(error)) => Err(error.to_string()),
-            Err(CallError::Fault(problem) | CallError::Refused(problem)) => Ok(Played {
-                answer: answer(&problem, self.isolate.thrown()),
+            Err(CallError::Fault(problem) | CallError::Refused(problem)) => Ok(EngineOutcome {
+                response: new_response(&problem, self.isolate.thrown()),
                 patch: None,
                 reads: None,
             }),
@@ -161,7 +165,7 @@ fn isolate(deployment: &Arc<Deployment>) -> Result<Isolate, String> {
     Isolate::new(Arc::clone(deployment), &Limits::default()).map_err(|e| e.to_string())
 }
 
-fn answer(problem: &Problem, thrown: Option<&str>) -> Value {
+fn new_response(problem: &Problem, thrown: Option<&str>) -> Value {
     if let Some(code) = problem.code.strip_prefix("fault:") {
         let mut fault =
             json!({ "code": code, "status": problem.status, "message": problem.detail });

@@ -44,19 +44,19 @@ fn a_value_too_large_for_a_call_is_backfilled_and_maintained() {
         },
         ..Limits::default()
     };
-    let mut world = World::deployed(PARTS);
-    let kit = world.mutate("kit", json!({}));
+    let mut db = TestDb::deployed(PARTS);
+    let kit = db.mutate("kit", json!({}));
     let parts: Vec<Value> = (0..40)
-        .map(|n| world.mutate("part", json!({ "kit": kit, "n": n })))
+        .map(|n| db.mutate("part", json!({ "kit": kit, "n": n })))
         .collect();
-    assert!(world.begin(&kits(SUM)));
+    assert!(db.begin(&kits(SUM)));
     // One kit takes 41 evaluations and at least 80 rows and entries.
     let limits = Limits {
         rows_read: 10,
         ..tight(1_000, 10)
     };
-    match world.page_within(&limits, 1) {
-        Err(PageError::Budget(problem)) => {
+    match db.page_within(&limits, 1) {
+        Err(BatchError::Budget(problem)) => {
             let setting = "FLOWER_LIMIT_BUILD_ROWS_READ";
             assert_eq!(problem.setting.as_deref(), Some(setting));
             assert!(
@@ -67,13 +67,13 @@ fn a_value_too_large_for_a_call_is_backfilled_and_maintained() {
         other => panic!("{other:?}"),
     }
     let limits = tight(41, 1_000);
-    while world.page_within(&limits, 1).unwrap() == PageEnd::Going {}
-    world.take_over();
+    while db.page_within(&limits, 1).unwrap() == BatchEnd::Going {}
+    db.take_over();
     // An incremental update fits in one call.
-    let deployment = Arc::clone(&world.deployment);
-    world.isolate = Isolate::new(deployment, &limits).unwrap();
-    world.mutate("change", json!({ "part": parts[7], "n": 100 }));
-    world.take_over();
+    let deployment = Arc::clone(&db.deployment);
+    db.isolate = Isolate::new(deployment, &limits).unwrap();
+    db.mutate("change", json!({ "part": parts[7], "n": 100 }));
+    db.take_over();
 }
 
 /// A cell that exceeds a batch's budget makes progress in every batch, while mutations change both
@@ -82,30 +82,30 @@ fn a_value_too_large_for_a_call_is_backfilled_and_maintained() {
 fn a_large_cell_is_backfilled_in_several_batches() {
     let limits = tight_pages();
     for changes in [false, true] {
-        let mut world = World::deployed(PARTS);
-        let kit = world.mutate("kit", json!({}));
+        let mut db = TestDb::deployed(PARTS);
+        let kit = db.mutate("kit", json!({}));
         let mut parts: Vec<Value> = (0..300)
-            .map(|n| world.mutate("part", json!({ "kit": kit, "n": n })))
+            .map(|n| db.mutate("part", json!({ "kit": kit, "n": n })))
             .collect();
-        assert!(world.begin(&kits(SUM)));
-        let mut pages = 0;
-        while world.page_within(&limits, 20).unwrap() == PageEnd::Going {
-            pages += 1;
-            assert!(pages < 200, "it terminates");
-            if changes && pages < 40 {
-                let (first, last) = (parts[pages].clone(), parts.pop().unwrap());
-                world.mutate("change", json!({ "part": first, "n": 1_000 + pages }));
-                world.mutate("drop", json!({ "part": last }));
+        assert!(db.begin(&kits(SUM)));
+        let mut batches = 0;
+        while db.page_within(&limits, 20).unwrap() == BatchEnd::Going {
+            batches += 1;
+            assert!(batches < 200, "it terminates");
+            if changes && batches < 40 {
+                let (first, last) = (parts[batches].clone(), parts.pop().unwrap());
+                db.mutate("change", json!({ "part": first, "n": 1_000 + batches }));
+                db.mutate("drop", json!({ "part": last }));
             }
         }
-        assert!(pages > 5, "{pages}");
-        let of = world.take_over();
-        assert_eq!(world.cells_of(of).len(), parts.len() + 1);
-        let noted = |world: &World| {
-            let mut all = world.view.entries();
+        assert!(batches > 5, "{batches}");
+        let of = db.take_over();
+        assert_eq!(db.cells_of(of).len(), parts.len() + 1);
+        let noted = |db: &TestDb| {
+            let mut all = db.view.entries();
             all.any(|(space, key, _)| space == Space::Readers && key.starts_with(&of.log()))
         };
-        assert!(!noted(&world), "nothing is left of the build");
+        assert!(!noted(&db), "nothing is left of the build");
     }
 }
 
@@ -121,22 +121,22 @@ fn a_cycle_longer_than_a_batch_ends_the_backfill() {
         }}, {{ materialize: {{ each: parts }} }});"
     );
     for rows in [1, 3, 1_000] {
-        let mut world = World::deployed(PARTS);
-        let kit = world.mutate("kit", json!({}));
+        let mut db = TestDb::deployed(PARTS);
+        let kit = db.mutate("kit", json!({}));
         for n in 0..40 {
-            world.mutate("part", json!({ "kit": kit, "n": n }));
+            db.mutate("part", json!({ "kit": kit, "n": n }));
         }
-        assert!(world.begin(&ring));
-        let mut pages = 0;
+        assert!(db.begin(&ring));
+        let mut batches = 0;
         let end = loop {
-            match world.page(rows) {
-                PageEnd::Going => pages += 1,
+            match db.batch(rows) {
+                BatchEnd::Going => batches += 1,
                 end => break end,
             }
-            assert!(pages < 300, "it terminates");
+            assert!(batches < 300, "it terminates");
         };
         match end {
-            PageEnd::Failed(why) => assert!(why.contains("cycle"), "{why}"),
+            BatchEnd::Failed(why) => assert!(why.contains("cycle"), "{why}"),
             other => panic!("{other:?}"),
         }
     }
@@ -146,7 +146,7 @@ fn a_cycle_longer_than_a_batch_ends_the_backfill() {
 /// what one batch can collect or create, they must not be collected and recreated forever.
 #[test]
 fn a_cycle_behind_several_batches_of_cells_ends_the_backfill() {
-    let circle = format!(
+    let cycle = format!(
         "{PARTS}
         const cost = derived('cost', {{ part: t.id('parts') }}, t.int(),
           (db, {{ part }}) => db.parts.get(part).n);
@@ -156,19 +156,19 @@ fn a_cycle_behind_several_batches_of_cells_ends_the_backfill() {
           db.parts.byKit.range(key).all().reduce((sum, part) => sum + get(cost, {{ part: part.id }}), 0)
             + get(rate, key), {{ materialize: {{ each: kits }} }});"
     );
-    let mut world = World::deployed(PARTS);
-    let kit = world.mutate("kit", json!({}));
-    world.mutate("many", json!({ "kit": kit, "parts": 1_500 }));
-    assert!(world.begin(&circle));
-    for pages in 0.. {
-        match world.page(200) {
-            PageEnd::Going => assert!(pages < 30, "it terminates"),
-            PageEnd::Failed(why) => {
+    let mut db = TestDb::deployed(PARTS);
+    let kit = db.mutate("kit", json!({}));
+    db.mutate("many", json!({ "kit": kit, "parts": 1_500 }));
+    assert!(db.begin(&cycle));
+    for batches in 0.. {
+        match db.batch(200) {
+            BatchEnd::Going => assert!(batches < 30, "it terminates"),
+            BatchEnd::Failed(why) => {
                 assert!(why.contains("cycle"), "{why}");
-                assert!(pages > 3, "{pages}");
+                assert!(batches > 3, "{batches}");
                 break;
             }
-            PageEnd::Active => panic!("it cannot be built"),
+            BatchEnd::Active => panic!("it cannot be built"),
         }
     }
 }
@@ -181,30 +181,30 @@ fn a_cell_with_slow_dependencies_takes_several_batches() {
         "=> { for (let i = 0; i < 200000; i++); return db.parts.get(part).n; }",
     );
     for (rows, most) in [(400, 20), (1, 1)] {
-        let mut world = World::deployed(PARTS);
-        let kit = world.mutate("kit", json!({}));
-        world.mutate("many", json!({ "kit": kit, "parts": 40 }));
-        assert!(world.begin(&slow));
-        let of = deploy::pending(&world.view).unwrap().unwrap().generation;
+        let mut db = TestDb::deployed(PARTS);
+        let kit = db.mutate("kit", json!({}));
+        db.mutate("many", json!({ "kit": kit, "parts": 40 }));
+        assert!(db.begin(&slow));
+        let of = deploy::pending(&db.view).unwrap().unwrap().generation;
         let mut built = 0;
-        while world.page(rows) == PageEnd::Going {
-            let now = world.cells_of(of).len();
+        while db.batch(rows) == BatchEnd::Going {
+            let now = db.cells_of(of).len();
             assert!(now > built || now == 41, "each batch makes progress");
             assert!(now <= built + most, "{built} cells, then {now}");
             built = now;
         }
         assert!(built > 20, "{built}");
-        world.take_over();
+        db.take_over();
     }
 }
 
 #[test]
 fn an_infinite_loop_fails_the_backfill_at_the_cell_gas_limit() {
-    let mut world = World::deployed(PARTS);
-    world.mutate("kit", json!({}));
-    assert!(world.begin(&kits("{ for (;;) {} }")));
-    match world.build(10) {
-        PageEnd::Failed(why) => assert!(why.contains("a tenth of FLOWER_LIMIT_GAS"), "{why}"),
+    let mut db = TestDb::deployed(PARTS);
+    db.mutate("kit", json!({}));
+    assert!(db.begin(&kits("{ for (;;) {} }")));
+    match db.backfill(10) {
+        BatchEnd::Failed(why) => assert!(why.contains("a tenth of FLOWER_LIMIT_GAS"), "{why}"),
         other => panic!("{other:?}"),
     }
 }
@@ -238,31 +238,31 @@ fn an_unread_error_does_not_fail_the_backfill() {
           }}, 0), {{ materialize: {{ each: kits }} }});"
     );
     for changed in [true, false] {
-        let mut world = World::deployed(PARTS);
-        let kit = world.mutate("kit", json!({}));
+        let mut db = TestDb::deployed(PARTS);
+        let kit = db.mutate("kit", json!({}));
         let parts: Vec<Value> = (0..100)
-            .map(|n| world.mutate("part", json!({ "kit": kit, "n": n })))
+            .map(|n| db.mutate("part", json!({ "kit": kit, "n": n })))
             .collect();
-        assert!(world.begin(&prices));
+        assert!(db.begin(&prices));
         let limits = tight_pages();
-        assert_eq!(world.page_within(&limits, 20).unwrap(), PageEnd::Going);
-        let of = deploy::pending(&world.view).unwrap().unwrap().generation;
-        assert!(world.cells_of(of).len() > 3, "some prices were evaluated");
+        assert_eq!(db.page_within(&limits, 20).unwrap(), BatchEnd::Going);
+        let of = deploy::pending(&db.view).unwrap().unwrap().generation;
+        assert!(db.cells_of(of).len() > 3, "some prices were evaluated");
         if changed {
-            world.mutate("change", json!({ "part": parts[3], "n": 1_000 }));
+            db.mutate("change", json!({ "part": parts[3], "n": 1_000 }));
         }
         let end = loop {
-            match world.page_within(&limits, 20).unwrap() {
-                PageEnd::Going => {}
+            match db.page_within(&limits, 20).unwrap() {
+                BatchEnd::Going => {}
                 end => break end,
             }
         };
         match end {
-            PageEnd::Active if changed => {
-                let of = world.take_over();
-                assert_eq!(world.cells_of(of).len(), parts.len() + 1);
+            BatchEnd::Active if changed => {
+                let of = db.take_over();
+                assert_eq!(db.cells_of(of).len(), parts.len() + 1);
             }
-            PageEnd::Failed(why) if !changed => assert!(why.contains("no price"), "{why}"),
+            BatchEnd::Failed(why) if !changed => assert!(why.contains("no price"), "{why}"),
             other => panic!("{changed}: {other:?}"),
         }
     }
@@ -284,11 +284,11 @@ const ENDS: &str = "import { derived, mutation, t, table } from '@flower/sdk';
 #[test]
 fn a_cycle_read_only_by_a_stale_cell_does_not_fail_the_backfill() {
     for (hears, rows) in [(true, 1_000), (false, 1_000), (false, 1)] {
-        only_a_stale_cell_reads_a_circle(hears, rows);
+        only_a_stale_cell_reads_a_cycle(hears, rows);
     }
 }
 
-fn only_a_stale_cell_reads_a_circle(hears: bool, rows: u64) {
+fn only_a_stale_cell_reads_a_cycle(hears: bool, rows: u64) {
     let linked = format!(
         "{ENDS}
         const reach = derived('reach', {{ name: t.text() }}, t.int(), (db, {{ name }}, get) => {{
@@ -300,33 +300,33 @@ fn only_a_stale_cell_reads_a_circle(hears: bool, rows: u64) {
           return on === undefined ? -1 : get(reach, {{ name: on }});
         }}, {{ materialize: {{ each: tops }} }});"
     );
-    let mut world = World::deployed(ENDS);
+    let mut db = TestDb::deployed(ENDS);
     let tops: Vec<Value> = (0..12)
         .map(|n| if n == 0 { "first" } else { "rest" })
-        .map(|on| world.mutate("top", json!({ "on": on })))
+        .map(|on| db.mutate("top", json!({ "on": on })))
         .collect();
-    assert!(world.begin(&linked));
-    let of = deploy::pending(&world.view).unwrap().unwrap().generation;
+    assert!(db.begin(&linked));
+    let of = deploy::pending(&db.view).unwrap().unwrap().generation;
     for _ in 0..8 {
-        assert_eq!(world.page(1), PageEnd::Going);
+        assert_eq!(db.batch(1), BatchEnd::Going);
     }
     // The first of eight dirty cells hits a cycle, and the batch ends before the others.
-    let ring = world.mutate("end", json!({ "name": "ring", "on": "ring" }));
-    world.mutate("point", json!({ "tops": tops[..1], "on": "ring" }));
-    world.mutate("point", json!({ "tops": tops[1..8], "on": "other" }));
-    assert_eq!(world.page(1), PageEnd::Going);
+    let ring = db.mutate("end", json!({ "name": "ring", "on": "ring" }));
+    db.mutate("point", json!({ "tops": tops[..1], "on": "ring" }));
+    db.mutate("point", json!({ "tops": tops[1..8], "on": "other" }));
+    assert_eq!(db.batch(1), BatchEnd::Going);
     let cycles = [&of.log()[..], b"y"].concat();
-    let mut entries = world.view.entries();
+    let mut entries = db.view.entries();
     assert!(entries.any(|(space, key, _)| space == Space::Readers && key.starts_with(&cycles)));
     drop(entries);
     if hears {
-        world.mutate("point", json!({ "tops": tops[..1], "on": null }));
+        db.mutate("point", json!({ "tops": tops[..1], "on": null }));
     } else {
-        world.mutate("turn", json!({ "end": ring, "on": "other" }));
+        db.mutate("turn", json!({ "end": ring, "on": "other" }));
     }
-    world.mutate("end", json!({ "name": "first", "on": "first" }));
-    assert_eq!(world.build(rows), PageEnd::Active);
-    assert_eq!(world.take_over(), of);
+    db.mutate("end", json!({ "name": "first", "on": "first" }));
+    assert_eq!(db.backfill(rows), BatchEnd::Active);
+    assert_eq!(db.take_over(), of);
 }
 
 /// A batch replays at most 2,000 logged rows, and evaluates nothing until all are replayed.
@@ -348,17 +348,17 @@ fn deleting_more_rows_than_a_batch_replays_leaves_no_cells() {
           (db, key) => db.points.byUser.range(key).sum((p) => p.n),
           {{ materialize: {{ each: users }}, index: 'byValue' }});"
     );
-    let mut world = World::deployed(USERS);
-    let users = world.mutate("join", json!({ "n": 2_800 }));
-    assert!(world.begin(&scores));
-    let of = deploy::pending(&world.view).unwrap().unwrap().generation;
-    while world.cells_of(of).len() < 2_050 {
-        assert_eq!(world.page(700), PageEnd::Going);
+    let mut db = TestDb::deployed(USERS);
+    let users = db.mutate("join", json!({ "n": 2_800 }));
+    assert!(db.begin(&scores));
+    let of = deploy::pending(&db.view).unwrap().unwrap().generation;
+    while db.cells_of(of).len() < 2_050 {
+        assert_eq!(db.batch(700), BatchEnd::Going);
     }
-    world.mutate("leave", json!({ "users": users }));
-    assert_eq!(world.build(1_000), PageEnd::Active);
-    assert_eq!(world.cells_of(of).len(), 0);
-    world.take_over();
+    db.mutate("leave", json!({ "users": users }));
+    assert_eq!(db.backfill(1_000), BatchEnd::Active);
+    assert_eq!(db.cells_of(of).len(), 0);
+    db.take_over();
 }
 
 /// Pending roots do not count towards the limit on stale cells. A pending root whose row is deleted
@@ -372,15 +372,15 @@ fn the_largest_insert_does_not_fail_the_backfill() {
         )
     });
     let values = format!("{USERS} {}", values.collect::<String>());
-    let mut world = World::deployed(USERS);
-    world.mutate("join", json!({ "n": 2 }));
-    assert!(world.begin(&values));
-    assert_eq!(world.page(1), PageEnd::Going);
-    let users = world.mutate("join", json!({ "n": 2_050 }));
-    assert_eq!(world.page(1_000), PageEnd::Going);
+    let mut db = TestDb::deployed(USERS);
+    db.mutate("join", json!({ "n": 2 }));
+    assert!(db.begin(&values));
+    assert_eq!(db.batch(1), BatchEnd::Going);
+    let users = db.mutate("join", json!({ "n": 2_050 }));
+    assert_eq!(db.batch(1_000), BatchEnd::Going);
     let gone = &users.as_array().unwrap()[1_900..];
-    world.mutate("leave", json!({ "users": gone }));
-    assert_eq!(world.build(2_000), PageEnd::Active);
-    let of = world.take_over();
-    assert_eq!(world.cells_of(of).len(), 11 * (2 + 1_900));
+    db.mutate("leave", json!({ "users": gone }));
+    assert_eq!(db.backfill(2_000), BatchEnd::Active);
+    let of = db.take_over();
+    assert_eq!(db.cells_of(of).len(), 11 * (2 + 1_900));
 }

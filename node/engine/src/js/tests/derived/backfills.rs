@@ -1,8 +1,8 @@
 //! Backfills of stored cells. A backfill in batches, with concurrent writes, must give the same
 //! result as a single pass over the final rows.
 
+mod batches;
 mod imports;
-mod pages;
 mod schema;
 mod versions;
 
@@ -17,7 +17,7 @@ use crate::{
         key::Space,
         view::View,
     },
-    deploy::{self, PageEnd, PageError, PageTask},
+    deploy::{self, BatchEnd, BatchError, BatchTask},
     js::tests::*,
 };
 
@@ -36,16 +36,16 @@ fn manifest(source: &str) -> flower_api::manifest::Manifest {
     inspect(source, &Limits::default(), &Deadline::never()).unwrap()
 }
 
-impl World {
+impl TestDb {
     /// A database whose first application was deployed.
     fn deployed(source: &str) -> Self {
-        let mut world = world(source);
-        world.revision = 1;
-        let (view, revision) = (&world.view, Revision(1));
+        let mut db = database(source);
+        db.revision = 1;
+        let (view, revision) = (&db.view, Revision(1));
         let planned = deploy::plan_deployment(view, source, manifest(source), None, revision);
-        world.view.apply(&planned.unwrap().patch);
-        world.take_over();
-        world
+        db.view.apply(&planned.unwrap().patch);
+        db.take_over();
+        db
     }
 
     /// Starts a deployment and returns whether it needs a backfill.
@@ -58,11 +58,11 @@ impl World {
         planned.building
     }
 
-    fn page(&mut self, rows: u64) -> PageEnd {
+    fn batch(&mut self, rows: u64) -> BatchEnd {
         self.page_within(&Limits::default(), rows).unwrap()
     }
 
-    fn page_within(&mut self, limits: &Limits, rows: u64) -> Result<PageEnd, PageError> {
+    fn page_within(&mut self, limits: &Limits, rows: u64) -> Result<BatchEnd, BatchError> {
         self.revision += 1;
         let stamp = Stamp {
             now_ms: 1,
@@ -70,22 +70,22 @@ impl World {
             seed: 1,
         };
         let view: Arc<dyn View> = Arc::new(self.view.clone());
-        let mut evaluate = |task: PageTask| {
+        let mut evaluate = |task: BatchTask| {
             // Batches share only stored state.
             let deployment = Arc::clone(&task.deployment);
             let mut isolate = Isolate::new(deployment, limits).unwrap();
             isolate.build(&task, stamp, &Deadline::never())
         };
-        let page = deploy::page(&view, rows, None, stamp.revision, &mut evaluate);
-        let page = page?.unwrap();
-        self.view.apply(&page.patch);
-        Ok(page.end)
+        let batch = deploy::run_batch(&view, rows, None, stamp.revision, &mut evaluate);
+        let batch = batch?.unwrap();
+        self.view.apply(&batch.patch);
+        Ok(batch.end)
     }
 
-    fn build(&mut self, rows: u64) -> PageEnd {
+    fn backfill(&mut self, rows: u64) -> BatchEnd {
         loop {
-            match self.page(rows) {
-                PageEnd::Going => {}
+            match self.batch(rows) {
+                BatchEnd::Going => {}
                 end => return end,
             }
         }
@@ -135,9 +135,9 @@ impl World {
 }
 
 /// A deterministic random number generator.
-struct Dice(u64);
+struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     fn below(&mut self, n: u64) -> u64 {
         self.0 = self
             .0
@@ -147,27 +147,27 @@ impl Dice {
     }
 }
 
-fn any_call(world: &mut World, dice: &mut Dice, orders: &mut Vec<Value>) {
-    let customer = ["ann", "bob", "eve"][dice.below(3) as usize];
-    let at = dice.below(orders.len().max(1) as u64) as usize;
-    let cents = dice.below(9) * 700;
-    match (dice.below(7), orders.get(at).cloned()) {
+fn any_call(db: &mut TestDb, rng: &mut SeededRng, orders: &mut Vec<Value>) {
+    let customer = ["ann", "bob", "eve"][rng.below(3) as usize];
+    let at = rng.below(orders.len().max(1) as u64) as usize;
+    let cents = rng.below(9) * 700;
+    match (rng.below(7), orders.get(at).cloned()) {
         (0, _) => {
-            world.mutate("watch", json!({ "customer": customer }));
+            db.mutate("watch", json!({ "customer": customer }));
         }
         (1 | 2, Some(order)) => {
-            world.mutate("add", json!({ "order": order, "cents": cents }));
+            db.mutate("add", json!({ "order": order, "cents": cents }));
         }
         (3, Some(order)) => {
-            world.mutate("rename", json!({ "order": order, "customer": customer }));
+            db.mutate("rename", json!({ "order": order, "customer": customer }));
         }
         (4, Some(order)) => {
-            world.mutate("drop", json!({ "order": order }));
+            db.mutate("drop", json!({ "order": order }));
             orders.remove(at);
         }
         _ => {
             let lines = [cents, 100];
-            orders.push(world.mutate("place", json!({ "customer": customer, "lines": lines })));
+            orders.push(db.mutate("place", json!({ "customer": customer, "lines": lines })));
         }
     }
 }
@@ -176,102 +176,94 @@ fn any_call(world: &mut World, dice: &mut Dice, orders: &mut Vec<Value>) {
 fn a_backfill_under_writes_matches_a_single_pass() {
     let mut most_pages = 0;
     for seed in 1..=25 {
-        let (mut dice, mut orders) = (Dice(seed), Vec::new());
-        let mut world = World::deployed(ORDERS);
-        (0..20).for_each(|_| any_call(&mut world, &mut dice, &mut orders));
-        if !world.begin(&changed()) {
+        let (mut rng, mut orders) = (SeededRng(seed), Vec::new());
+        let mut db = TestDb::deployed(ORDERS);
+        (0..20).for_each(|_| any_call(&mut db, &mut rng, &mut orders));
+        if !db.begin(&changed()) {
             panic!("seed {seed}: a build is needed");
         }
-        let mut pages = 0;
+        let mut batches = 0;
         loop {
-            let calls = if pages < 40 { dice.below(4) } else { 0 };
-            (0..calls).for_each(|_| any_call(&mut world, &mut dice, &mut orders));
-            pages += 1;
-            match world.page(1 + dice.below(4)) {
-                PageEnd::Going => {}
+            let calls = if batches < 40 { rng.below(4) } else { 0 };
+            (0..calls).for_each(|_| any_call(&mut db, &mut rng, &mut orders));
+            batches += 1;
+            match db.batch(1 + rng.below(4)) {
+                BatchEnd::Going => {}
                 end => {
-                    assert_eq!(end, PageEnd::Active, "seed {seed}");
+                    assert_eq!(end, BatchEnd::Active, "seed {seed}");
                     break;
                 }
             }
         }
-        most_pages = most_pages.max(pages);
-        let built = world.take_over();
+        most_pages = most_pages.max(batches);
+        let built = db.take_over();
         assert_ne!(built, Generation(0));
-        let roots = |world: &World, of: Generation| -> Vec<CellId> {
-            let cells = world.cells_of(of).into_iter();
+        let roots = |db: &TestDb, of: Generation| -> Vec<CellId> {
+            let cells = db.cells_of(of).into_iter();
             let roots = cells.filter(|(id, value)| id.name() == "spent" && value[1] == 1);
             roots.map(|(id, _)| id).collect()
         };
-        assert_eq!(
-            roots(&world, Generation(0)),
-            roots(&world, built),
-            "seed {seed}"
-        );
+        assert_eq!(roots(&db, Generation(0)), roots(&db, built), "seed {seed}");
         // Backfill the same code again, without concurrent writes.
-        if world.begin(&format!("{}\n// again", changed())) {
-            assert_eq!(world.build(1_000), PageEnd::Active);
+        if db.begin(&format!("{}\n// again", changed())) {
+            assert_eq!(db.backfill(1_000), BatchEnd::Active);
         }
-        let at_once = world.take_over();
-        assert_eq!(
-            world.cells_of(built),
-            world.cells_of(at_once),
-            "seed {seed}"
-        );
-        world.sweep();
-        assert_eq!(world.take_over(), at_once);
+        let at_once = db.take_over();
+        assert_eq!(db.cells_of(built), db.cells_of(at_once), "seed {seed}");
+        db.sweep();
+        assert_eq!(db.take_over(), at_once);
         assert!(
-            world.generations().iter().all(|of| *of == at_once.0),
+            db.generations().iter().all(|of| *of == at_once.0),
             "seed {seed}"
         );
         // Maintenance continues to work afterwards.
-        (0..5).for_each(|_| any_call(&mut world, &mut dice, &mut orders));
+        (0..5).for_each(|_| any_call(&mut db, &mut rng, &mut orders));
     }
     assert!(most_pages > 10, "only {most_pages} pages");
 }
 
 #[test]
 fn backfill_errors_fail_the_deployment_and_never_a_mutation() {
-    let mut world = World::deployed(ORDERS);
-    world.mutate("place", json!({ "customer": "ann", "lines": [1000] }));
-    let before = world.view.clone();
+    let mut db = TestDb::deployed(ORDERS);
+    db.mutate("place", json!({ "customer": "ann", "lines": [1000] }));
+    let before = db.view.clone();
     let strict = ORDERS.replace(
         "return s < 5000",
         "if (s > 4000) throw new Error('too dear'); return s < 5000",
     );
-    assert!(world.begin(&strict));
+    assert!(db.begin(&strict));
     // The old code is still active, and writes a row that the new code rejects.
-    let dear = world.mutate("place", json!({ "customer": "bob", "lines": [4500] }));
-    let PageEnd::Failed(why) = world.build(1) else {
+    let dear = db.mutate("place", json!({ "customer": "bob", "lines": [4500] }));
+    let BatchEnd::Failed(why) = db.backfill(1) else {
         panic!("it failed")
     };
     let reported = format!("total({{\"order\":{dear}}}): too dear");
     assert!(why.contains(&reported), "{why}");
-    let failed = deploy::failed(&world.view).unwrap().unwrap();
+    let failed = deploy::failed(&db.view).unwrap().unwrap();
     assert_eq!(failed.why, why);
-    assert!(deploy::pending(&world.view).unwrap().is_none());
-    world.sweep();
-    assert_eq!(world.take_over(), Generation(0));
-    assert_eq!(world.generations(), [0]);
-    assert_eq!(world.query("totalOf", json!({ "order": dear })), 4990);
+    assert!(deploy::pending(&db.view).unwrap().is_none());
+    db.sweep();
+    assert_eq!(db.take_over(), Generation(0));
+    assert_eq!(db.generations(), [0]);
+    assert_eq!(db.query("totalOf", json!({ "order": dear })), 4990);
     // A new deployment clears the failure. With the earlier rows, the same code succeeds.
-    world.view = before;
-    assert!(world.begin(&strict));
-    assert_eq!(world.build(1), PageEnd::Active);
-    assert!(deploy::failed(&world.view).unwrap().is_none());
+    db.view = before;
+    assert!(db.begin(&strict));
+    assert_eq!(db.backfill(1), BatchEnd::Active);
+    assert!(deploy::failed(&db.view).unwrap().is_none());
 }
 
 #[test]
 fn reading_a_value_index_in_a_derived_value_is_an_error() {
-    let mut world = World::deployed(ORDERS);
-    world.mutate("place", json!({ "customer": "ann", "lines": [1000] }));
+    let mut db = TestDb::deployed(ORDERS);
+    db.mutate("place", json!({ "customer": "ann", "lines": [1000] }));
     let ranked = format!(
         "{ORDERS}
          derived('rank', {{ order: t.id('orders') }}, t.int(),
            (db) => db.total.byValue.range().count(), {{ materialize: {{ each: orders }} }});"
     );
-    assert!(world.begin(&ranked));
-    let PageEnd::Failed(why) = world.build(1_000) else {
+    assert!(db.begin(&ranked));
+    let BatchEnd::Failed(why) = db.backfill(1_000) else {
         panic!("it failed")
     };
     let reported = "a derived value cannot read the index of a derived value";
@@ -284,21 +276,21 @@ fn existing_errors_do_not_block_a_deployment() {
         "return s < 5000",
         "if (s > 4000) throw new Error('dear'); return s < 5000",
     );
-    let mut world = World::deployed(&failing);
-    let order = world.mutate("place", json!({ "customer": "ann", "lines": [4500] }));
-    assert!(world.begin(&format!("{failing}\n// again")));
-    assert_eq!(world.build(10), PageEnd::Active);
-    world.take_over();
-    let error = world.query_raw("totalOf", &json!({ "order": order }).to_string());
+    let mut db = TestDb::deployed(&failing);
+    let order = db.mutate("place", json!({ "customer": "ann", "lines": [4500] }));
+    assert!(db.begin(&format!("{failing}\n// again")));
+    assert_eq!(db.backfill(10), BatchEnd::Active);
+    db.take_over();
+    let error = db.query_raw("totalOf", &json!({ "order": order }).to_string());
     assert!(error.is_err(), "it is stored as before");
 }
 
 #[test]
 fn keys_of_another_type_and_values_that_are_dropped_leave_nothing() {
-    let mut world = World::deployed(ORDERS);
-    world.mutate("place", json!({ "customer": "ann", "lines": [1000] }));
-    world.mutate("watch", json!({ "customer": "ann" }));
-    assert_eq!(world.count(Space::Cells), 1);
+    let mut db = TestDb::deployed(ORDERS);
+    db.mutate("place", json!({ "customer": "ann", "lines": [1000] }));
+    db.mutate("watch", json!({ "customer": "ann" }));
+    assert_eq!(db.count(Space::Cells), 1);
     let other = ORDERS
         .replace(
             "derived('spent', { customer: t.text() }",
@@ -308,24 +300,20 @@ fn keys_of_another_type_and_values_that_are_dropped_leave_nothing() {
             "byCustomer.range({ customer })",
             "byCustomer.range({ customer: `c${customer}` })",
         );
-    assert!(world.begin(&other));
-    assert_eq!(world.build(100), PageEnd::Active);
-    let of = world.take_over();
-    world.sweep();
-    assert_eq!(
-        world.count(Space::Cells),
-        0,
-        "its keys name nothing any more"
-    );
-    assert_eq!(world.generations(), [of.0]);
-    assert_eq!(world.cells(), 2);
+    assert!(db.begin(&other));
+    assert_eq!(db.backfill(100), BatchEnd::Active);
+    let of = db.take_over();
+    db.sweep();
+    assert_eq!(db.count(Space::Cells), 0, "its keys name nothing any more");
+    assert_eq!(db.generations(), [of.0]);
+    assert_eq!(db.cells(), 2);
     let plain = "import { mutation, t, table } from '@flower/sdk';
         table('orders', { customer: t.text() }, { indexes: { byCustomer: ['customer'] } });
         table('lines', { order: t.id('orders'), qty: t.int(), cents: t.int() },
           { indexes: { byOrder: ['order'] } });
         export const noop = mutation({}, () => 1);";
-    assert!(!world.begin(plain), "nothing is built");
-    world.take_over();
-    world.sweep();
-    assert_eq!((world.cells(), world.count(Space::Readers)), (0, 0));
+    assert!(!db.begin(plain), "nothing is built");
+    db.take_over();
+    db.sweep();
+    assert_eq!((db.cells(), db.count(Space::Readers)), (0, 0));
 }

@@ -1,4 +1,4 @@
-//! Read indexes ("fences"): the log position that a fresh read must see.
+//! Read indexes: the log position that a fresh read must see.
 //!
 //! The leader confirms its leadership with a quorum, and a follower asks the leader. One request is
 //! in flight at a time. Callers that arrive meanwhile share the next request, never one that was
@@ -7,7 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::MemberId;
-use flower_store::sabotage::{Break, is_broken};
+use flower_store::sabotage::{CoreBug, has_bug};
 use openraft::{
     ReadPolicy, ServerState,
     async_runtime::watch::WatchReceiver,
@@ -20,7 +20,7 @@ use super::{
     Raft,
     transport::{
         links::Links,
-        wire::{Purpose, Request, Response},
+        wire::{PeerRequest, PeerResponse, Purpose},
     },
     types::position,
 };
@@ -34,21 +34,21 @@ const RETRY: Duration = Duration::from_millis(20);
 /// No read index was obtained before the deadline.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("no quorum confirmed the leader in time: {0}")]
-pub struct FenceError(pub Arc<str>);
+pub struct ReadIndexError(pub Arc<str>);
 
 /// A read index confirmed by a quorum.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Fence {
+pub(crate) struct ReadIndex {
     pub(crate) index: u64,
     /// This node's term as leader; `None` if another node leads.
     pub(crate) led: Option<u64>,
 }
 
-type FenceResult = Result<Fence, Arc<str>>;
+type ReadIndexResult = Result<ReadIndex, Arc<str>>;
 
 /// Batches concurrent read index requests.
 #[derive(Clone)]
-pub(crate) struct Fences(Arc<Shared>);
+pub(crate) struct ReadIndexBatcher(Arc<Shared>);
 
 struct Shared {
     env: Env,
@@ -61,10 +61,10 @@ struct Shared {
 struct Queue {
     under_way: bool,
     /// Callers waiting for the next request.
-    next: Vec<oneshot::Sender<FenceResult>>,
+    next: Vec<oneshot::Sender<ReadIndexResult>>,
 }
 
-impl Fences {
+impl ReadIndexBatcher {
     pub(crate) fn new(env: &Env, raft: &Raft, links: &Arc<Links>) -> Self {
         Self(Arc::new(Shared {
             env: env.clone(),
@@ -75,11 +75,11 @@ impl Fences {
     }
 
     /// Retries until it has a read index or `deadline` passes.
-    pub(crate) async fn fence(&self, deadline: Mono) -> Result<Fence, FenceError> {
+    pub(crate) async fn read_index(&self, deadline: Mono) -> Result<ReadIndex, ReadIndexError> {
         let mut why: Arc<str> = "no request was sent".into();
         while self.0.env.clock.mono() < deadline {
             match self.0.env.until(deadline, self.join()).await {
-                Some(Ok(fence)) => return Ok(fence),
+                Some(Ok(read_index)) => return Ok(read_index),
                 Some(Err(reason)) => {
                     why = reason;
                     self.0.env.sleep(RETRY).await;
@@ -87,11 +87,11 @@ impl Fences {
                 None => break,
             }
         }
-        Err(FenceError(why))
+        Err(ReadIndexError(why))
     }
 
-    async fn join(&self) -> FenceResult {
-        let (sender, answer) = oneshot::channel();
+    async fn join(&self) -> ReadIndexResult {
+        let (sender, response) = oneshot::channel();
         {
             let mut queue = self.0.queue.lock();
             queue.next.push(sender);
@@ -101,7 +101,7 @@ impl Fences {
                 self.0.env.tasks.spawn_brief("fence", shared.run());
             }
         }
-        answer
+        response
             .await
             .unwrap_or_else(|_| Err("the node is stopping".into()))
     }
@@ -119,21 +119,21 @@ impl Shared {
                 }
                 std::mem::take(&mut queue.next)
             };
-            let answer = match self.env.within(REQUEST_TIMEOUT, self.ask()).await {
-                Some(answer) => answer,
+            let response = match self.env.within(REQUEST_TIMEOUT, self.ask()).await {
+                Some(response) => response,
                 None => Err(format!("no response within {REQUEST_TIMEOUT:?}").into()),
             };
             for sharer in sharers {
-                let _ = sharer.send(answer.clone());
+                let _ = sharer.send(response.clone());
             }
         }
     }
 
-    async fn ask(&self) -> FenceResult {
-        if is_broken(Break::FenceBeforeCommit)
-            && let Some(fence) = unasked(&self.raft)
+    async fn ask(&self) -> ReadIndexResult {
+        if has_bug(CoreBug::FenceBeforeCommit)
+            && let Some(read_index) = unconfirmed(&self.raft)
         {
-            return Ok(fence);
+            return Ok(read_index);
         }
         let other = |(id, _): &(MemberId, String)| *id != self.links.me().member;
         if let Some((member, address)) = self.leader().filter(other) {
@@ -143,7 +143,7 @@ impl Shared {
             Ok(linearizer) => {
                 // openraft guarantees that this log id belongs to the confirmed leadership.
                 let at = position(linearizer.read_log_id().log_id());
-                return Ok(Fence {
+                return Ok(ReadIndex {
                     index: at.index,
                     led: Some(at.term),
                 });
@@ -163,20 +163,20 @@ impl Shared {
     }
 
     /// The other member confirms with a quorum that it leads, so `member` need not be current.
-    async fn ask_leader(&self, member: MemberId, address: &str) -> FenceResult {
+    async fn ask_leader(&self, member: MemberId, address: &str) -> ReadIndexResult {
         let response = self
             .links
             .call(
                 member,
                 address,
-                Purpose::Fence,
-                &Request::Fence,
+                Purpose::ReadIndex,
+                &PeerRequest::ReadIndex,
                 REQUEST_TIMEOUT,
             )
             .await;
         match response {
-            Ok(Response::Fence(index)) => Ok(Fence { index, led: None }),
-            Ok(Response::Failed(why)) => Err(why.into()),
+            Ok(PeerResponse::ReadIndex(index)) => Ok(ReadIndex { index, led: None }),
+            Ok(PeerResponse::Failed(why)) => Err(why.into()),
             Ok(other) => Err(format!("unexpected response: {other:?}").into()),
             Err(error) => Err(error.to_string().into()),
         }
@@ -191,11 +191,11 @@ impl Shared {
     }
 }
 
-/// A read index without quorum confirmation, for [`Break::FenceBeforeCommit`].
-pub(super) fn unasked(raft: &Raft) -> Option<Fence> {
+/// A read index without quorum confirmation, for [`CoreBug::FenceBeforeCommit`].
+pub(super) fn unconfirmed(raft: &Raft) -> Option<ReadIndex> {
     let metrics = raft.metrics().borrow_watched().clone();
     let leads = metrics.state == ServerState::Leader;
-    metrics.last_applied.filter(|_| leads).map(|id| Fence {
+    metrics.last_applied.filter(|_| leads).map(|id| ReadIndex {
         index: id.index,
         led: Some(metrics.current_term),
     })

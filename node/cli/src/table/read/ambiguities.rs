@@ -2,7 +2,7 @@
 
 use super::{
     Options,
-    convert::{Evidence, Seen},
+    convert::{Convention, Evidence},
     delimited::Record,
     options::{DateOrder, Decimal},
     shown,
@@ -16,7 +16,7 @@ const UNIT_TOO_SMALL_MS: std::ops::Range<f64> = 1e6..4e9;
 
 /// The first example of each kind in a file.
 #[derive(Default)]
-pub(super) struct Doubts {
+pub(super) struct Ambiguities {
     /// By decimal mark: a number that has this mark only if other values do, and its value then.
     numbers: [Option<(String, String)>; 2],
     date: Option<String>,
@@ -29,7 +29,7 @@ pub(super) struct Doubts {
     blank_line: Option<u64>,
 }
 
-impl Doubts {
+impl Ambiguities {
     /// Notes a number such as 1.250. `usual` is its mark in a file with no other evidence.
     pub fn number(&mut self, digits: &str, point: &str, comma: &str, usual: Option<Decimal>) {
         for (mark, value) in [(Decimal::Point, point), (Decimal::Comma, comma)] {
@@ -82,7 +82,7 @@ impl Doubts {
     /// The warnings for a file in which this evidence was found.
     pub fn notes(&self, evidence: Evidence) -> Vec<String> {
         let mut notes = Vec::new();
-        if let Seen::Only(mark) = evidence.decimal
+        if let Convention::Only(mark) = evidence.decimal
             && let Some((digits, value)) = &self.numbers[mark as usize]
         {
             let (used, other) = match mark {
@@ -94,7 +94,7 @@ impl Doubts {
                 shown(digits)
             ));
         }
-        if let (Seen::Only(order), Some(date)) = (evidence.date_order, &self.date) {
+        if let (Convention::Only(order), Some(date)) = (evidence.date_order, &self.date) {
             let (first, other) = match order {
                 DateOrder::Dmy => ("day", "mdy"),
                 _ => ("month", "dmy"),

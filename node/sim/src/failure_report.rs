@@ -3,10 +3,10 @@
 
 use std::process::Command;
 
-use crate::campaign::Verdict;
+use crate::campaign::RunResult;
 
 /// The full report of a failed run.
-pub fn story(verdict: &Verdict, seconds: u64) -> String {
+pub fn describe(verdict: &RunResult, seconds: u64) -> String {
     let mut lines = verdict.events.clone();
     lines.extend(verdict.plan.iter().cloned());
     lines.push(format!(

@@ -5,25 +5,29 @@ use std::sync::Arc;
 
 use flower_engine::{
     Deadline, DeployError, PatchBuilder, PlannedDeployment, View, ViewError,
-    deploy::{self, Hopeless, Page, PageError},
-    sequencer::{Drawn, Prepared, Reply},
+    deploy::{self, BackfillAbort, BackfillBatch, BatchError},
+    sequencer::{CommandStamp, Prepared, Reply},
 };
 
 use super::{bad_bundle, commit, refuse};
 use crate::workers::Isolates;
 
 /// The context for evaluating backfill batches.
-pub(super) struct Pages<'a> {
+pub(super) struct BatchRunner<'a> {
     isolates: &'a mut Isolates,
-    drawn: Drawn,
+    assigned: CommandStamp,
     deadline: &'a Deadline,
 }
 
-impl<'a> Pages<'a> {
-    pub(super) fn new(isolates: &'a mut Isolates, drawn: Drawn, deadline: &'a Deadline) -> Self {
+impl<'a> BatchRunner<'a> {
+    pub(super) fn new(
+        isolates: &'a mut Isolates,
+        assigned: CommandStamp,
+        deadline: &'a Deadline,
+    ) -> Self {
         Self {
             isolates,
-            drawn,
+            assigned,
             deadline,
         }
     }
@@ -32,12 +36,12 @@ impl<'a> Pages<'a> {
         self,
         view: &Arc<dyn View>,
         rows: u64,
-        hopeless: Option<Hopeless>,
-    ) -> Result<Option<Page>, PageError> {
-        let (revision, stamp) = (self.drawn.revision, self.drawn.into());
+        abort: Option<BackfillAbort>,
+    ) -> Result<Option<BackfillBatch>, BatchError> {
+        let (revision, stamp) = (self.assigned.revision, self.assigned.into());
         let (isolates, deadline) = (self.isolates, self.deadline);
         let mut evaluate = |task| isolates.build(&task, stamp, deadline);
-        deploy::page(view, rows, hopeless, revision, &mut evaluate)
+        deploy::run_batch(view, rows, abort, revision, &mut evaluate)
     }
 }
 
@@ -63,19 +67,19 @@ pub(super) fn deployed(
 }
 
 /// Evaluates the next batch of the current backfill.
-pub(super) fn page(
-    pages: Pages<'_>,
+pub(super) fn run_batch(
+    runner: BatchRunner<'_>,
     view: Arc<dyn View>,
     rows: u64,
-    hopeless: Option<Hopeless>,
+    abort: Option<BackfillAbort>,
 ) -> Result<Prepared, ViewError> {
-    match pages.next(&view, rows, hopeless) {
+    match runner.next(&view, rows, abort) {
         Ok(None) => Ok(Prepared::Answer(Reply::Built(None))),
-        Ok(Some(page)) => {
-            let patch = PatchBuilder::from(&page.patch);
-            Ok(commit(patch, Reply::Built(Some(page.end))))
+        Ok(Some(batch)) => {
+            let patch = PatchBuilder::from(&batch.patch);
+            Ok(commit(patch, Reply::Built(Some(batch.end))))
         }
-        Err(PageError::Storage(error)) => Err(error),
-        Err(PageError::Budget(problem)) => Ok(Prepared::Refuse(problem)),
+        Err(BatchError::Storage(error)) => Err(error),
+        Err(BatchError::Budget(problem)) => Ok(Prepared::Refuse(problem)),
     }
 }

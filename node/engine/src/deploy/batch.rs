@@ -1,4 +1,4 @@
-//! Runs one batch (page) of a backfill, which processes the next rows in a single patch. The last
+//! Runs one batch of a backfill, which processes the next rows in a single patch. The last
 //! batch activates the bundle. The caller evaluates derived values, so this module runs no
 //! JavaScript.
 
@@ -12,7 +12,7 @@ use flower_api::{
 
 use super::{
     Deployment,
-    build::{self, Build, FailedBuild, NewIndex, Step},
+    backfill::{self, Backfill, BackfillStep, FailedBackfill, NewIndex},
     fill::{FillError, Filler},
     kept, migrations, plan, record as stored, walk,
 };
@@ -32,18 +32,18 @@ const ROWS_AT_ONCE: usize = 256;
 
 /// The result of a backfill batch.
 #[derive(Debug, Clone)]
-pub struct Page {
+pub struct BackfillBatch {
     /// The batch's writes.
     pub patch: Patch,
     /// The backfill's new state.
-    pub build: Build,
+    pub build: Backfill,
     /// The backfill's status.
-    pub end: PageEnd,
+    pub end: BatchEnd,
 }
 
 /// The status of a backfill after a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PageEnd {
+pub enum BatchEnd {
     /// There is more to do.
     Going,
     /// The bundle is active.
@@ -54,7 +54,7 @@ pub enum PageEnd {
 
 /// Why a batch failed.
 #[derive(Debug, Clone, thiserror::Error)]
-pub enum PageError {
+pub enum BatchError {
     /// It exceeded a budget. A smaller batch may succeed.
     #[error("{0}")]
     Budget(Box<Problem>),
@@ -65,7 +65,7 @@ pub enum PageError {
 
 /// A request to fail a backfill. It identifies the backfill, because another may have replaced it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Hopeless {
+pub struct BackfillAbort {
     /// The revision at which the backfill began.
     pub since: Revision,
     /// A human-readable reason.
@@ -73,9 +73,9 @@ pub struct Hopeless {
 }
 
 /// The input for evaluating a batch's derived values.
-pub struct PageTask {
+pub struct BatchTask {
     /// The backfill's current state.
-    pub build: Build,
+    pub build: Backfill,
     /// The new deployment.
     pub deployment: Arc<Deployment>,
     /// The active deployment.
@@ -88,49 +88,51 @@ pub struct PageTask {
 
 /// The result of evaluating a batch's derived values: its writes, the backfill's new state, and
 /// whether the change log is fully processed.
-pub type Evaluated = (PatchBuilder, Build, bool);
+pub type EvaluatedBatch = (PatchBuilder, Backfill, bool);
 
-/// Runs the next batch of up to `rows` rows; `None` if no backfill is in progress. If `hopeless`
+/// Runs the next batch of up to `rows` rows; `None` if no backfill is in progress. If `abort`
 /// identifies the current backfill, fails it instead. `evaluate` computes the derived values.
 ///
 /// # Errors
-/// See [`PageError`].
-pub fn page(
+/// See [`BatchError`].
+pub fn run_batch(
     view: &Arc<dyn View>,
     rows: u64,
-    hopeless: Option<Hopeless>,
+    abort: Option<BackfillAbort>,
     revision: Revision,
-    evaluate: &mut dyn FnMut(PageTask) -> Result<Evaluated, CallError>,
-) -> Result<Option<Page>, PageError> {
-    let Some(mut build) = build::pending(&**view)? else {
+    evaluate: &mut dyn FnMut(BatchTask) -> Result<EvaluatedBatch, CallError>,
+) -> Result<Option<BackfillBatch>, BatchError> {
+    let Some(mut backfill) = backfill::pending(&**view)? else {
         return Ok(None);
     };
-    let hopeless = hopeless.filter(|meant| meant.since == build.since);
-    let hopeless = hopeless.map(|meant| meant.why);
-    if let Some(why) = hopeless.or_else(|| build.failed.clone()) {
-        return failed(&**view, build, why, revision).map(Some);
+    let abort = abort.filter(|request| request.since == backfill.since);
+    let abort = abort.map(|request| request.why);
+    if let Some(why) = abort.or_else(|| backfill.failed.clone()) {
+        return failed(&**view, backfill, why, revision).map(Some);
     }
     let missing = |hash: &str| ViewError(format!("the bundle {hash} is missing"));
     let load = |hash: &str| stored::read_bundle(&**view, hash)?.ok_or_else(|| missing(hash));
     let (active, ..) =
         stored::read_active(&**view)?.ok_or_else(|| missing("of the active deployment"))?;
-    let (deployment, running) = (load(&build.hash)?, load(&active)?);
+    let (deployment, running) = (load(&backfill.hash)?, load(&active)?);
     let mut patch = PatchBuilder::new();
-    if let Err(why) = index(&**view, &mut build, &mut patch, rows, revision)? {
-        return failed(&**view, build, why, revision).map(Some);
+    if let Err(why) = index(&**view, &mut backfill, &mut patch, rows, revision)? {
+        return failed(&**view, backfill, why, revision).map(Some);
     }
-    let mut followed = !build.logging;
-    if !matches!(build.steps.front(), Some(Step::Indexes { .. })) && !build_is_plain(&deployment) {
+    let mut followed = !backfill.logging;
+    if !matches!(backfill.steps.front(), Some(BackfillStep::Indexes { .. }))
+        && !build_is_plain(&deployment)
+    {
         // From now on, mutations log their writes.
-        build.logging = true;
+        backfill.logging = true;
         let made = Arc::new(patch.clone().seal());
         let over: Arc<dyn View> = Arc::new(Overlay::new(view.clone(), vec![made]));
         let pair = (&*running, &*deployment);
-        if let Some(fewer) = still_kept(&*over, &build, pair)? {
-            return restart(&**view, patch, build, pair, fewer, revision).map(Some);
+        if let Some(fewer) = still_kept(&*over, &backfill, pair)? {
+            return restart(&**view, patch, backfill, pair, fewer, revision).map(Some);
         }
-        let task = PageTask {
-            build: build.clone(),
+        let task = BatchTask {
+            build: backfill.clone(),
             deployment: deployment.clone(),
             running: running.clone(),
             view: over.clone(),
@@ -138,86 +140,87 @@ pub fn page(
         };
         match evaluate(task) {
             Ok((more, after, all)) => {
-                if !build.kept.is_empty() {
+                if !backfill.kept.is_empty() {
                     let evaluated = Overlay::new(over, vec![Arc::new(more.clone().seal())]);
-                    if let Some(fewer) = still_kept(&evaluated, &build, pair)? {
-                        return restart(&**view, patch, build, pair, fewer, revision).map(Some);
+                    if let Some(fewer) = still_kept(&evaluated, &backfill, pair)? {
+                        return restart(&**view, patch, backfill, pair, fewer, revision).map(Some);
                     }
                 }
                 patch.add(more);
-                (build, followed) = (after, all);
+                (backfill, followed) = (after, all);
             }
             Err(CallError::Storage(error)) => return Err(error.into()),
             Err(CallError::Refused(problem)) if is_budget(&problem) => {
-                return Err(PageError::Budget(problem.into()));
+                return Err(BatchError::Budget(problem.into()));
             }
             Err(CallError::Refused(problem) | CallError::Fault(problem)) => {
-                return failed(&**view, build, problem.detail, revision).map(Some);
+                return failed(&**view, backfill, problem.detail, revision).map(Some);
             }
         }
     }
-    let complete = build.is_walked() && followed;
-    if complete && build.stage.is_some() {
-        build.stage = Some(StageState::Ready);
+    let complete = backfill.is_walked() && followed;
+    if complete && backfill.stage.is_some() {
+        backfill.stage = Some(StageState::Ready);
     }
-    if !complete || build.stage.is_some() {
-        patch.put(Space::Meta, meta::BUILD, build.encode());
-        return Ok(Some(Page {
+    if !complete || backfill.stage.is_some() {
+        patch.put(Space::Meta, meta::BUILD, backfill.encode());
+        return Ok(Some(BackfillBatch {
             patch: patch.seal(),
-            build,
-            end: PageEnd::Going,
+            build: backfill,
+            end: BatchEnd::Going,
         }));
     }
-    finish(&**view, patch, build, &running, &deployment, revision).map(Some)
+    finish(&**view, patch, backfill, &running, &deployment, revision).map(Some)
 }
 
 /// The values that can still be kept, if they are fewer than planned. A mutation or a batch may
 /// have made a kept value read a changing input for the first time.
 fn still_kept(
     view: &dyn View,
-    build: &Build,
+    backfill: &Backfill,
     (running, next): (&Deployment, &Deployment),
 ) -> Result<Option<BTreeSet<String>>, ViewError> {
-    if build.kept.is_empty() {
+    if backfill.kept.is_empty() {
         return Ok(None);
     }
     let mut allowed = next.manifest.clone();
     for (name, value) in &mut allowed.derived {
-        value.version.take_if(|_| !build.kept.contains(name));
+        value.version.take_if(|_| !backfill.kept.contains(name));
     }
     let kept = kept::kept(view, running, &allowed)?;
-    Ok((kept != build.kept).then_some(kept))
+    Ok((kept != backfill.kept).then_some(kept))
 }
 
 /// Starts to build the derived values again, in a new generation and with fewer of them kept.
 fn restart(
     view: &dyn View,
     mut patch: PatchBuilder,
-    mut build: Build,
+    mut backfill: Backfill,
     (running, next): (&Deployment, &Deployment),
     kept: BTreeSet<String>,
     revision: Revision,
-) -> Result<Page, PageError> {
+) -> Result<BackfillBatch, BatchError> {
     let mut names = next.index_names.clone();
     kept::inherit(&mut names, running, &kept);
-    build.steps = plan::value_steps(&running.manifest, &next.manifest, &kept).into();
-    (build.generation, build.kept, build.after) = (Generation(revision.0), kept, None);
-    build.stage = build.stage.map(|_| StageState::Backfilling);
-    build.total = build.done;
-    for step in &build.steps {
-        if let Step::Each { table } = step {
-            build.total += walk::rows_of(view, table)?;
+    backfill.steps = plan::value_steps(&running.manifest, &next.manifest, &kept).into();
+    (backfill.generation, backfill.kept, backfill.after) = (Generation(revision.0), kept, None);
+    backfill.stage = backfill.stage.map(|_| StageState::Backfilling);
+    backfill.total = backfill.done;
+    for step in &backfill.steps {
+        if let BackfillStep::Each { table } = step {
+            backfill.total += walk::rows_of(view, table)?;
         }
     }
     let (source, manifest) = (&next.source, &next.manifest);
-    let bundle = stored::encode_bundle(next.revision, source, manifest, &names, build.generation);
+    let bundle =
+        stored::encode_bundle(next.revision, source, manifest, &names, backfill.generation);
     patch.put(Space::Deploy, next.hash.clone().into_bytes(), bundle);
-    patch.put(Space::Meta, meta::BUILD, build.encode());
+    patch.put(Space::Meta, meta::BUILD, backfill.encode());
     patch.put(Space::Meta, meta::SWEEP, &b""[..]);
-    Ok(Page {
+    Ok(BackfillBatch {
         patch: patch.seal(),
-        build,
-        end: PageEnd::Going,
+        build: backfill,
+        end: BatchEnd::Going,
     })
 }
 
@@ -234,17 +237,22 @@ fn is_budget(problem: &Problem) -> bool {
 fn finish(
     view: &dyn View,
     mut patch: PatchBuilder,
-    build: Build,
+    backfill: Backfill,
     running: &Deployment,
     next: &Deployment,
     revision: Revision,
-) -> Result<Page, PageError> {
-    let tried = |table: &String| build.fitting.iter().any(|fitting| fitting.table == *table);
-    for (table, why) in build.empty.iter().filter(|(table, _)| !tried(table)) {
+) -> Result<BackfillBatch, BatchError> {
+    let tried = |table: &String| {
+        backfill
+            .fitting
+            .iter()
+            .any(|fitting| fitting.table == *table)
+    };
+    for (table, why) in backfill.empty.iter().filter(|(table, _)| !tried(table)) {
         let rows = walk::rows_of(view, table)?;
         if rows > 0 {
             let why = plan::not_empty(table, rows, why);
-            return failed(view, build, why, revision);
+            return failed(view, backfill, why, revision);
         }
     }
     patch.delete(Space::Meta, meta::BUILD);
@@ -252,8 +260,8 @@ fn finish(
         view,
         &mut patch,
         Some(running),
-        &build.hash,
-        (&next.manifest, &build.kept),
+        &backfill.hash,
+        (&next.manifest, &backfill.kept),
     )?;
     migrations::activate(
         view,
@@ -263,39 +271,39 @@ fn finish(
         &next.manifest,
         revision,
     )?;
-    let (hash, by) = (build.hash.clone(), build.managed_by.clone());
+    let (hash, by) = (backfill.hash.clone(), backfill.managed_by.clone());
     plan::activate(&mut patch, hash, revision, by);
-    Ok(Page {
+    Ok(BackfillBatch {
         patch: patch.seal(),
-        build,
-        end: PageEnd::Active,
+        build: backfill,
+        end: BatchEnd::Active,
     })
 }
 
 /// Ends the backfill and records its failure.
 fn failed(
     view: &dyn View,
-    build: Build,
+    backfill: Backfill,
     why: String,
     revision: Revision,
-) -> Result<Page, PageError> {
+) -> Result<BackfillBatch, BatchError> {
     let mut patch = PatchBuilder::new();
     let active = stored::read_active(view)?;
     let active = active.map_or(String::new(), |(hash, ..)| hash);
-    plan::give_up(view, &mut patch, &build, &active)?;
-    let failed = FailedBuild {
-        hash: build.hash.clone(),
-        since: build.since,
+    plan::give_up(view, &mut patch, &backfill, &active)?;
+    let failed = FailedBackfill {
+        hash: backfill.hash.clone(),
+        since: backfill.since,
         revision,
         why: why.clone(),
     };
     // Serializing these types cannot fail.
     let json = serde_json::to_vec(&failed).unwrap_or_default();
     patch.put(Space::Meta, meta::BUILD_FAILED, json);
-    Ok(Page {
+    Ok(BackfillBatch {
         patch: patch.seal(),
-        build,
-        end: PageEnd::Failed(why),
+        build: backfill,
+        end: BatchEnd::Failed(why),
     })
 }
 
@@ -303,24 +311,31 @@ fn failed(
 /// or does not match the new schema.
 fn index(
     view: &dyn View,
-    build: &mut Build,
+    backfill: &mut Backfill,
     patch: &mut PatchBuilder,
     rows: u64,
     revision: Revision,
 ) -> Result<Result<(), String>, ViewError> {
     let (mut left, mut filler) = (rows, Filler::new(view, patch, None, revision));
-    while let Some(Step::Indexes { table }) = build.steps.front().cloned() {
+    while let Some(BackfillStep::Indexes { table }) = backfill.steps.front().cloned() {
         if left == 0 || filler.bytes >= INDEX_BYTES {
             break;
         }
         let most = ROWS_AT_ONCE.min(usize::try_from(left).unwrap_or(ROWS_AT_ONCE));
-        let mut found = walk::rows(view, &table, &build.after(), most)?;
+        let mut found = walk::rows(view, &table, &backfill.after(), most)?;
         let mut taken = found.found.len();
-        let here: Vec<&NewIndex> = build.indexes.iter().filter(|i| i.table == table).collect();
-        let fitting = build.fitting.iter().find(|fitting| fitting.table == table);
+        let here: Vec<&NewIndex> = backfill
+            .indexes
+            .iter()
+            .filter(|i| i.table == table)
+            .collect();
+        let fitting = backfill
+            .fitting
+            .iter()
+            .find(|fitting| fitting.table == table);
         for (at, (key, value)) in found.found.iter().enumerate() {
             let (id, row) = walk::row(&table, key, value)?;
-            if let Some(why) = fitting.and_then(|fitting| fitting.misfit(&id, &row)) {
+            if let Some(why) = fitting.and_then(|fitting| fitting.row_error(&id, &row)) {
                 return Ok(Err(why));
             }
             for new in &here {
@@ -337,7 +352,7 @@ fn index(
             }
         }
         found.truncate(taken);
-        left = left.saturating_sub(build.walked(&found));
+        left = left.saturating_sub(backfill.walked(&found));
     }
     Ok(Ok(()))
 }

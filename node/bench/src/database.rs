@@ -33,7 +33,7 @@ pub(crate) struct Caches {
 }
 
 /// A data directory and an isolate.
-pub(crate) struct World {
+pub(crate) struct Database {
     dir: PathBuf,
     log: Log,
     pub state: State,
@@ -44,7 +44,7 @@ pub(crate) struct World {
 }
 
 /// The measurements of one mutation.
-pub(crate) struct Done {
+pub(crate) struct MutationCost {
     pub cost: Cost,
     pub keys: u64,
     pub bytes: u64,
@@ -70,7 +70,7 @@ pub(crate) fn processor_us() -> f64 {
     time.tv_sec as f64 * 1e6 + time.tv_nsec as f64 / 1e3
 }
 
-impl World {
+impl Database {
     /// Opens the directory.
     pub fn open(dir: &Path, caches: Caches) -> Result<Self> {
         let disk = Arc::new(RealDisk::open(dir)?);
@@ -143,7 +143,7 @@ impl World {
     }
 
     /// Runs a mutation with its receipt, and makes it durable in the log.
-    pub fn mutate(&mut self, name: &str, args: &str) -> Result<Done> {
+    pub fn mutate(&mut self, name: &str, args: &str) -> Result<MutationCost> {
         if self.isolate.as_ref().is_some_and(Isolate::must_recycle) {
             self.load()?;
         }
@@ -159,7 +159,7 @@ impl World {
         let patch = patch.seal();
         let (keys, bytes) = (patch.writes().len() as u64, patch.size());
         let (flush_us, apply_us) = self.commit(EntryKind::Mutations, patch)?;
-        Ok(Done {
+        Ok(MutationCost {
             cost: done.cost,
             keys,
             bytes,

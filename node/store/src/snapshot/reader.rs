@@ -23,7 +23,7 @@ use crate::{
 const FRAME_OVERHEAD: usize = 64;
 
 /// Produces the snapshot frames of a view, in order. It pins the view's pages until dropped.
-pub struct ImageReader {
+pub struct SnapshotReader {
     view: Arc<StateView>,
     stage: Stage,
     hash: Xxh3,
@@ -48,7 +48,7 @@ enum Stage {
     Done,
 }
 
-impl ImageReader {
+impl SnapshotReader {
     /// Starts a snapshot of `view`.
     pub fn new(view: Arc<StateView>) -> Self {
         Self {
@@ -115,10 +115,10 @@ impl ImageReader {
 
     fn header(&mut self) -> Result<Bytes, Fatal> {
         let totals = self.view.try_totals();
-        let standing = self.view.standing();
+        let metadata = self.view.metadata();
         let header = Header {
-            applied: standing.applied,
-            revision: standing.revision,
+            applied: metadata.applied,
+            revision: metadata.revision,
             membership: self
                 .view
                 .membership_position()
@@ -198,7 +198,7 @@ impl ImageReader {
     }
 }
 
-impl Iterator for ImageReader {
+impl Iterator for SnapshotReader {
     type Item = Result<Bytes, Fatal>;
     fn next(&mut self) -> Option<Self::Item> {
         self.advance().transpose()

@@ -13,7 +13,7 @@ use crate::{
     record::last_writes,
     state::write_run,
     tables,
-    view::{Standing, StateView, stored::Stored},
+    view::{StateMetadata, StateView, stored::Stored},
 };
 
 /// Counted for each write in addition to its size, because scattered writes copy whole pages.
@@ -47,17 +47,17 @@ impl Readable {
         let header = header.ok_or_else(|| failed("the snapshot is incomplete"))?;
         let file = receiving.open_file().map_err(failed)?;
         let txn = file.db.begin_read().map_err(failed)?;
-        let standing = Standing {
+        let metadata = StateMetadata {
             applied: header.applied,
             revision: header.revision,
             totals: header.totals,
-            ..Standing::default()
+            ..StateMetadata::default()
         };
         let membership = header.membership.clone();
         let membership = membership.map(|(position, bytes)| (position, bytes.into()));
         let stored = Stored::open(&txn, None).map_err(failed)?;
         Ok(Arc::new(StateView::uninstalled(
-            stored, standing, membership,
+            stored, metadata, membership,
         )))
     }
 }

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use flower_api::capacity::StorageFormat;
 use flower_engine::{PatchBuilder, Space, View};
 use flower_store::{
-    Bounds, Disk, FileName, ImageError, ImageReader, Payload, Received, Receiving, SimDisk, State,
-    Verified,
+    Bounds, Disk, FileName, Payload, Received, Receiving, SimDisk, SnapshotError, SnapshotReader,
+    State, Verified,
 };
 
-use crate::common::{self, Chance, at, committed, entry, open_dir, open_state, put, record};
+use crate::common::{self, SeededRng, at, committed, entry, open_dir, open_state, put, record};
 
 fn disk(seed: u64) -> (SimDisk, Arc<dyn Disk>) {
     let sim = SimDisk::new(seed);
@@ -27,10 +27,12 @@ fn state_of(upto: u64) -> State {
 }
 
 fn frames(state: &State) -> Vec<Bytes> {
-    ImageReader::new(state.view()).map(Result::unwrap).collect()
+    SnapshotReader::new(state.view())
+        .map(Result::unwrap)
+        .collect()
 }
 
-fn receive(disk: &Arc<dyn Disk>, frames: &[Bytes]) -> Result<Verified, ImageError> {
+fn receive(disk: &Arc<dyn Disk>, frames: &[Bytes]) -> Result<Verified, SnapshotError> {
     let mut receiving = Receiving::start(disk.clone(), 1 << 20)?;
     for frame in frames {
         match receiving.accept(frame)? {
@@ -38,7 +40,7 @@ fn receive(disk: &Arc<dyn Disk>, frames: &[Bytes]) -> Result<Verified, ImageErro
             Received::Whole(verified) => return Ok(*verified),
         }
     }
-    Err(ImageError::Refused("the stream ended".into()))
+    Err(SnapshotError::Refused("the stream ended".into()))
 }
 
 #[test]
@@ -104,8 +106,8 @@ fn a_log_that_conflicts_with_a_snapshot_is_discarded_despite_a_crash() {
         for flushed in [false, true] {
             let open = open_dir(&disk);
             let Bounds { purged, last } = open.log.reader().bounds();
-            let image = leader.applied();
-            assert_eq!((purged, last), (image, image), "{length} {flushed}");
+            let snapshot = leader.applied();
+            assert_eq!((purged, last), (snapshot, snapshot), "{length} {flushed}");
             open.log.flush().unwrap();
             assert_eq!(open.log.stats().log_bytes, 0, "{length} {flushed}");
         }
@@ -160,7 +162,7 @@ fn frames_are_bounded_and_large_values_are_split() {
         );
     }
     leader.apply(at(1, 0), &entry(1, vec![patch])).unwrap();
-    let reader = ImageReader::new(leader.view());
+    let reader = SnapshotReader::new(leader.view());
     let (estimate, frames) = (reader.total_bytes(), frames(&leader));
     assert!(frames.len() > 18, "{}", frames.len());
     let bytes: u64 = frames.iter().map(|f| f.len() as u64).sum();
@@ -192,7 +194,7 @@ fn a_truncated_reordered_or_damaged_snapshot_is_refused_and_the_state_kept() {
         .unwrap();
     let mut refuse = |what: &str, frames: &[Bytes]| {
         match receive(&disk, frames) {
-            Err(ImageError::Refused(_)) => {}
+            Err(SnapshotError::Refused(_)) => {}
             Err(other) => panic!("{what}: {other}"),
             Ok(_) => panic!("{what} was accepted"),
         }
@@ -219,13 +221,13 @@ fn a_truncated_reordered_or_damaged_snapshot_is_refused_and_the_state_kept() {
         let twice: Vec<Bytes> = [&good[..=at], &good[at..]].concat();
         refuse(&format!("frame {at} twice"), &twice);
     }
-    let mut chance = Chance(77);
+    let mut rng = SeededRng(77);
     for _ in 0..60 {
         let mut damaged = good.clone();
-        let frame = chance.below(good.len() as u64) as usize;
+        let frame = rng.below(good.len() as u64) as usize;
         let mut bytes = damaged[frame].to_vec();
-        let at = chance.below(bytes.len() as u64) as usize;
-        bytes[at] ^= 1 << chance.below(8);
+        let at = rng.below(bytes.len() as u64) as usize;
+        bytes[at] ^= 1 << rng.below(8);
         damaged[frame] = bytes.into();
         refuse(&format!("byte {at} of frame {frame} flipped"), &damaged);
         let mut cut = good.clone();
@@ -318,7 +320,7 @@ fn a_full_disk_while_receiving_leaves_the_state_usable() {
     let free = disk.space().unwrap();
     sim.set_capacity(free.capacity - free.free + (6 << 20));
     let failed = receive(&disk, &frames(&leader)).err().unwrap();
-    assert!(matches!(failed, ImageError::Fatal(_)), "{failed}");
+    assert!(matches!(failed, SnapshotError::Fatal(_)), "{failed}");
     assert!(failed.to_string().contains("volume is full"), "{failed}");
     assert_eq!(disk.len(FileName::Incoming).unwrap(), None);
     open.state
@@ -383,7 +385,7 @@ fn blocks_and_buffered_writes_give_the_same_state_in_either_format() {
         let value = format!(
             "{:08}{{\"status\":\"open\",\"hash\":{}}}",
             1,
-            Chance(n + 1).next()
+            SeededRng(n + 1).next()
         );
         bulk.put(Space::Cells, format!("key {n:05}"), value.repeat(3));
     }
@@ -407,7 +409,7 @@ fn blocks_and_buffered_writes_give_the_same_state_in_either_format() {
         theirs.committed_totals(),
         "writes are buffered"
     );
-    let blocks = Vec::from_iter(ImageReader::with_blocks(theirs.clone()).map(Result::unwrap));
+    let blocks = Vec::from_iter(SnapshotReader::with_blocks(theirs.clone()).map(Result::unwrap));
     let size = |frames: &[Bytes]| frames.iter().map(Bytes::len).sum::<usize>();
     assert!(size(&blocks) + (1 << 20) < size(&frames(&leader.state)));
 

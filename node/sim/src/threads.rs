@@ -1,5 +1,5 @@
-//! Simulated dedicated threads ("lanes"). A job waits for a random latency in virtual time and then
-//! runs inline, so timeouts can fire during a flush or an install. Jobs of one lane keep their
+//! Simulated dedicated threads. A job waits for a random latency in virtual time and then
+//! runs inline, so timeouts can fire during a flush or an install. Jobs of one thread keep their
 //! order.
 
 use std::{
@@ -12,38 +12,38 @@ use std::{
     time::Duration,
 };
 
-use flower_server::env::{Job, LaneGone, LaneId, LaneLocal, Lanes, SeedTree};
+use flower_server::env::{Job, SeedTree, ThreadGone, ThreadId, ThreadLocal, Threads};
 use rand::{Rng, rngs::StdRng};
 use tokio::sync::mpsc;
 
 use crate::{audit::Audit, env::Controls};
 
 thread_local! {
-    /// State that lanes keep between jobs on this thread. It need not be `Send`.
-    static LOCALS: RefCell<BTreeMap<(u64, LaneId), LaneLocal>> = const { RefCell::new(BTreeMap::new()) };
+    /// State that the simulated threads keep between jobs. It need not be `Send`.
+    static LOCALS: RefCell<BTreeMap<(u64, ThreadId), ThreadLocal>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// Distinguishes the simulated processes on one thread.
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
-/// The lanes of one simulated process.
-pub struct SimLanes {
+/// The threads of one simulated process.
+pub struct SimThreads {
     process: u64,
     rng: Arc<Mutex<StdRng>>,
-    lanes: Mutex<BTreeMap<LaneId, mpsc::UnboundedSender<Job>>>,
+    threads: Mutex<BTreeMap<ThreadId, mpsc::UnboundedSender<Job>>>,
     name: Arc<str>,
     audit: Audit,
     controls: Controls,
 }
 
-/// A job's latency: usually at most 4 ms, depending on the lane. 2% of jobs take up to 400 ms, as
+/// A job's latency: usually at most 4 ms, depending on the thread. 2% of jobs take up to 400 ms, as
 /// on a shared disk.
-fn latency_ms(lane: LaneId, rng: &mut StdRng) -> u64 {
-    let usual = match lane {
-        LaneId::Log | LaneId::Files => 0..=3,
-        LaneId::State => 0..=1,
-        LaneId::Image | LaneId::Archive | LaneId::Backup => 0..=4,
-        LaneId::Worker(_) => 0..=2,
+fn latency_ms(thread: ThreadId, rng: &mut StdRng) -> u64 {
+    let usual = match thread {
+        ThreadId::Log | ThreadId::Files => 0..=3,
+        ThreadId::State => 0..=1,
+        ThreadId::Image | ThreadId::Archive | ThreadId::Backup => 0..=4,
+        ThreadId::Worker(_) => 0..=2,
     };
     match rng.random_range(0..1_000) {
         0..2 => rng.random_range(100..=400),
@@ -52,20 +52,20 @@ fn latency_ms(lane: LaneId, rng: &mut StdRng) -> u64 {
     }
 }
 
-impl SimLanes {
-    /// Lanes whose latencies derive from `seeds`. Needs a current-thread tokio runtime.
+impl SimThreads {
+    /// Threads whose latencies derive from `seeds`. Needs a current-thread tokio runtime.
     pub fn new(seeds: &SeedTree, name: Arc<str>, audit: &Audit, controls: &Controls) -> Self {
         Self {
             process: NEXT.fetch_add(1, Ordering::Relaxed),
             rng: Arc::new(Mutex::new(seeds.child("lanes").rng())),
-            lanes: Mutex::default(),
+            threads: Mutex::default(),
             name,
             audit: audit.clone(),
             controls: controls.clone(),
         }
     }
 
-    fn start(&self, lane: LaneId) -> mpsc::UnboundedSender<Job> {
+    fn start(&self, thread: ThreadId) -> mpsc::UnboundedSender<Job> {
         let (send, mut jobs) = mpsc::unbounded_channel::<Job>();
         let (process, rng) = (self.process, self.rng.clone());
         let (name, audit, controls) =
@@ -74,34 +74,34 @@ impl SimLanes {
             while let Some(job) = jobs.recv().await {
                 let mut ms = {
                     let mut rng = rng.lock().unwrap_or_else(PoisonError::into_inner);
-                    let slow = controls.slow_ms(lane);
-                    latency_ms(lane, &mut rng) + rng.random_range(0..=slow)
+                    let slow = controls.slow_ms(thread);
+                    latency_ms(thread, &mut rng) + rng.random_range(0..=slow)
                 };
                 ms += controls.stalled().as_millis() as u64;
                 if ms > 0 {
                     tokio::time::sleep(Duration::from_millis(ms)).await;
                 }
                 let mut local = LOCALS
-                    .with_borrow_mut(|all| all.remove(&(process, lane)))
+                    .with_borrow_mut(|all| all.remove(&(process, thread)))
                     .unwrap_or_default();
                 job(&mut local);
-                LOCALS.with_borrow_mut(|all| all.insert((process, lane), local));
-                audit.record("job", &name, lane.to_string().as_bytes());
+                LOCALS.with_borrow_mut(|all| all.insert((process, thread), local));
+                audit.record("job", &name, thread.to_string().as_bytes());
             }
         });
         send
     }
 }
 
-impl Lanes for SimLanes {
-    fn submit(&self, lane: LaneId, job: Job) -> Result<(), LaneGone> {
-        let mut lanes = self.lanes.lock().unwrap_or_else(PoisonError::into_inner);
-        let send = lanes.entry(lane).or_insert_with(|| self.start(lane));
-        send.send(job).map_err(|_| LaneGone(lane))
+impl Threads for SimThreads {
+    fn submit(&self, thread: ThreadId, job: Job) -> Result<(), ThreadGone> {
+        let mut threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner);
+        let send = threads.entry(thread).or_insert_with(|| self.start(thread));
+        send.send(job).map_err(|_| ThreadGone(thread))
     }
 
-    /// An inline job is never stuck, but the lane's state is dropped as in production.
-    fn replace(&self, stuck: LaneId) {
+    /// An inline job is never stuck, but the thread's state is dropped as in production.
+    fn replace(&self, stuck: ThreadId) {
         LOCALS.with_borrow_mut(|all| all.remove(&(self.process, stuck)));
     }
 
@@ -110,7 +110,7 @@ impl Lanes for SimLanes {
     }
 }
 
-impl Drop for SimLanes {
+impl Drop for SimThreads {
     fn drop(&mut self) {
         let kept: Vec<_> = LOCALS.with_borrow_mut(|all| {
             let mine: Vec<_> = all

@@ -6,16 +6,16 @@ use std::{ops::Bound, sync::Arc};
 use bytes::Bytes;
 use flower_engine::{Space, View, Write};
 
-use super::{ImageReader, Stage, fits_frame, put_entry, unreadable};
+use super::{SnapshotReader, Stage, fits_frame, put_entry, unreadable};
 use crate::{
     dense,
     error::Fatal,
-    image::{BLOCKS, CHANGES, DELETED, PRESENT},
     record::last_writes,
+    snapshot::{BLOCKS, CHANGES, DELETED, PRESENT},
     view::StateView,
 };
 
-impl ImageReader {
+impl SnapshotReader {
     /// Like [`Self::new`], for a receiver that accepts blocks. It sends records all the same if the
     /// file is not dense, or if its blocks and one frame per buffered write cannot describe the view.
     pub fn with_blocks(view: Arc<StateView>) -> Self {

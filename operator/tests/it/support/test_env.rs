@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use flower_operator::{
     backoff::Backoff,
     context::{Ctx, Settings},
-    controller::pass::{self, End},
+    controller::reconciliation::{self, End},
     crd::{FlowerCluster, FlowerClusterStatus},
     events::Events,
     metrics::Metrics,
@@ -29,7 +29,7 @@ pub const CRASHES: &str = "registry.example/flower:crashes";
 pub const HANGS: &str = "registry.example/flower:hangs";
 
 /// The fake cluster and the operator under test.
-pub struct World {
+pub struct TestEnv {
     pub api: ApiServer,
     /// The Flower nodes.
     pub nodes: Fake,
@@ -43,14 +43,14 @@ pub struct World {
     pub unschedulable: Vec<u32>,
     /// Resizes of pods and volumes stay pending.
     pub resizes_stall: bool,
-    /// The group whose pods and nodes this world runs.
+    /// The group whose pods and nodes this environment runs.
     number: u32,
     /// Groups 1 and up, on the same API server.
-    pub others: Vec<World>,
+    pub others: Vec<TestEnv>,
 }
 
-impl World {
-    /// A world with one FlowerCluster.
+impl TestEnv {
+    /// An environment with one FlowerCluster.
     pub fn new(spec: Value) -> Self {
         let api = ApiServer::default();
         let mut object = serde_json::to_value(flower_cluster(NAME, spec)).expect("JSON");
@@ -107,17 +107,17 @@ impl World {
             .iter()
             .any(|one| one.type_ == type_ && one.status == "True")
     }
-    /// A world whose cluster is ready.
+    /// An environment whose cluster is ready.
     pub async fn formed(spec: Value) -> Self {
-        let mut world = Self::new(spec);
-        world.settle().await;
-        world
+        let mut env = Self::new(spec);
+        env.settle().await;
+        env
     }
 
     /// Alternates reconciliations and steps of the fake cluster.
     pub async fn run(&mut self, passes: usize) {
         for _ in 0..passes {
-            self.pass().await;
+            self.reconcile().await;
             self.turn();
         }
     }
@@ -166,9 +166,9 @@ impl World {
     }
 
     /// Reconciles once.
-    pub async fn pass(&self) -> End {
+    pub async fn reconcile(&self) -> End {
         let object = self.object();
-        pass::run(&self.ctx, &object.metadata)
+        reconciliation::run(&self.ctx, &object.metadata)
             .await
             .unwrap_or_else(|error| panic!("a pass failed: {error}"))
     }
@@ -176,7 +176,7 @@ impl World {
     /// Alternates reconciliations and steps until the cluster has settled.
     pub async fn settle(&mut self) -> usize {
         for count in 0..200 {
-            let end = self.pass().await;
+            let end = self.reconcile().await;
             self.turn();
             if end == End::Settled {
                 return count;
@@ -492,8 +492,8 @@ impl World {
     pub fn restore_volume(&mut self, ordinal: u32) {
         let name = format!("data-orders-g0-{ordinal}");
         let key = format!("v1/namespaces/shop/persistentvolumeclaims/{name}");
-        let uid = |world: &Self| {
-            let claim = world.api.get(&key).expect("the claim");
+        let uid = |env: &Self| {
+            let claim = env.api.get(&key).expect("the claim");
             claim["metadata"]["uid"]
                 .as_str()
                 .unwrap_or_default()
