@@ -93,7 +93,7 @@ impl Backups {
         let Some(settings) = settings else {
             return Arc::default();
         };
-        consensus.retain_log_from(0);
+        consensus.retention().retain_log_from(0);
         let archive = Arc::new(Archive {
             env: env.clone(),
             consensus: consensus.clone(),
@@ -293,10 +293,10 @@ impl Archive {
             tokio::select! {
                 biased;
                 () = self.env.tick(self.settings.interval) => {}
-                () = self.consensus.archive_wanted(), if !failing => {}
+                () = self.consensus.retention().archive_wanted(), if !failing => {}
             }
-            if failing || self.consensus.wants_purge() {
-                let attempt = self.consensus.begin_archive_attempt();
+            if failing || self.consensus.retention().wants_purge() {
+                let attempt = self.consensus.retention().begin_archive_attempt();
                 let head = self.read_head().await;
                 match &head {
                     Ok(head) => self.release_log(head),
@@ -310,6 +310,7 @@ impl Archive {
 
     fn release_log(&self, head: &Head) {
         self.consensus
+            .retention()
             .retain_log_from(head.end().map_or(0, |end| end.index.saturating_add(1)));
     }
 }

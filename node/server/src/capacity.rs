@@ -98,7 +98,7 @@ impl Monitor {
                 .is_some_and(|plan| state.file_bytes < plan.headroom_bytes / 2);
             let sample = Sample {
                 at: self.group.now(),
-                used_bytes: self.group.consensus.used_beside_log(),
+                used_bytes: self.group.consensus.volume().used_beside_log(),
                 stored_bytes: state.totals.stored_bytes(),
                 encoded_bytes: view.encoded_bytes(),
                 receipt_bytes: state.receipt_bytes,
@@ -166,7 +166,7 @@ impl Monitor {
             cache_sheds: sizing.pressure.sheds(),
             encoded_bytes: (storage_format == Some(StorageFormat::Dense))
                 .then(|| view.encoded_bytes()),
-            volume: Some(self.group.consensus.volume()),
+            volume: Some(self.group.consensus.volume().latest()),
         }
     }
 

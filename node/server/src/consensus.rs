@@ -5,8 +5,10 @@
 mod clock;
 mod contact;
 mod damage;
+mod facade;
 mod failover;
 mod leadership;
+mod local;
 mod members;
 pub mod node;
 mod propose;
@@ -23,12 +25,9 @@ mod types;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, atomic::AtomicBool},
-};
+use std::sync::Arc;
 
-use flower_api::{MemberId, Revision, features::FeatureLevel, report::Disk};
+use flower_api::{MemberId, Revision, features::FeatureLevel};
 use flower_store::{LogPosition, StateStats, StateView};
 use rand::RngCore;
 use tokio::sync::watch;
@@ -51,11 +50,21 @@ pub use transport::handshake::{FixedSecrets, PeerSecrets};
 pub(crate) use transport::relay::{Relay, RelayHandler, Relayed};
 
 use crate::env::{Env, Fatal, Listener, Mono};
+use clock::ClockMonitor;
+use damage::DamageMonitor;
+use local::{LocalRaft, default_client_address};
+use members::membership::Members;
+use propose::Proposer;
 use read_index::ReadIndexBatcher;
-use snapshot::transfer::Outgoing;
+use recovery::recover::QuorumRecovery;
+use report::Reporter;
+use snapshot::{Snapshots, transfer::Outgoing};
+use storage::hang::HangDetector;
 use storage::log::{FlushedLog, LogStore};
 use storage::space::Space;
 use storage::state::StateStore;
+use storage::unarchived::LogRetention;
+use storage::volume::LocalVolume;
 use transport::links::Links;
 use transport::server::Server;
 use types::Types;
@@ -66,37 +75,26 @@ pub use self::{LocalMember as Me, ReadIndexError as FenceError};
 pub(crate) type Raft = openraft::Raft<Types, StateStore>;
 
 /// This node's handle on its Raft group. Cheap to clone.
+///
+/// It starts and stops the node's Raft instance and serves reads of its state. Every other job
+/// belongs to a component with its own state.
 #[derive(Clone)]
 pub struct Consensus(Arc<Inner>);
 
 struct Inner {
-    env: Env,
-    me: Arc<LocalMember>,
-    settings: ConsensusSettings,
-    raft: Raft,
-    links: Arc<Links>,
-    outgoing: Arc<Outgoing>,
-    log: FlushedLog,
-    state: StateStore,
-    space: Space,
-    unarchived: storage::unarchived::Unarchived,
-    /// Held while writing `state.redb.incoming`.
-    incoming: Arc<tokio::sync::Mutex<()>>,
+    local: Arc<LocalRaft>,
+    proposer: Proposer,
     read_indexes: ReadIndexBatcher,
-    clock: Arc<clock::AgreedClock>,
+    members: Arc<Members>,
+    recovery: QuorumRecovery,
+    snapshots: Snapshots,
+    retention: LogRetention,
+    volume: LocalVolume,
+    clocks: Arc<ClockMonitor>,
+    damage: Arc<DamageMonitor>,
+    hang_detector: Arc<HangDetector>,
+    reporter: Arc<Reporter>,
     leadership: watch::Receiver<Option<Leadership>>,
-    recovered: watch::Receiver<bool>,
-    counters: Arc<leadership::Counters>,
-    /// When consensus started on this node.
-    opened: Mono,
-    full_repairs: u64,
-    /// Serializes appends, so that entries keep the caller's order.
-    proposing: tokio::sync::Mutex<()>,
-    /// Serializes membership changes.
-    changing: tokio::sync::Mutex<()>,
-    /// See [`Consensus::hangs`].
-    hangs: AtomicBool,
-    integrity: Arc<damage::Monitor>,
     listening: std::net::SocketAddr,
 }
 
@@ -164,68 +162,133 @@ impl Consensus {
             .await
             .map_err(|e| Fatal::new(format!("consensus cannot start: {e}")))?;
         links.contacts().begin(&raft);
-        let clock = clock::AgreedClock::new(env);
-        let integrity = Arc::<damage::Monitor>::default();
         let server = Server {
-            integrity: integrity.clone(),
+            integrity: Arc::default(),
             state: state.clone(),
-            clock: clock.clone(),
+            clock: clock::AgreedClock::new(env),
             env: env.clone(),
             raft: raft.clone(),
             links: links.clone(),
-            space: space.clone(),
+            space,
             failover: failover::Failover::new(&raft, &links, settings.timing.election_max),
             receiving: Arc::default(),
             logged_refusals: Arc::default(),
         };
-        let incoming = server.receiving.clone();
-        server.start(listener, settings.timing);
-        let watched = leadership::watch(env, &raft, &state, &me);
-        let unarchived =
-            storage::upkeep::start(env, &raft, &state, &log, &outgoing, &space, &settings);
-        let opened = Self(Arc::new(Inner {
+        server.clone().start(listener, settings.timing);
+        let local = Arc::new(LocalRaft {
             env: env.clone(),
-            read_indexes: ReadIndexBatcher::new(env, &raft, &links),
-            clock,
             me,
-            settings,
             raft,
             links,
             outgoing,
             log,
             state,
-            space,
-            unarchived,
-            incoming,
-            leadership: watched.leadership,
-            recovered: watched.recovered,
-            counters: watched.counters,
             opened: env.clock.mono(),
-            full_repairs,
-            proposing: tokio::sync::Mutex::new(()),
-            changing: tokio::sync::Mutex::new(()),
-            hangs: AtomicBool::new(false),
-            integrity,
-            listening,
-        }));
-        opened.spawn_monitors();
+        });
+        let opened = Self::assemble(local, &server, &settings, full_repairs, listening);
+        opened.spawn_monitors(&server);
         Ok(opened)
     }
 
-    fn spawn_monitors(&self) {
-        let tasks = &self.0.env.tasks;
-        tasks.spawn("clocks", clock::compare(self.clone()));
-        let scrubs = self.0.integrity.scrubs.clone();
-        tasks.spawn(
-            "scrubs",
-            scrubs.run(self.0.env.clone(), self.0.state.clone()),
+    /// Creates the components. Some share state with the peer port's `server`.
+    fn assemble(
+        local: Arc<LocalRaft>,
+        server: &Server,
+        settings: &ConsensusSettings,
+        full_repairs: u64,
+        listening: std::net::SocketAddr,
+    ) -> Self {
+        let (env, raft, state, space) = (&local.env, &local.raft, &local.state, &server.space);
+        let watched = leadership::watch(env, raft, state, &local.me);
+        let unarchived = storage::upkeep::start(
+            env,
+            raft,
+            state,
+            &local.log,
+            &local.outgoing,
+            space,
+            settings,
         );
-        tasks.spawn("damage", damage::watch(self.clone()));
-        tasks.spawn("volume", storage::hang::watch(self.clone()));
+        let members = Members::new(&local);
+        let reporter = Arc::new(Reporter {
+            local: local.clone(),
+            election_max: settings.timing.election_max,
+            full_repairs,
+            counters: watched.counters,
+            recovered: watched.recovered,
+        });
+        Self(Arc::new(Inner {
+            proposer: Proposer::new(&local),
+            read_indexes: ReadIndexBatcher::new(env, raft, &local.links),
+            recovery: QuorumRecovery {
+                local: local.clone(),
+                members: members.clone(),
+                reporter: reporter.clone(),
+            },
+            snapshots: Snapshots {
+                local: local.clone(),
+                members: members.clone(),
+                space: space.clone(),
+                unarchived: unarchived.clone(),
+                incoming: server.receiving.clone(),
+            },
+            retention: LogRetention {
+                local: local.clone(),
+                unarchived,
+                usual_bytes: settings.snapshot_after_log_bytes,
+            },
+            volume: LocalVolume {
+                local: local.clone(),
+                space: space.clone(),
+                usual_log_bytes: settings.snapshot_after_log_bytes,
+            },
+            clocks: ClockMonitor::new(&local, &members, server.clock.clone()),
+            damage: DamageMonitor::new(&local, &members, server.integrity.clone()),
+            hang_detector: HangDetector::new(&local, &members),
+            local,
+            members,
+            reporter,
+            leadership: watched.leadership,
+            listening,
+        }))
+    }
+
+    fn spawn_monitors(&self, server: &Server) {
+        let local = &self.0.local;
+        let tasks = &local.env.tasks;
+        tasks.spawn("clocks", self.0.clocks.clone().run());
+        let scrubs = server.integrity.scrubs.clone();
+        tasks.spawn("scrubs", scrubs.run(local.env.clone(), local.state.clone()));
+        tasks.spawn("damage", self.0.damage.clone().run());
+        tasks.spawn("volume", self.0.hang_detector.clone().run());
         tasks.spawn(
             "peer addresses",
-            transport::addresses::refresh(self.clone()),
+            transport::addresses::refresh(local.clone()),
         );
+    }
+
+    pub(crate) fn snapshots(&self) -> &Snapshots {
+        &self.0.snapshots
+    }
+
+    pub(crate) fn retention(&self) -> &LogRetention {
+        &self.0.retention
+    }
+
+    pub(crate) fn volume(&self) -> &LocalVolume {
+        &self.0.volume
+    }
+
+    pub(crate) fn clocks(&self) -> &ClockMonitor {
+        &self.0.clocks
+    }
+
+    pub(crate) fn damage(&self) -> &DamageMonitor {
+        &self.0.damage
+    }
+
+    pub(crate) fn reporter(&self) -> &Reporter {
+        &self.0.reporter
     }
 
     /// This node's leadership, available once all entries before its first one are applied. `None`
@@ -237,15 +300,7 @@ impl Consensus {
     /// The term in which this node was elected, while openraft considers it the leader. Available
     /// earlier than [`Consensus::leadership`].
     pub fn elected(&self) -> Option<u64> {
-        use openraft::async_runtime::watch::WatchReceiver;
-        let metrics = self.0.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        // Use the term of the vote. The metrics may already show a later term, from another node's
-        // candidacy.
-        let vote = &metrics.vote;
-        let own = vote.committed && vote.leader_id.node_id == metrics.id;
-        let leads = metrics.state == openraft::ServerState::Leader;
-        (leads && own).then_some(vote.leader_id.term)
+        self.0.local.elected()
     }
 
     /// Returns a read index: a view that has applied it reflects every write acknowledged before
@@ -283,39 +338,39 @@ impl Consensus {
     }
 
     async fn wait_state(&self, reached: impl Fn(&AppliedAt) -> bool, deadline: Mono) -> bool {
-        let mut applied = self.0.state.applied();
+        let mut applied = self.0.local.state.applied();
         let wait = applied.wait_for(|at| reached(at));
-        matches!(self.0.env.until(deadline, wait).await, Some(Ok(_)))
+        matches!(self.0.local.env.until(deadline, wait).await, Some(Ok(_)))
     }
 
     /// Subscribes to the applied position.
     pub fn applied(&self) -> watch::Receiver<AppliedAt> {
-        self.0.state.applied()
+        self.0.local.state.applied()
     }
 
     /// The index of the latest entry that may change the deployment, sent before it is applied.
     pub(crate) fn deployments(&self) -> watch::Receiver<u64> {
-        self.0.state.deployments()
+        self.0.local.state.deployments()
     }
 
     /// The latest read view. Keep it for one call only, or see [`Consensus::hold`].
     pub fn view(&self) -> Arc<StateView> {
-        self.0.state.view()
+        self.0.local.state.view()
     }
 
     /// The keys written by recent entries.
     pub fn recent(&self) -> &storage::recent::Recent {
-        self.0.state.recent()
+        self.0.local.state.recent()
     }
 
     /// Age of the oldest view still in use, in milliseconds.
     pub fn oldest_view_ms(&self) -> u64 {
-        self.0.state.oldest_view_ms()
+        self.0.local.state.oldest_view_ms()
     }
 
     /// The newest view, whose totals can be read without I/O.
     pub(crate) async fn counted_view(&self) -> Arc<StateView> {
-        self.0.state.counted_view().await
+        self.0.local.state.counted_view().await
     }
 
     /// Sizes and counters of the state. Computing the sums may read the disk.
@@ -325,114 +380,41 @@ impl Consensus {
 
     /// Like [`Self::state_stats`], but the sums exclude the write buffer and need no reads.
     pub(crate) fn committed_stats(&self) -> StateStats {
-        self.0.state.stats()
+        self.0.local.state.stats()
     }
 
     /// Resizes the value cache.
     pub async fn resize_value_cache(&self, bytes: u64) {
-        self.0.state.resize_value_cache(bytes).await;
+        self.0.local.state.resize_value_cache(bytes).await;
     }
 
     /// Sizes of the log.
     pub fn log_stats(&self) -> flower_store::log::LogStats {
-        self.0.log.reader().stats()
-    }
-
-    /// Free space of the volume, as of the last second.
-    pub fn disk(&self) -> Disk {
-        self.0.space.disk()
-    }
-
-    /// The volume's used bytes without the log, whose file grows and shrinks with each compaction.
-    pub(crate) fn used_beside_log(&self) -> u64 {
-        self.0.space.used_beside_log()
-    }
-
-    /// The disk space limit for a long-lived view taken now.
-    pub fn hold(&self) -> Hold {
-        self.0.space.hold()
-    }
-
-    /// On a leader, the members whose lack of disk space blocks mutations: the leader itself, or a
-    /// majority of the voters. Empty while there is enough space.
-    pub fn without_room(&self) -> BTreeSet<MemberId> {
-        let me = self.0.me.member;
-        let mut low = self.0.links.low_on_space();
-        if self.0.space.is_low() {
-            low.insert(me);
-        }
-        // This runs for every mutation, so look up the voters only if a member is low on space.
-        if low.is_empty() {
-            return low;
-        }
-        let metrics = self.metrics();
-        let voters = metrics.membership_config.voter_ids().map(MemberId);
-        storage::space::without_room(me, &voters.collect(), &low)
-    }
-
-    /// On a leader, the reason to abort a backfill for lack of disk space, if any. Measures the
-    /// volume again, because a backfill can write a lot within a second.
-    pub async fn no_room_to_build(&self) -> Option<String> {
-        let disk = storage::space::look(&self.0.env).await;
-        let disk = disk.unwrap_or_else(|| self.disk());
-        let mut full = self.without_room();
-        if storage::space::is_short(&disk) {
-            full.insert(self.0.me.member);
-        }
-        let members: Vec<String> = full.iter().map(ToString::to_string).collect();
-        (!full.is_empty()).then(|| {
-            format!(
-                "the volumes of members {} have too little free space for the backfill (the \
-                 leader has {} MiB; a backfill stops below {} MiB to leave room for \
-                 mutations). Enlarge the volumes, then deploy again",
-                members.join(", "),
-                disk.free_bytes >> 20,
-                storage::space::least_to_build(&disk) >> 20
-            )
-        })
+        self.0.local.log.reader().stats()
     }
 
     /// Whether the log as of startup has been replayed. Until then only `local` reads are served,
     /// and only if no leader is known.
     pub fn recovered(&self) -> watch::Receiver<bool> {
-        self.0.recovered.clone()
+        self.0.reporter.recovered.clone()
     }
 
     /// When consensus started on this node.
     pub fn opened(&self) -> Mono {
-        self.0.opened
+        self.0.local.opened
     }
 
     /// The current leader, as far as this node knows.
     pub fn leader(&self) -> Option<LeaderInfo> {
-        use openraft::async_runtime::watch::WatchReceiver;
-        let metrics = self.0.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let id = metrics.current_leader?;
-        let member = MemberId(id);
-        let address = metrics.membership_config.get_node(&id)?.address.clone();
-        drop(metrics);
-        let client_address = if member == self.0.me.member {
-            self.0.me.client_address.clone()
-        } else {
-            self.0
-                .links
-                .client_address(member)
-                .unwrap_or_else(|| default_client_address(&address))
-        };
-        Some(LeaderInfo {
-            member,
-            address,
-            client_address,
-        })
+        self.0.local.leader()
     }
 
     /// The client API address of a member of the configuration. Followers do not normally connect
     /// to each other, so this contacts the member if its address is not known yet.
     pub async fn client_address(&self, member: MemberId) -> Option<String> {
-        let metrics = self.metrics();
+        let metrics = self.0.local.metrics();
         let address = &metrics.membership_config.get_node(&member.0)?.address;
-        if let Some(advertised) = self.0.links.client_address(member) {
+        if let Some(advertised) = self.0.local.links.client_address(member) {
             return Some(advertised);
         }
         // The handshake carries the address, so the response does not matter.
@@ -440,38 +422,39 @@ impl Consensus {
             transport::wire::Purpose::ReadIndex,
             transport::wire::PeerRequest::ReadIndex,
         );
-        let response = self
-            .0
-            .links
-            .call(member, address, purpose, &question, ADDRESS_TIMEOUT);
+        let response =
+            self.0
+                .local
+                .links
+                .call(member, address, purpose, &question, ADDRESS_TIMEOUT);
         let _ = response.await;
-        let advertised = self.0.links.client_address(member);
+        let advertised = self.0.local.links.client_address(member);
         Some(advertised.unwrap_or_else(|| default_client_address(address)))
     }
 
     /// The last contact with a leader that had a quorum or, on a leader, with the quorum itself.
     pub fn contact(&self) -> Option<Contact> {
-        self.0.links.contacts().last()
+        self.0.local.links.contacts().last()
     }
 
     /// Subscribes to those contacts.
     pub fn contacts(&self) -> watch::Receiver<Option<Contact>> {
-        self.0.links.contacts().changes()
+        self.0.local.links.contacts().changes()
     }
 
     /// A client for relaying requests to other members.
     pub(crate) fn relay(&self) -> Relay {
-        Relay::new(&self.0.links)
+        Relay::new(&self.0.local.links)
     }
 
     /// Serves relayed requests for as long as `handler` lives.
     pub(crate) fn serve_relays(&self, handler: &Arc<RelayHandler>) {
-        *self.0.links.relay_handler.lock() = Arc::downgrade(handler);
+        *self.0.local.links.relay_handler.lock() = Arc::downgrade(handler);
     }
 
     /// This node's identity.
     pub fn me(&self) -> &Arc<LocalMember> {
-        &self.0.me
+        &self.0.local.me
     }
 
     /// Where the peer port listens.
@@ -484,10 +467,7 @@ impl Consensus {
     /// # Errors
     /// When the disk fails; the node stops then.
     pub async fn checkpoint(&self) -> Result<Option<LogPosition>, Fatal> {
-        match self.0.state.checkpoint().await {
-            Ok(made) => Ok(made.position()),
-            Err(error) => Err(self.fail(error.to_string())),
-        }
+        self.0.local.checkpoint().await
     }
 
     /// Stops Raft, then makes all applied entries durable. Transfer leadership first.
@@ -495,14 +475,14 @@ impl Consensus {
     /// # Errors
     /// When the disk fails.
     pub async fn shutdown(&self) -> Result<(), Fatal> {
-        self.0.env.tasks.stop();
-        if let Err(error) = self.0.raft.shutdown().await {
+        self.0.local.env.tasks.stop();
+        if let Err(error) = self.0.local.raft.shutdown().await {
             warn!(%error, "consensus did not shut down cleanly");
         }
-        match self.0.env.tasks.failure() {
+        match self.0.local.env.tasks.failure() {
             Some(fatal) => Err(fatal),
             None => {
-                self.0.log.close_journal().await?;
+                self.0.local.log.close_journal().await?;
                 self.checkpoint().await.map(drop)
             }
         }
@@ -510,19 +490,7 @@ impl Consensus {
 
     /// Resolves on a fatal error.
     pub async fn fatal(&self) -> Fatal {
-        self.0.env.tasks.fatal().await
-    }
-
-    fn fail(&self, why: String) -> Fatal {
-        let fatal = Fatal::new(why);
-        self.0.env.tasks.fail(fatal.clone());
-        self.0.env.tasks.failure().unwrap_or(fatal)
-    }
-
-    /// A copy of openraft's metrics, because their guard must not be held.
-    fn metrics(&self) -> openraft::RaftMetrics<Types> {
-        use openraft::async_runtime::watch::WatchReceiver;
-        self.0.raft.metrics().borrow_watched().clone()
+        self.0.local.env.tasks.fatal().await
     }
 }
 
@@ -543,11 +511,3 @@ async fn listen(
 
 /// Timeout for asking a member for its client API address.
 const ADDRESS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
-
-/// The fallback client API address of a member: its peer host with the default port.
-fn default_client_address(peer_address: &str) -> String {
-    let host = peer_address
-        .rsplit_once(':')
-        .map_or(peer_address, |(host, _)| host);
-    format!("{host}:{}", flower_api::ports::CLIENT)
-}

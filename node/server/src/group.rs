@@ -89,7 +89,7 @@ impl Group {
         let tracer = Tracer::start(env, &options.app, name);
         workers.observer().start(name, metrics, tracer);
         let agreed_time = Env {
-            clock: consensus.agreed_clock(),
+            clock: consensus.clocks().agreed_clock(),
             ..env.clone()
         };
         let writer = Writer::start(
@@ -182,7 +182,7 @@ impl Group {
     /// Rejects calls on a node that is not in a group, where they would only time out.
     pub fn takes_part(&self) -> Result<(), Box<Problem>> {
         let why = match self.consensus.lifecycle() {
-            _ if self.consensus.is_withdrawn() => "this node's state file is damaged",
+            _ if self.consensus.damage().is_withdrawn() => "this node's state file is damaged",
             Lifecycle::Joining | Lifecycle::Member => return Ok(()),
             Lifecycle::Uninitialized => "this node has not joined a cluster yet",
             Lifecycle::Removed => "this node was removed from its group",
@@ -196,7 +196,7 @@ impl Group {
 
     /// The error for mutations while disk space is low, if it is.
     pub fn storage_full(&self) -> Option<Problem> {
-        let full = self.consensus.without_room();
+        let full = self.consensus.volume().members_out_of_space();
         if full.is_empty() {
             return None;
         }
@@ -268,7 +268,7 @@ impl Group {
 
     /// The response with the current configuration.
     pub fn done(&self) -> Done {
-        let configuration = self.consensus.summary().configuration;
+        let configuration = self.consensus.reporter().summary().configuration;
         Done {
             configuration: configuration.map(|c| c.version),
         }

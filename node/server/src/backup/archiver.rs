@@ -51,7 +51,7 @@ impl Leader {
             tokio::select! {
                 biased;
                 () = next => {}
-                () = self.archive.consensus.archive_wanted(), if result.is_ok() => {}
+                () = self.archive.consensus.retention().archive_wanted(), if result.is_ok() => {}
             }
         }
     }
@@ -60,7 +60,7 @@ impl Leader {
     /// heartbeats.
     pub(super) async fn archive_log(&self, force: bool) -> Result<()> {
         let cursor = &mut *self.cursor.lock().await;
-        let attempt = self.archive.consensus.begin_archive_attempt();
+        let attempt = self.archive.consensus.retention().begin_archive_attempt();
         let result = self.run_round(cursor, force, &attempt).await;
         attempt.finish(result.is_ok());
         self.copier.wake.notify_one();
@@ -154,7 +154,7 @@ impl Leader {
     ) -> Result<()> {
         let archive = &self.archive;
         while let Some(after) = cursor.uploaded.filter(|uploaded| *uploaded < index) {
-            let log = archive.consensus.log();
+            let log = archive.consensus.retention().log();
             let read = move || segment(&log, after + 1, index);
             let Some((range, chunk)) = archive.env.run_on(ThreadId::Archive, read).await?? else {
                 warn!(

@@ -191,7 +191,7 @@ impl Leader {
         if consensus.view().get(Space::Meta, meta::REJOINED)?.is_some() {
             return Ok(true);
         }
-        let configuration = consensus.summary().configuration;
+        let configuration = consensus.reporter().summary().configuration;
         let members = configuration.map(|all| all.members).unwrap_or_default();
         for recovery in timelines.iter().rev() {
             let timeline = catalog::timeline_folder(group, *recovery);
@@ -213,7 +213,7 @@ impl Leader {
 
     /// The record at `index`; without its payload if it was the last to be purged.
     async fn logged(&self, index: u64) -> Result<Option<LogRecord>> {
-        let log = self.archive.consensus.log();
+        let log = self.archive.consensus.retention().log();
         let read = move || {
             let found = log.get(index..index.saturating_add(1), 0)?.pop();
             let purged = log.bounds().purged.filter(|at| at.index == index);

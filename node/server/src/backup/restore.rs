@@ -123,7 +123,7 @@ impl Backups {
                 Detached::new(state, &source, &founder, now_ms)
             };
             let state = env.run_on(ThreadId::Backup, detach).await??;
-            consensus.install_restored(state, guard).await?;
+            consensus.snapshots().install_restored(state, guard).await?;
             job.update(|job| job.restored = Some(restored));
         }
         let latest = self
@@ -210,6 +210,6 @@ pub(super) async fn download(
 ) -> Result<(Guarded<OwnedMutexGuard<()>>, Restored)> {
     job.update(|job| job.total_bytes = plan.total_bytes());
     let progress = |bytes| job.update(|job| job.done_bytes += bytes);
-    plan.download(env, || consensus.reserve_incoming(), &progress)
+    plan.download(env, || consensus.snapshots().reserve_incoming(), &progress)
         .await
 }

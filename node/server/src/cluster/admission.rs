@@ -62,7 +62,7 @@ impl Coordinator {
 
     /// Admits the next batch into the group that this node leads.
     pub(super) async fn admit(&self, claim: &Claim) -> Result<()> {
-        self.group.consensus.wait_for_archiver().await;
+        self.group.consensus.retention().wait_for_archiver().await;
         self.check_space(self.group.id(), claim).await
     }
 
@@ -130,7 +130,7 @@ impl Coordinator {
 
     pub(super) async fn own_volume(&self) -> (MemberId, Volume) {
         let consensus = &self.group.consensus;
-        (consensus.me().member, consensus.measure_volume().await)
+        (consensus.me().member, consensus.volume().measure().await)
     }
 
     /// The volumes of those members of a group that respond.

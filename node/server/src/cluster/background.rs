@@ -91,7 +91,7 @@ impl Coordinator {
         let is_bulk = any(List::Unpurged)? || self.group.stored(Flag::Restoring.count(&*view))? > 0;
         drop(view);
         if is_bulk {
-            self.group.consensus.wait_for_archiver().await;
+            self.group.consensus.retention().wait_for_archiver().await;
         }
         let started = self.group.now();
         self.run_here(Arc::new(command), started + STEP_LIMIT)

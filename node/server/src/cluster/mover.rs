@@ -209,7 +209,7 @@ impl Move<'_> {
         let undo = group.stored(restore::Record::of(&*view, &self.partition))?;
         // Even an empty partition has metadata.
         let unencoded = CopySize::plain(undo.spare_bytes().max(1));
-        Ok(group.consensus.volume().size_of(bytes + receipts) + unencoded)
+        Ok(group.consensus.volume().latest().size_of(bytes + receipts) + unencoded)
     }
 
     async fn request_admission(&self, claim: Claim) -> Result<()> {

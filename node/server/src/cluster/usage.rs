@@ -45,7 +45,11 @@ impl Coordinator {
     /// The admin addresses of the other members of this group.
     pub(super) fn other_members(&self) -> Vec<String> {
         let consensus = &self.group.consensus;
-        let members = consensus.summary().configuration.map(|c| c.members);
+        let members = consensus
+            .reporter()
+            .summary()
+            .configuration
+            .map(|c| c.members);
         let above = self.group.settings.admin_above_peer;
         (members.iter().flatten())
             .filter(|(member, _)| **member != consensus.me().member)

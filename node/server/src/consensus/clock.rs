@@ -19,7 +19,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::{
-    Consensus,
+    local::LocalRaft,
+    members::membership::Members,
     transport::wire::{PeerRequest, PeerResponse},
 };
 use crate::env::{Clock, Env, Fatal, Fut, Mono};
@@ -101,27 +102,46 @@ impl Clock for AgreedClock {
     }
 }
 
-impl Consensus {
+/// Keeps the agreed clock up to date.
+pub(crate) struct ClockMonitor {
+    local: Arc<LocalRaft>,
+    members: Arc<Members>,
+    clock: Arc<AgreedClock>,
+}
+
+impl ClockMonitor {
+    pub(super) fn new(
+        local: &Arc<LocalRaft>,
+        members: &Arc<Members>,
+        clock: Arc<AgreedClock>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            local: local.clone(),
+            members: members.clone(),
+            clock,
+        })
+    }
+
     /// The clock for commit timestamps, timers and backups.
     pub(crate) fn agreed_clock(&self) -> Arc<dyn Clock> {
-        self.0.clock.clone()
+        self.clock.clone()
     }
 
     /// Brings the agreed clock and the skew up to date.
-    pub(crate) async fn refresh_clock(&self) {
-        self.compare_clocks().await;
+    pub(crate) async fn refresh(&self) {
+        self.compare().await;
     }
 
     /// The distance within which a majority's clocks, or all that responded, were from this node's
     /// at the last comparison.
-    pub(crate) fn clock_skew_ms(&self) -> Option<u64> {
-        *self.0.clock.skew_ms.lock()
+    pub(crate) fn skew_ms(&self) -> Option<u64> {
+        *self.clock.skew_ms.lock()
     }
 
     /// Compares the clocks now, and returns the verdict.
-    async fn compare_clocks(&self) -> Comparison {
-        let mut was_overruled = self.0.clock.overruled.lock().await;
-        let (clock, metrics) = (&self.0.clock, self.metrics());
+    async fn compare(&self) -> Comparison {
+        let mut was_overruled = self.clock.overruled.lock().await;
+        let (clock, metrics) = (&self.clock, self.local.metrics());
         let membership = &metrics.membership_config;
         let voters: Vec<u64> = membership.voter_ids().collect();
         let others = voters.iter().filter(|id| **id != metrics.id);
@@ -130,7 +150,7 @@ impl Consensus {
             async move {
                 let address = peer?.address;
                 match self
-                    .0
+                    .local
                     .links
                     .survey(member, &address, &PeerRequest::Clock)
                     .await
@@ -170,6 +190,38 @@ impl Consensus {
         *was_overruled = overruled;
         verdict
     }
+
+    /// Compares the clocks periodically, when this node's jumps, and when the group changes.
+    pub(crate) async fn run(self: Arc<Self>) -> Result<(), Fatal> {
+        let (env, clock) = (&self.local.env, &self.clock);
+        let mut changes = self.local.raft.server_metrics();
+        let rounds = async {
+            loop {
+                let verdict = self.compare().await;
+                let must_hand_over =
+                    matches!(verdict, Comparison::Outvoted(_)) && self.local.elected().is_some();
+                if must_hand_over && let Err(problem) = self.members.hand_over().await {
+                    warn!(%problem, "cannot hand over to a member with a better clock");
+                }
+                env.sleep(PAUSE).await;
+                let starting = env.clock.mono() - self.local.opened < STARTING;
+                if must_hand_over || (verdict == Comparison::Undecided && starting) {
+                    continue;
+                }
+                tokio::select! {
+                    biased;
+                    () = clock.jumped.notified() => {}
+                    Ok(()) = changes.changed() => {}
+                    () = env.tick(COMPARE_EVERY) => {}
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = env.tasks.stopping() => Ok(()),
+            () = rounds => Ok(()),
+        }
+    }
 }
 
 /// The outcome of a comparison. Clocks are given as offsets from the monotonic clock.
@@ -200,38 +252,6 @@ fn assess(own: i64, peers: &[i64], previous: i64, majority: usize) -> Comparison
         Comparison::Doubted(previous)
     } else {
         Comparison::Undecided
-    }
-}
-
-/// Compares the clocks periodically, when this node's jumps, and when the group changes.
-pub(super) async fn compare(consensus: Consensus) -> Result<(), Fatal> {
-    let (env, clock) = (&consensus.0.env, &consensus.0.clock);
-    let mut changes = consensus.0.raft.server_metrics();
-    let rounds = async {
-        loop {
-            let verdict = consensus.compare_clocks().await;
-            let must_hand_over =
-                matches!(verdict, Comparison::Outvoted(_)) && consensus.elected().is_some();
-            if must_hand_over && let Err(problem) = consensus.hand_over().await {
-                warn!(%problem, "cannot hand over to a member with a better clock");
-            }
-            env.sleep(PAUSE).await;
-            let starting = env.clock.mono() - consensus.opened() < STARTING;
-            if must_hand_over || (verdict == Comparison::Undecided && starting) {
-                continue;
-            }
-            tokio::select! {
-                biased;
-                () = clock.jumped.notified() => {}
-                Ok(()) = changes.changed() => {}
-                () = env.tick(COMPARE_EVERY) => {}
-            }
-        }
-    };
-    tokio::select! {
-        biased;
-        () = env.tasks.stopping() => Ok(()),
-        () = rounds => Ok(()),
     }
 }
 

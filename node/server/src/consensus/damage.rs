@@ -6,7 +6,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -20,8 +23,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 
 use super::{
-    Consensus,
-    members::plan::REACHABLE,
+    local::LocalRaft,
+    members::{membership::Members, plan::REACHABLE},
     storage::scrub::Scrubs,
     transport::wire::{Health, PeerRequest, PeerResponse},
 };
@@ -31,15 +34,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state file's integrity, as this member knows it.
 #[derive(Default)]
-pub(crate) struct Monitor {
-    pub(super) scrubs: std::sync::Arc<Scrubs>,
+pub(crate) struct IntegrityState {
+    pub(super) scrubs: Arc<Scrubs>,
     withdrawn: AtomicBool,
     /// The voters' last responses; `None` for one that is running but cannot tell.
     peers: Mutex<BTreeMap<MemberId, Option<Health>>>,
     sample: Mutex<Option<ChecksumSample>>,
 }
 
-impl Monitor {
+impl IntegrityState {
     /// The response to a member that found its damage at `since`.
     pub(super) fn health(&self, is_damaged: bool, since: Mono) -> Health {
         match is_damaged {
@@ -53,7 +56,7 @@ impl Monitor {
     }
 }
 
-/// A damaged member's place in the group.
+/// A damaged member's role in the group.
 enum MemberRole {
     /// It leads. These voters respond and need no snapshot, the most advanced one first.
     Leader(Vec<MemberId>),
@@ -71,11 +74,11 @@ fn successor(voters: &[MemberId], peers: &BTreeMap<MemberId, Option<Health>>) ->
 /// Whether another member can serve in place of a damaged one. Without a leader that is unknown, so
 /// the last decision stands.
 fn others_can_serve(
-    place: &MemberRole,
+    role: &MemberRole,
     peers: &BTreeMap<MemberId, Option<Health>>,
     last: Option<bool>,
 ) -> bool {
-    match place {
+    match role {
         MemberRole::Leader(voters) => successor(voters, peers).is_some(),
         MemberRole::Follower(leader) => {
             peers.get(leader) != Some(&Some(Health::Damaged { serving: true }))
@@ -84,43 +87,62 @@ fn others_can_serve(
     }
 }
 
-impl Consensus {
+/// Detects damage to the state file, and contains it.
+pub(crate) struct DamageMonitor {
+    local: Arc<LocalRaft>,
+    members: Arc<Members>,
+    integrity: Arc<IntegrityState>,
+}
+
+impl DamageMonitor {
+    pub(super) fn new(
+        local: &Arc<LocalRaft>,
+        members: &Arc<Members>,
+        integrity: Arc<IntegrityState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            local: local.clone(),
+            members: members.clone(),
+            integrity,
+        })
+    }
+
     /// Whether this member takes no calls, because its state file is damaged and another can.
     pub(crate) fn is_withdrawn(&self) -> bool {
-        self.0.integrity.withdrawn.load(Relaxed)
+        self.integrity.withdrawn.load(Relaxed)
     }
 
     /// Starts a scrub of the state file, or restarts the current one.
     pub(crate) fn request_scrub(&self) {
-        self.0.integrity.scrubs.require(self.0.env.clock.mono());
+        self.integrity.scrubs.require(self.local.env.clock.mono());
     }
 
     /// The state file's integrity, for the node's report.
     pub(crate) fn integrity(&self) -> Integrity {
-        let (view, monitor) = (self.view(), &self.0.integrity);
+        let (view, state) = (self.local.view(), &self.integrity);
         let scrubbed = Some(Health::Sound { scrubbed: true });
         let damage = view.damage().map(|why| Damage {
             why: why.to_owned(),
             serving: !self.is_withdrawn(),
-            verified_members: (monitor.peers.lock().iter())
+            verified_members: (state.peers.lock().iter())
                 .filter_map(|(member, health)| (*health == scrubbed).then_some(*member))
                 .collect(),
         });
         Integrity {
             checksums: view.has_checksums(),
             damage,
-            sample: monitor.sample.lock().clone(),
-            ..monitor.scrubs.report()
+            sample: state.sample.lock().clone(),
+            ..state.scrubs.report()
         }
     }
 
-    fn place(&self) -> MemberRole {
-        let (metrics, me) = (self.metrics(), self.me().member);
+    fn role(&self) -> MemberRole {
+        let (metrics, me) = (self.local.metrics(), self.local.me.member);
         let voters: Vec<_> = metrics.membership_config.voter_ids().collect();
         match metrics.current_leader.map(MemberId) {
             Some(leader) if leader != me => MemberRole::Follower(leader),
-            Some(_) if self.elected().is_some() => {
-                let mut followers = self.followers(&metrics);
+            Some(_) if self.local.elected().is_some() => {
+                let mut followers = self.local.followers(&metrics);
                 followers.retain(|one| {
                     voters.contains(&one.member.0)
                         && one.matched >= metrics.purged.map(|id| id.index).max(Some(0))
@@ -135,14 +157,20 @@ impl Consensus {
 
     /// Asks the other voters for their health, and so for a scrub.
     async fn survey_health(&self, found: Mono) -> BTreeMap<MemberId, Option<Health>> {
-        let metrics = self.metrics();
+        let metrics = self.local.metrics();
         let membership = &metrics.membership_config;
         let question = &PeerRequest::Health {
-            damaged_for: self.0.env.clock.mono() - found,
+            damaged_for: self.local.env.clock.mono() - found,
         };
         let ask = |id: u64| async move {
             let (member, address) = (MemberId(id), &membership.get_node(&id)?.address);
-            match self.0.links.survey(member, address, question).await.ok()? {
+            match self
+                .local
+                .links
+                .survey(member, address, question)
+                .await
+                .ok()?
+            {
                 PeerResponse::Health(health) => Some((member, Some(health))),
                 _ => Some((member, None)),
             }
@@ -157,17 +185,17 @@ impl Consensus {
 
     /// Decides whether to serve, and returns the member that should lead instead of this one.
     fn decide(&self, is_first: bool) -> Option<MemberId> {
-        let (place, monitor) = (self.place(), &self.0.integrity);
-        let peers = monitor.peers.lock();
+        let (role, state) = (self.role(), &self.integrity);
+        let peers = state.peers.lock();
         let last = (!is_first).then(|| self.is_withdrawn());
-        let withdraws = others_can_serve(&place, &peers, last);
-        monitor.withdrawn.store(withdraws, Relaxed);
+        let withdraws = others_can_serve(&role, &peers, last);
+        state.withdrawn.store(withdraws, Relaxed);
         match withdraws {
             _ if last == Some(withdraws) => {}
             true => warn!("taking no calls, because the state file is damaged"),
             false => warn!("serving from a damaged state file, because no other member can"),
         }
-        match place {
+        match role {
             MemberRole::Leader(voters) => successor(&voters, &peers),
             _ => None,
         }
@@ -175,16 +203,16 @@ impl Consensus {
 
     /// Runs until a snapshot has replaced the damaged file.
     async fn contain_damage(&self) -> Result<(), Fatal> {
-        let (env, monitor) = (&self.0.env, &self.0.integrity);
-        let (found, mut changes) = (env.clock.mono(), self.0.raft.server_metrics());
+        let (env, state) = (&self.local.env, &self.integrity);
+        let (found, mut changes) = (env.clock.mono(), self.local.raft.server_metrics());
         env.tasks.set_damaged(true);
         self.decide(true);
-        self.checkpoint().await?;
-        while self.view().damage().is_some() {
+        self.local.checkpoint().await?;
+        while self.local.view().damage().is_some() {
             let peers = self.survey_health(found).await;
-            *monitor.peers.lock() = peers;
+            *state.peers.lock() = peers;
             if let Some(member) = self.decide(false)
-                && let Err(problem) = self.hand_over_to(member).await
+                && let Err(problem) = self.members.hand_over_to(member).await
             {
                 warn!(%problem, "cannot hand over to a member with a sound state file");
             }
@@ -198,40 +226,40 @@ impl Consensus {
         }
         info!("a snapshot has replaced the damaged state file");
         env.tasks.set_damaged(false);
-        monitor.withdrawn.store(false, Relaxed);
-        monitor.peers.lock().clear();
+        state.withdrawn.store(false, Relaxed);
+        state.peers.lock().clear();
         self.request_scrub();
         Ok(())
     }
-}
 
-/// Watches for damage, and samples the state checksum, until the node stops.
-pub(super) async fn watch(consensus: Consensus) -> Result<(), Fatal> {
-    let (env, monitor) = (&consensus.0.env, &consensus.0.integrity);
-    let rounds = async {
-        loop {
-            let damage = consensus.view().damage().map(str::to_owned);
-            if let Some(why) = damage.filter(|_| !is_reverted(Fix::DamagedMemberWithdraws)) {
-                error!(
-                    why,
-                    "the state file is damaged; see the FlowerStorageDamaged runbook"
-                );
-                consensus.contain_damage().await?;
+    /// Watches for damage, and samples the state checksum, until the node stops.
+    pub(crate) async fn run(self: Arc<Self>) -> Result<(), Fatal> {
+        let (env, state) = (&self.local.env, &self.integrity);
+        let rounds = async {
+            loop {
+                let damage = self.local.view().damage().map(str::to_owned);
+                if let Some(why) = damage.filter(|_| !is_reverted(Fix::DamagedMemberWithdraws)) {
+                    error!(
+                        why,
+                        "the state file is damaged; see the FlowerStorageDamaged runbook"
+                    );
+                    self.contain_damage().await?;
+                }
+                if let Some(sample) = self.local.state.take_sample().await {
+                    *state.sample.lock() = Some(sample);
+                }
+                tokio::select! {
+                    biased;
+                    () = state.scrubs.failed.notified() => {}
+                    () = env.tick(CHECK_INTERVAL) => {}
+                }
             }
-            if let Some(sample) = consensus.0.state.take_sample().await {
-                *monitor.sample.lock() = Some(sample);
-            }
-            tokio::select! {
-                biased;
-                () = monitor.scrubs.failed.notified() => {}
-                () = env.tick(CHECK_INTERVAL) => {}
-            }
+        };
+        tokio::select! {
+            biased;
+            () = env.tasks.stopping() => Ok(()),
+            result = rounds => result,
         }
-    };
-    tokio::select! {
-        biased;
-        () = env.tasks.stopping() => Ok(()),
-        result = rounds => result,
     }
 }
 
@@ -244,7 +272,7 @@ mod tests {
         let (a, b) = (MemberId(1), MemberId(2));
         let damaged = |serving| Some(Health::Damaged { serving });
         let sound = Some(Health::Sound { scrubbed: false });
-        for (place, of_a, last, expected) in [
+        for (role, of_a, last, expected) in [
             (MemberRole::Leader(vec![]), sound, None, false),
             (MemberRole::Leader(vec![a]), sound, None, true),
             // An older release cannot tell.
@@ -264,7 +292,7 @@ mod tests {
             (MemberRole::Leaderless(false), None, None, false),
         ] {
             let peers = BTreeMap::from([(a, of_a)]);
-            assert_eq!(others_can_serve(&place, &peers, last), expected, "{of_a:?}");
+            assert_eq!(others_can_serve(&role, &peers, last), expected, "{of_a:?}");
         }
     }
 }

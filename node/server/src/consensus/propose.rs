@@ -10,10 +10,11 @@ use openraft::{
     impls::ProgressResponder,
     raft::ClientWriteResult,
 };
-use tokio::sync::oneshot;
+use tokio::sync::{Mutex, oneshot};
 
 use super::{
-    Consensus, LeaderInfo, Leadership,
+    LeaderInfo, Leadership,
+    local::LocalRaft,
     types::{LeaderId, Proposed, Stages, Types, position},
 };
 use crate::env::{Fatal, Mono};
@@ -64,7 +65,7 @@ type Complete = openraft::alias::OneshotReceiverOf<Types, ClientWriteResult<Type
 /// See [`Proposal::applied`].
 pub struct AppliedSignal {
     complete: Complete,
-    consensus: Consensus,
+    local: Arc<LocalRaft>,
 }
 
 impl AppliedSignal {
@@ -75,26 +76,40 @@ impl AppliedSignal {
     /// `Unknown` when this node's log was overwritten or the node stops.
     pub async fn wait(self) -> Result<LogPosition, ProposeError> {
         match self.complete.await {
-            Ok(result) => self.consensus.outcome(result),
-            Err(_) => Err(self.consensus.gone()),
+            Ok(result) => outcome(&self.local, result),
+            Err(_) => Err(gone(&self.local)),
         }
     }
 }
 
-impl Consensus {
+/// Appends this node's entries to the log.
+pub(super) struct Proposer {
+    local: Arc<LocalRaft>,
+    /// Serializes appends, so that entries keep the caller's order.
+    proposing: Mutex<()>,
+}
+
+impl Proposer {
+    pub(super) fn new(local: &Arc<LocalRaft>) -> Self {
+        Self {
+            local: local.clone(),
+            proposing: Mutex::default(),
+        }
+    }
+
     /// Appends an entry under `lead`, and returns once it has a position. Entries proposed after
     /// that follow it in the log. An entry rejected for lack of a recent quorum response is retried
     /// until `deadline`.
     ///
     /// # Errors
     /// `NotDone` if the entry is in no log. Everything that depends on it must then be discarded.
-    pub async fn propose(
+    pub(crate) async fn propose(
         &self,
         lead: &Leadership,
         entry: Entry,
         deadline: Mono,
     ) -> Result<Proposal, ProposeError> {
-        let _alone = self.0.proposing.lock().await;
+        let _alone = self.proposing.lock().await;
         let entry = Arc::new(entry);
         loop {
             let (stages, mut appended, flushed) = Stages::new();
@@ -103,7 +118,7 @@ impl Consensus {
                 entry: entry.clone(),
                 stages: Some(stages),
             };
-            self.0
+            self.local
                 .raft
                 .write(proposed)
                 .with_leader(LeaderId {
@@ -112,19 +127,19 @@ impl Consensus {
                 })
                 .responder(responder)
                 .await
-                .map_err(|_| self.gone())?;
+                .map_err(|_| gone(&self.local))?;
             let proposal = |position, complete| Proposal {
                 position,
                 flushed: FlushedSignal(flushed),
                 applied: AppliedSignal {
                     complete,
-                    consensus: self.clone(),
+                    local: self.local.clone(),
                 },
             };
             let refused = tokio::select! {
                 biased;
                 Ok(position) = &mut appended => return Ok(proposal(position, complete)),
-                result = &mut complete => result.map_err(|_| self.gone())?,
+                result = &mut complete => result.map_err(|_| gone(&self.local))?,
             };
             // If this thread was preempted between the two polls, both may have resolved since.
             if let Ok(position) = appended.try_recv() {
@@ -136,9 +151,11 @@ impl Consensus {
                 Err(ClientWriteError::ForwardToLeader(ForwardToLeader {
                     reason: ForwardReason::LeaseExpired,
                     ..
-                })) if self.0.env.clock.mono() < deadline => self.0.env.sleep(LEASE_WAIT).await,
+                })) if self.local.env.clock.mono() < deadline => {
+                    self.local.env.sleep(LEASE_WAIT).await
+                }
                 other => {
-                    return Err(match self.outcome(other) {
+                    return Err(match outcome(&self.local, other) {
                         Err(error) => error,
                         // An entry cannot be applied without being appended, so do not trust this
                         // result.
@@ -148,21 +165,24 @@ impl Consensus {
             }
         }
     }
+}
 
-    fn outcome(&self, result: ClientWriteResult<Types>) -> Result<LogPosition, ProposeError> {
-        match result {
-            Ok(done) => Ok(position(&done.log_id)),
-            Err(ClientWriteError::ForwardToLeader(_)) => Err(ProposeError::NotDone {
-                leader: self.leader(),
-            }),
-            Err(_) => Err(ProposeError::Unknown),
-        }
+fn outcome(
+    local: &LocalRaft,
+    result: ClientWriteResult<Types>,
+) -> Result<LogPosition, ProposeError> {
+    match result {
+        Ok(done) => Ok(position(&done.log_id)),
+        Err(ClientWriteError::ForwardToLeader(_)) => Err(ProposeError::NotDone {
+            leader: local.leader(),
+        }),
+        Err(_) => Err(ProposeError::Unknown),
     }
+}
 
-    fn gone(&self) -> ProposeError {
-        match self.0.env.tasks.failure() {
-            Some(fatal) => ProposeError::Fatal(fatal),
-            None => ProposeError::Unknown,
-        }
+fn gone(local: &LocalRaft) -> ProposeError {
+    match local.env.tasks.failure() {
+        Some(fatal) => ProposeError::Fatal(fatal),
+        None => ProposeError::Unknown,
     }
 }

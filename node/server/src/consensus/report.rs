@@ -1,6 +1,6 @@
 //! The consensus status for the node's report and metrics, read from openraft's metrics.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
     MemberId,
@@ -8,9 +8,11 @@ use flower_api::{
 };
 use flower_store::StateView;
 use openraft::{Instant, RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
+use tokio::sync::watch;
 
 use super::{
-    Consensus,
+    leadership::Counters,
+    local::LocalRaft,
     types::{LogId, StoredMembership, Types},
 };
 
@@ -49,16 +51,25 @@ pub struct ConsensusReport {
     pub leader_changes: u64,
 }
 
-impl Consensus {
+/// Describes this member's part in its group.
+pub(crate) struct Reporter {
+    pub(super) local: Arc<LocalRaft>,
+    pub(super) election_max: Duration,
+    pub(super) full_repairs: u64,
+    pub(super) counters: Arc<Counters>,
+    pub(super) recovered: watch::Receiver<bool>,
+}
+
+impl Reporter {
     /// Whether the node is a member of a group or is joining one.
-    pub fn takes_part(&self) -> bool {
+    pub(crate) fn takes_part(&self) -> bool {
         matches!(self.lifecycle(), Lifecycle::Joining | Lifecycle::Member)
     }
 
     /// The data directory's lifecycle state, as far as consensus knows.
-    pub fn lifecycle(&self) -> Lifecycle {
+    pub(crate) fn lifecycle(&self) -> Lifecycle {
         // This runs for every call, so the common case copies nothing.
-        let (metrics, me) = (self.0.raft.metrics(), &self.0.me);
+        let (metrics, me) = (self.local.raft.metrics(), &self.local.me);
         let listed = metrics
             .borrow_watched()
             .membership_config
@@ -68,16 +79,16 @@ impl Consensus {
             return Lifecycle::Member;
         }
         lifecycle(
-            self.0.me.cluster().is_some(),
-            self.0.me.member,
-            configuration(&self.metrics()).as_ref(),
-            self.0.me.was_admitted(),
+            self.local.me.cluster().is_some(),
+            self.local.me.member,
+            configuration(&self.local.metrics()).as_ref(),
+            self.local.me.was_admitted(),
         )
     }
 
     /// The current status. Computing the checksum may read the disk.
-    pub fn report(&self) -> ConsensusReport {
-        self.report_at(&self.view())
+    pub(crate) fn report(&self) -> ConsensusReport {
+        self.report_at(&self.local.view())
     }
 
     /// The status with the applied position and checksum of `view`.
@@ -90,25 +101,25 @@ impl Consensus {
 
     /// The current status with an empty checksum, which needs no I/O.
     pub(crate) fn summary(&self) -> ConsensusReport {
-        self.without_checksum(&self.view())
+        self.without_checksum(&self.local.view())
     }
 
     fn without_checksum(&self, view: &StateView) -> ConsensusReport {
-        let metrics = self.metrics();
+        let metrics = self.local.metrics();
         let index = |id: &Option<LogId>| id.as_ref().map_or(0, |id| id.index);
         let applied = view.applied().map_or(0, |p| p.index);
         let configuration = configuration(&metrics);
         ConsensusReport {
             lifecycle: lifecycle(
-                self.0.me.cluster().is_some(),
-                self.0.me.member,
+                self.local.me.cluster().is_some(),
+                self.local.me.member,
                 configuration.as_ref(),
-                self.0.me.was_admitted(),
+                self.local.me.was_admitted(),
             ),
             role: role(&metrics, configuration.as_ref()),
             term: metrics.current_term,
             leader: metrics.current_leader.map(MemberId),
-            quorum_lease: has_lease(&metrics, self.0.settings.timing.election_max),
+            quorum_lease: has_lease(&metrics, self.election_max),
             configuration,
             positions: Positions {
                 last_log: metrics.last_log_index.unwrap_or(0),
@@ -116,43 +127,23 @@ impl Consensus {
                     .max(index(&metrics.local_committed))
                     .max(applied),
                 applied,
-                checkpoint: self.0.state.checkpoint_position().map_or(0, |p| p.index),
+                checkpoint: self
+                    .local
+                    .state
+                    .checkpoint_position()
+                    .map_or(0, |p| p.index),
                 purged: index(&metrics.purged),
                 revision: view.revision(),
             },
-            followers: self.followers(&metrics),
+            followers: self.local.followers(&metrics),
             images_received: view.images_received(),
-            images_sent: self.0.outgoing.sent(),
-            replayed_entries: self.0.state.replayed(),
-            full_repairs: self.0.full_repairs,
+            images_sent: self.local.outgoing.sent(),
+            replayed_entries: self.local.state.replayed(),
+            full_repairs: self.full_repairs,
             state_checksum: String::new(),
-            recovered: *self.recovered().borrow(),
-            leader_changes: self.0.counters.leader_changes(),
+            recovered: *self.recovered.borrow(),
+            leader_changes: self.counters.leader_changes(),
         }
-    }
-
-    /// The other members, as the leader sees them; none when this node does not lead.
-    pub(super) fn followers(&self, metrics: &RaftMetrics<Types>) -> Vec<FollowerLag> {
-        let Some(replication) = &metrics.replication else {
-            return Vec::new();
-        };
-        let last = metrics.last_log_index.map_or(0, |last| last + 1);
-        let snapshot = self.0.outgoing.current();
-        replication
-            .iter()
-            .filter(|(id, _)| **id != metrics.id)
-            .map(|(id, matched)| {
-                let member = MemberId(*id);
-                let matched = matched.as_ref().map(|id| id.index);
-                FollowerLag {
-                    member,
-                    matched,
-                    lag_entries: last.saturating_sub(matched.map_or(0, |m| m + 1)),
-                    contact_ms: contact(metrics, *id).map(|age| age.as_millis() as u64),
-                    image: snapshot.filter(|(to, _)| *to == member).map(|(_, p)| p),
-                }
-            })
-            .collect()
     }
 }
 

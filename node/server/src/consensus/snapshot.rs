@@ -4,3 +4,21 @@ pub(super) mod catch_up;
 pub(super) mod receive;
 pub(crate) mod restore;
 pub(super) mod transfer;
+
+use std::sync::Arc;
+
+use super::{
+    local::LocalRaft,
+    members::membership::Members,
+    storage::{space::Space, unarchived::Unarchived},
+};
+
+/// Sends snapshots on request, and installs restored ones.
+pub(crate) struct Snapshots {
+    pub(super) local: Arc<LocalRaft>,
+    pub(super) members: Arc<Members>,
+    pub(super) space: Space,
+    pub(super) unarchived: Unarchived,
+    /// Held while writing `state.redb.incoming`.
+    pub(super) incoming: Arc<tokio::sync::Mutex<()>>,
+}

@@ -10,4 +10,4 @@ pub(crate) mod space;
 pub(super) mod state;
 pub(crate) mod unarchived;
 pub(super) mod upkeep;
-mod volume;
+pub(super) mod volume;

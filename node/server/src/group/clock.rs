@@ -35,9 +35,9 @@ pub(crate) async fn status(
     drop(view);
     if call.reset {
         // After the clocks were corrected, the last comparison still has the wrong time.
-        group.consensus.refresh_clock().await;
+        group.consensus.clocks().refresh().await;
     }
-    let skew_ms = group.consensus.clock_skew_ms();
+    let skew_ms = group.consensus.clocks().skew_ms();
     if call.reset {
         if let Some(skew_ms) = skew_ms.filter(|skew_ms| *skew_ms > MAX_SKEW_MS) {
             let why = format!(

@@ -59,7 +59,7 @@ impl Tenant<'_> {
         let now = self.group.now();
         let enough = now + (deadline - now) / 2;
         loop {
-            self.group.consensus.wait_for_archiver().await;
+            self.group.consensus.retention().wait_for_archiver().await;
             match self.group.lead_gated(work.clone(), deadline).await? {
                 // Only some of the roots are evaluated, so continue with the rest.
                 Reply::Imported(part)

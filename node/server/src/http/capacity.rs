@@ -66,7 +66,7 @@ pub(super) async fn scrub(State(front): State<Front>, request: Request) -> Respo
     handle(front, request, BODY, |front, bytes, _| async move {
         let call: Scrub = body::json(&bytes)?;
         let node = addressed(&front, call.member)?;
-        node.group.consensus.request_scrub();
+        node.group.consensus.damage().request_scrub();
         Ok(node.group.done())
     })
     .await

@@ -169,14 +169,14 @@ impl Front {
             Stage::Broken(_) => Readiness::NotReady("data is unreadable".into()),
             Stage::Running(running) => {
                 let node = &running.components;
-                let report = node.group.consensus.summary();
+                let report = node.group.consensus.reporter().summary();
                 let now = inner.env.clock.mono();
                 let confirmed = node.group.consensus.contact().map(|one| one.committed);
                 let progress = lag.progress(now, report.positions, confirmed);
                 *inner.lag_seconds.lock() = Some(progress.lag.as_secs_f64());
                 match node.group.consensus.hangs() {
                     true => Readiness::NotReady("the volume is not responding".into()),
-                    false if node.group.consensus.is_withdrawn() => {
+                    false if node.group.consensus.damage().is_withdrawn() => {
                         Readiness::NotReady("its state file is damaged".into())
                     }
                     false

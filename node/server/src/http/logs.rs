@@ -94,7 +94,11 @@ fn keep_positions(cursor: &str, earlier: &str) -> String {
 /// The admin addresses of the other members of this group, and of the nodes of other groups.
 fn other_nodes(node: &Components) -> Result<Vec<String>, Box<Problem>> {
     let (consensus, above) = (&node.group.consensus, node.group.settings.admin_above_peer);
-    let members = consensus.summary().configuration.map(|all| all.members);
+    let members = consensus
+        .reporter()
+        .summary()
+        .configuration
+        .map(|all| all.members);
     let members = (members.iter().flatten())
         .filter(|(member, _)| **member != consensus.me().member)
         .filter_map(|(_, peer)| admin_address(peer, above));

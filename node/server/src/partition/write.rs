@@ -111,7 +111,7 @@ impl Writer {
         permit: MemoryPermit,
         deadline: Mono,
     ) -> Result<Reply, Refusal> {
-        if self.0.gate.consensus.is_withdrawn() {
+        if self.0.gate.consensus.damage().is_withdrawn() {
             return Err(Refusal::NotLeading);
         }
         // Every mutation arrives here, so its rate is limited for the group as a whole.

@@ -51,7 +51,7 @@ impl Status {
         }
         let tasks = &self.group.env.tasks;
         or(tasks, view.try_totals().map(drop), ())?;
-        let consensus = self.group.consensus.report_at(view);
+        let consensus = self.group.consensus.reporter().report_at(view);
         let formed = view.get(Space::Meta, meta::FORMED);
         let formed = or(tasks, formed.map(|mark| mark.is_some()), true)?;
         let owner = or(tasks, prepare::owner(view), None)?;
@@ -79,7 +79,7 @@ impl Status {
             disk: self.group.consensus.disk(),
             capacity: Some(self.capacity.report()),
             resources: Some(self.capacity.resources()),
-            integrity: Some(self.group.consensus.integrity()),
+            integrity: Some(self.group.consensus.damage().integrity()),
             variables: None,
             backup: Some(self.backups.status(view)),
             tls: self.group.env.net.tls().map(|tls| tls.status()),

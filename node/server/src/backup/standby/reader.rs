@@ -183,7 +183,7 @@ impl Reader {
             (status.done_bytes, status.total_bytes) = (0, plan.total_bytes());
         }
         let count = |bytes| standby.status.lock().done_bytes += bytes;
-        let reserve = || self.consensus.reserve_incoming();
+        let reserve = || self.consensus.snapshots().reserve_incoming();
         let (state, _) = plan.download(env, reserve, &count).await?;
         let mut replica = Replica::new(source.clone(), timeline, state);
         let keep = move |slot: &mut Option<Replica>| {

@@ -8,7 +8,7 @@ use flower_api::{MemberId, admin::code, features::FeatureLevel, wire::Problem};
 use futures::future::try_join_all;
 
 use crate::consensus::{
-    Consensus,
+    members::membership::Members,
     transport::{
         handshake::{HandshakeError, PROBE, Refusal, level_of},
         links::Links,
@@ -16,20 +16,20 @@ use crate::consensus::{
     },
 };
 
-impl Consensus {
+impl Members {
     /// Durably raises all members, including learners, to `level`. Leader only.
     ///
     /// # Errors
     /// `upgrade-required` if a member is too old or unreachable; `not-leader`.
-    pub async fn raise_feature_level(&self, level: FeatureLevel) -> Result<(), Problem> {
-        let _no_membership_change = self.0.changing.lock().await;
-        let membership = self.leading()?.membership_config;
-        let links = &self.0.links;
+    pub(crate) async fn raise_feature_level(&self, level: FeatureLevel) -> Result<(), Problem> {
+        let _no_membership_change = self.lock().await;
+        let membership = self.local.leading()?.membership_config;
+        let links = &self.local.links;
         let others = || {
             let all = membership
                 .nodes()
                 .map(|(id, peer)| (MemberId(*id), &peer.address));
-            all.filter(|(member, _)| *member != self.me().member)
+            all.filter(|(member, _)| *member != self.local.me.member)
         };
         let check_all = || {
             let checks = others().map(|(member, at)| links.check_support(member, at, level));

@@ -2,7 +2,7 @@
 //! configuration that the caller saw, and the change is committed as one entry. Adding a learner
 //! does not wait for it to catch up, but promotion does.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use flower_api::{
     MemberId,
@@ -12,14 +12,16 @@ use flower_api::{
 };
 use flower_store::sabotage::{CoreBug, has_bug};
 use openraft::{
-    EntryPayload, Precondition, RaftMetrics, ServerState,
+    EntryPayload, Precondition,
     async_runtime::watch::WatchReceiver,
     errors::{ChangeMembershipError, ClientWriteError, InitializeError, RaftError},
 };
+use tokio::sync::{Mutex, MutexGuard};
 
 use crate::consensus::{
-    Consensus,
+    local::LocalRaft,
     report::{configuration, version},
+    snapshot::restore::rejoined,
     types::{Peer, Types, raw},
 };
 
@@ -33,14 +35,33 @@ const TRANSFER_LIMIT: Duration = Duration::from_secs(5);
 const COMMIT_LIMIT: Duration = Duration::from_secs(8);
 /// Interval for polling Raft's progress.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
-impl Consensus {
+
+/// Changes the group's members, its leader and its feature level.
+pub(crate) struct Members {
+    pub(super) local: Arc<LocalRaft>,
+    changing: Mutex<()>,
+}
+
+impl Members {
+    pub(crate) fn new(local: &Arc<LocalRaft>) -> Arc<Self> {
+        Arc::new(Self {
+            local: local.clone(),
+            changing: Mutex::default(),
+        })
+    }
+
+    /// Keeps out all other changes of the membership.
+    pub(crate) async fn lock(&self) -> MutexGuard<'_, ()> {
+        self.changing.lock().await
+    }
+
     /// Makes this member the first of a new group. Fails if the node already belongs to a cluster,
     /// and can be retried after an interruption.
     ///
     /// # Errors
     /// `already-initialized`, `wrong-member`; or when the identity cannot be written.
-    pub async fn bootstrap(&self, call: &Bootstrap) -> Result<Done, Problem> {
-        let me = self.me();
+    pub(crate) async fn bootstrap(&self, call: &Bootstrap) -> Result<Done, Problem> {
+        let me = &self.local.me;
         if call.member != me.member || call.group != me.group {
             return Err(Problem::new(
                 409,
@@ -52,7 +73,7 @@ impl Consensus {
                 ),
             ));
         }
-        let _alone = self.0.changing.lock().await;
+        let _alone = self.lock().await;
         if let Some(cluster) = me.cluster() {
             return Err(initialized(&format!(
                 "member {} belongs to cluster {cluster}",
@@ -63,34 +84,34 @@ impl Consensus {
             address: call.address.clone(),
         };
         let first = std::collections::BTreeMap::from([(me.member.0, peer)]);
-        match self.0.raft.initialize(first).await {
+        match self.local.raft.initialize(first).await {
             Ok(()) => {}
             // An earlier call was interrupted before the cluster was written.
             Err(RaftError::APIError(InitializeError::NotAllowed(_))) if self.is_alone() => {}
             Err(error) => return Err(initialized(&error.to_string())),
         }
-        match me.adopt(&call.cluster, self.rejoined()).await {
-            Ok(true) => Ok(self.done()),
+        match me.adopt(&call.cluster, rejoined(&self.local)).await {
+            Ok(true) => Ok(self.local.done()),
             Ok(false) => Err(initialized(
                 "the node joined another cluster in the meantime",
             )),
             Err(error) => {
                 let why = format!("cannot save the cluster id: {error}");
-                Err(internal(self.fail(why).to_string()))
+                Err(internal(self.local.fail(why).to_string()))
             }
         }
     }
 
     fn is_alone(&self) -> bool {
-        let members = self.metrics().membership_config;
-        members.voter_ids().eq([self.me().member.0])
+        let members = self.local.metrics().membership_config;
+        members.voter_ids().eq([self.local.me.member.0])
     }
 
     /// Adds a learner; returns when that is committed, not when the learner has caught up.
     ///
     /// # Errors
     /// `not-leader`, `stale-configuration`, `unsafe`, `no-quorum`.
-    pub async fn add_learner(&self, call: &AddLearner) -> Result<Done, Problem> {
+    pub(crate) async fn add_learner(&self, call: &AddLearner) -> Result<Done, Problem> {
         let step = MemberChange::Add(call.member, call.address.clone());
         self.change(call.fence.configuration, step).await
     }
@@ -98,9 +119,9 @@ impl Consensus {
     /// Makes a learner that has caught up a voter.
     ///
     /// # Errors
-    /// As [`Consensus::add_learner`], and `not-caught-up`.
-    pub async fn promote(&self, call: &OfMember) -> Result<Done, Problem> {
-        let metrics = self.leading()?;
+    /// As [`Self::add_learner`], and `not-caught-up`.
+    pub(crate) async fn promote(&self, call: &OfMember) -> Result<Done, Problem> {
+        let metrics = self.local.leading()?;
         let is_learner = metrics
             .membership_config
             .get_node(&raw(call.member))
@@ -119,8 +140,8 @@ impl Consensus {
     /// Removes a member, voter or learner. The leader is never removed: transfer first.
     ///
     /// # Errors
-    /// As [`Consensus::add_learner`].
-    pub async fn remove(&self, call: &OfMember) -> Result<Done, Problem> {
+    /// As [`Self::add_learner`].
+    pub(crate) async fn remove(&self, call: &OfMember) -> Result<Done, Problem> {
         self.change(call.fence.configuration, MemberChange::Remove(call.member))
             .await
     }
@@ -129,9 +150,9 @@ impl Consensus {
     ///
     /// # Errors
     /// `not-leader`, `stale-configuration`, `not-caught-up`, `unsafe`.
-    pub async fn transfer(&self, call: &OfMember) -> Result<Done, Problem> {
-        let _alone = self.0.changing.lock().await;
-        let metrics = self.leading()?;
+    pub(crate) async fn transfer(&self, call: &OfMember) -> Result<Done, Problem> {
+        let _alone = self.lock().await;
+        let metrics = self.local.leading()?;
         let current = version(metrics.membership_config.log_id());
         if call
             .fence
@@ -141,8 +162,8 @@ impl Consensus {
         {
             return Err(stale(current, call.fence.configuration));
         }
-        if call.member == self.me().member {
-            return Ok(self.done());
+        if call.member == self.local.me.member {
+            return Ok(self.local.done());
         }
         if !metrics
             .membership_config
@@ -160,13 +181,13 @@ impl Consensus {
     ///
     /// # Errors
     /// `not-caught-up` or `unsafe` if no voter took over.
-    pub async fn hand_over(&self) -> Result<Option<MemberId>, Problem> {
-        let _alone = self.0.changing.lock().await;
-        let Ok(metrics) = self.leading() else {
+    pub(crate) async fn hand_over(&self) -> Result<Option<MemberId>, Problem> {
+        let _alone = self.lock().await;
+        let Ok(metrics) = self.local.leading() else {
             return Ok(None);
         };
         let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
-        let mut followers = self.followers(&metrics);
+        let mut followers = self.local.followers(&metrics);
         followers.retain(|f| voters.contains(&f.member.0) && f.contact_ms.is_some());
         let best = followers.iter().max_by_key(|f| {
             let recent = f
@@ -183,14 +204,14 @@ impl Consensus {
 
     /// Transfers leadership to a voter, once it has caught up.
     pub(crate) async fn hand_over_to(&self, member: MemberId) -> Result<Done, Problem> {
-        let _alone = self.0.changing.lock().await;
+        let _alone = self.lock().await;
         self.caught_up(member).await?;
         self.hand_to(member).await
     }
 
     async fn hand_to(&self, member: MemberId) -> Result<Done, Problem> {
         if self
-            .0
+            .local
             .raft
             .trigger()
             .transfer_leader(raw(member))
@@ -199,18 +220,18 @@ impl Consensus {
         {
             return Err(internal("the node is stopping"));
         }
-        let mut progress = self.0.raft.metrics();
+        let mut progress = self.local.raft.metrics();
         let shown = async {
             loop {
                 let leader = progress.borrow_watched().current_leader;
-                let still_me = leader == Some(self.me().member.0);
+                let still_me = leader == Some(self.local.me.member.0);
                 if (leader.is_some() && !still_me) || progress.changed().await.is_err() {
                     return leader;
                 }
             }
         };
-        match self.0.env.within(TRANSFER_LIMIT, shown).await.flatten() {
-            Some(leader) if leader == raw(member) => Ok(self.done()),
+        match self.local.env.within(TRANSFER_LIMIT, shown).await.flatten() {
+            Some(leader) if leader == raw(member) => Ok(self.local.done()),
             Some(other) => Err(unsafe_now(format!(
                 "member {} became the leader instead of {member}",
                 MemberId(other)
@@ -224,12 +245,12 @@ impl Consensus {
 
     /// Waits until `member` has replicated everything committed before this call.
     async fn caught_up(&self, member: MemberId) -> Result<(), Problem> {
-        let begun = self.metrics();
+        let begun = self.local.metrics();
         let committed = begun.cluster_committed.map(|id| id.index);
-        let deadline = self.0.env.clock.mono() + CATCH_UP_LIMIT;
+        let deadline = self.local.env.clock.mono() + CATCH_UP_LIMIT;
         loop {
-            let metrics = self.leading()?;
-            let followers = self.followers(&metrics);
+            let metrics = self.local.leading()?;
+            let followers = self.local.followers(&metrics);
             let matched = followers
                 .iter()
                 .find(|f| f.member == member)
@@ -237,7 +258,7 @@ impl Consensus {
             if matched >= committed {
                 return Ok(());
             }
-            if self.0.env.clock.mono() >= deadline {
+            if self.local.env.clock.mono() >= deadline {
                 let has = matched.map_or_else(|| "nothing".into(), |m| format!("entry {m}"));
                 return Err(Problem::new(
                     409,
@@ -250,24 +271,8 @@ impl Consensus {
                 )
                 .retryable());
             }
-            self.0.env.sleep(CHECK_INTERVAL).await;
+            self.local.env.sleep(CHECK_INTERVAL).await;
         }
-    }
-
-    /// openraft's metrics, if this node leads.
-    pub(crate) fn leading(&self) -> Result<RaftMetrics<Types>, Problem> {
-        let metrics = self.metrics();
-        if metrics.state == ServerState::Leader {
-            return Ok(metrics);
-        }
-        let detail = match self.leader() {
-            Some(leader) => format!(
-                "the leader is member {} at {}",
-                leader.member, leader.address
-            ),
-            None => "no leader is known".to_owned(),
-        };
-        Err(Problem::new(409, code::NOT_LEADER, "Not the leader", detail).retryable())
     }
 
     async fn change(
@@ -275,19 +280,19 @@ impl Consensus {
         precondition: Option<ConfigVersion>,
         step: MemberChange,
     ) -> Result<Done, Problem> {
-        let _alone = self.0.changing.lock().await;
-        let metrics = self.leading()?;
+        let _alone = self.lock().await;
+        let metrics = self.local.leading()?;
         let stored = &metrics.membership_config;
-        let followers = self.followers(&metrics);
+        let followers = self.local.followers(&metrics);
         let seen = GroupView {
-            me: self.me().member,
+            me: self.local.me.member,
             membership: stored.membership(),
             version: version(stored.log_id()),
             committed: configuration(&metrics).is_some_and(|c| c.committed),
             followers: &followers,
         };
         let Some(next) = plan(&seen, precondition, &step)? else {
-            return Ok(self.done());
+            return Ok(self.local.done());
         };
         info!(
             ?step,
@@ -298,11 +303,11 @@ impl Consensus {
             last_membership_log_id: *stored.log_id(),
         };
         let written = self
-            .0
+            .local
             .raft
             .append_membership(next, EntryPayload::Blank, [only_if]);
-        match self.0.env.within(COMMIT_LIMIT, written).await {
-            Some(Ok(_)) => Ok(self.done()),
+        match self.local.env.within(COMMIT_LIMIT, written).await {
+            Some(Ok(_)) => Ok(self.local.done()),
             Some(Err(RaftError::APIError(error))) => Err(self.refused(error, precondition)),
             Some(Err(RaftError::Fatal(error))) => Err(internal(error.to_string()).unknown()),
             None => Err(Problem::new(
@@ -320,10 +325,10 @@ impl Consensus {
         error: ClientWriteError<Types>,
         precondition: Option<ConfigVersion>,
     ) -> Problem {
-        let current = version(self.metrics().membership_config.log_id());
+        let current = version(self.local.metrics().membership_config.log_id());
         match error {
             ClientWriteError::PreconditionFailed(_) => stale(current, precondition),
-            ClientWriteError::ForwardToLeader(_) => match self.leading() {
+            ClientWriteError::ForwardToLeader(_) => match self.local.leading() {
                 Err(problem) => problem,
                 Ok(_) => unsafe_now("the leader is waiting for a quorum; try again").retryable(),
             },
@@ -335,12 +340,6 @@ impl Consensus {
                 unsafe_now(error.to_string()).unknown()
             }
             error => unsafe_now(error.to_string()),
-        }
-    }
-
-    pub(crate) fn done(&self) -> Done {
-        Done {
-            configuration: configuration(&self.metrics()).map(|c| c.version),
         }
     }
 }

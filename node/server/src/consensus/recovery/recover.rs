@@ -5,6 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
@@ -20,7 +21,9 @@ use tokio::sync::oneshot;
 
 use crate::{
     consensus::{
-        Consensus,
+        local::LocalRaft,
+        members::membership::Members,
+        report::Reporter,
         transport::wire::{PeerRequest, PeerResponse},
         types::{Types, WireVote},
     },
@@ -33,18 +36,25 @@ const RECENT_CONTACT: Duration = Duration::from_secs(10);
 /// Time for the response to be sent before the node exits.
 const EXIT_DELAY: Duration = Duration::from_secs(1);
 
-impl Consensus {
+/// Surveys the members, and accepts a request to recover.
+pub(crate) struct QuorumRecovery {
+    pub local: Arc<LocalRaft>,
+    pub members: Arc<Members>,
+    pub reporter: Arc<Reporter>,
+}
+
+impl QuorumRecovery {
     /// Reports what a recovery of this node would keep and lose, and whether it is allowed.
-    pub async fn survey(&self, identity: Identity) -> Survey {
-        let metrics = self.metrics();
+    pub(crate) async fn survey(&self, identity: Identity) -> Survey {
+        let metrics = self.local.metrics();
         let others = metrics
             .membership_config
             .nodes()
             .filter(|(id, _)| **id != metrics.id)
             .map(|(id, peer)| self.ask(MemberId(*id), peer.address.clone()));
         let others = join_all(others).await;
-        let last = self.0.log.reader().bounds().last;
-        let report = self.report();
+        let last = self.local.log.reader().bounds().last;
+        let report = self.reporter.report();
         Survey {
             identity,
             last_log: last.map(config_version),
@@ -59,8 +69,8 @@ impl Consensus {
     ///
     /// # Errors
     /// `wrong-member`, or `unsafe` if a safety check fails.
-    pub async fn recover(&self, call: &Recover, identity: Identity) -> Result<(), Problem> {
-        let me = self.me();
+    pub(crate) async fn recover(&self, call: &Recover, identity: Identity) -> Result<(), Problem> {
+        let me = &self.local.me;
         if call.member != me.member {
             return Err(Problem::new(
                 409,
@@ -72,12 +82,12 @@ impl Consensus {
                 ),
             ));
         }
-        let _alone = self.0.changing.lock().await;
+        let _alone = self.members.lock().await;
         let survey = self.survey(identity).await;
         if let Some(why) = survey.refused {
             return Err(refused(why));
         }
-        let last = self.0.log.reader().bounds().last;
+        let last = self.local.log.reader().bounds().last;
         let last = last.ok_or_else(|| refused("its log is empty".to_owned()))?;
         if last.index != call.accept_loss_after {
             return Err(refused(format!(
@@ -90,8 +100,8 @@ impl Consensus {
     }
 
     async fn accept(&self, last: LogPosition) -> Result<(), Problem> {
-        let me = self.me();
-        let metrics = self.metrics();
+        let me = &self.local.me;
+        let metrics = self.local.metrics();
         let mut members: BTreeMap<MemberId, String> = metrics
             .membership_config
             .nodes()
@@ -102,13 +112,13 @@ impl Consensus {
             number: me.recovery().map_or(0, |last| last.number) + 1,
             by: me.member,
         };
-        let now = self.0.env.clock.wall_ms();
+        let now = self.local.env.clock.wall_ms();
         let accepted = Accepted::new(recovery, now, last, address, voters(&metrics), members);
         let (sender, receiver) = oneshot::channel();
-        let env = self.0.env.clone();
+        let env = self.local.env.clone();
         // Spawned, because a disconnecting caller would otherwise leave the accepted recovery
         // behind for an arbitrary later start.
-        self.0.env.tasks.spawn_brief("recovery", async move {
+        self.local.env.tasks.spawn_brief("recovery", async move {
             let saved = save(&env, accepted).await;
             let is_saved = saved.is_ok();
             let _ = sender.send(saved);
@@ -125,14 +135,19 @@ impl Consensus {
     }
 
     fn refusal(&self, last: Option<LogPosition>, others: &[Surveyed]) -> Option<String> {
-        let metrics = self.metrics();
+        let metrics = self.local.metrics();
         // A leader that has lost its quorum still reports itself as leader, so check for quorum
         // contact.
-        let contacted = self.contact().map(|contacted| contacted.at);
-        if let Some(why) = too_early(self.0.env.clock.mono(), self.0.opened, contacted) {
+        let contacted = self
+            .local
+            .links
+            .contacts()
+            .last()
+            .map(|contacted| contacted.at);
+        if let Some(why) = too_early(self.local.env.clock.mono(), self.local.opened, contacted) {
             return Some(why);
         }
-        let me = self.me().member;
+        let me = self.local.me.member;
         let members: BTreeSet<MemberId> = metrics
             .membership_config
             .nodes()
@@ -147,10 +162,10 @@ impl Consensus {
     }
 
     async fn ask(&self, member: MemberId, address: String) -> Surveyed {
-        let metrics = self.metrics();
-        let last = self.0.log.reader().bounds().last;
+        let metrics = self.local.metrics();
+        let last = self.local.log.reader().bounds().last;
         let question = question(metrics.vote.leader_id.term, metrics.id, last);
-        let response = self.0.links.survey(member, &address, &question).await;
+        let response = self.local.links.survey(member, &address, &question).await;
         surveyed(member, address, &voters(&metrics), response)
     }
 }

@@ -307,14 +307,14 @@ pub(crate) fn notify_abandoned(
                 () = task_env.tasks.stopping() => return Ok(()),
                 () = task_env.sleep(NOTIFY_INTERVAL) => {}
             }
-            let metrics = consensus.metrics();
+            let metrics = consensus.0.local.metrics();
             let taken: BTreeSet<&str> = metrics
                 .membership_config
                 .nodes()
                 .map(|(_, peer)| &*peer.address)
                 .collect();
             given_up.retain(|_, address| !taken.contains(&**address));
-            let links = &consensus.0.links;
+            let links = &consensus.0.local.links;
             let requests = given_up.iter().map(|(member, address)| async move {
                 (*member, notify(links, *member, address).await)
             });

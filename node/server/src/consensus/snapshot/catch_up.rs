@@ -9,35 +9,35 @@ use flower_api::{
 };
 
 use crate::consensus::{
-    Consensus,
     members::plan::{stale, unsafe_now},
     report::version,
+    snapshot::Snapshots,
     storage::upkeep::{RECENT, set_compaction_point},
 };
 
-impl Consensus {
+impl Snapshots {
     /// Makes a lagging member catch up from a snapshot instead of the log. Returns once the log
     /// purge is under way; the report shows the transfer.
     ///
     /// # Errors
     /// `not-leader`, `stale-configuration`, or `unsafe` when no snapshot can or need be sent.
-    pub async fn catch_up(&self, call: &OfMember) -> Result<Done, Problem> {
-        let inner = &self.0;
-        let current = version(self.leading()?.membership_config.log_id());
+    pub(crate) async fn catch_up(&self, call: &OfMember) -> Result<Done, Problem> {
+        let local = &self.local;
+        let current = version(local.leading()?.membership_config.log_id());
         if call.fence.configuration.is_some_and(|seen| seen != current) {
             return Err(stale(current, call.fence.configuration));
         }
-        if let Some(why) = inner.space.refuses_to_send() {
+        if let Some(why) = self.space.refuses_to_send() {
             return Err(unsafe_now(why));
         }
-        if inner.links.low_on_space().contains(&call.member) {
+        if local.links.low_on_space().contains(&call.member) {
             return Err(unsafe_now(
                 "the member has no room for a snapshot; enlarge its volume",
             ));
         }
-        set_compaction_point(&inner.env, &inner.raft, &inner.state).await;
-        match inner.outgoing.current() {
-            Some((to, _)) if to == call.member => return Ok(self.done()),
+        set_compaction_point(&local.env, &local.raft, &local.state).await;
+        match local.outgoing.current() {
+            Some((to, _)) if to == call.member => return Ok(local.done()),
             Some((to, _)) => {
                 return Err(unsafe_now(format!(
                     "member {to} is receiving a snapshot; try again afterwards"
@@ -45,35 +45,37 @@ impl Consensus {
             }
             None => {}
         }
-        let metrics = self.leading()?;
-        let durable = inner.state.checkpoint_position().map(|at| at.index);
+        let metrics = local.leading()?;
+        let durable = local.state.checkpoint_position().map(|at| at.index);
         let covered = metrics.snapshot.map(|id| id.index).min(durable);
-        let followers = self.followers(&metrics);
+        let followers = local.followers(&metrics);
         let upto = purge_point(call.member, &followers, covered).map_err(unsafe_now)?;
-        let archived = inner.unarchived.first().checked_sub(1).min(Some(upto));
+        let archived = self.unarchived.first().checked_sub(1).min(Some(upto));
         let upto = purge_point(call.member, &followers, archived).map_err(|_| {
             unsafe_now("the entries that the member lacks are not backed up yet; try again later")
         })?;
         info!(member = %call.member, upto, "purging the log to force a snapshot");
-        inner.outgoing.release_log(upto);
-        let purged = inner.raft.trigger().purge_log(upto).await;
+        local.outgoing.release_log(upto);
+        let purged = local.raft.trigger().purge_log(upto).await;
         purged.map_err(|error| unsafe_now(error.to_string()))?;
-        Ok(self.done())
+        Ok(local.done())
     }
 
     /// Limit on outgoing snapshot transfers, in bytes per second.
-    pub fn snapshot_bandwidth(&self) -> u64 {
-        self.0.outgoing.bandwidth()
+    pub(crate) fn bandwidth(&self) -> u64 {
+        self.local.outgoing.bandwidth()
     }
 
     /// Changes that limit, also for a transfer in progress.
-    pub fn set_snapshot_bandwidth(&self, bytes_per_second: u64) {
-        self.0.outgoing.set_bandwidth(bytes_per_second);
+    pub(crate) fn set_bandwidth(&self, bytes_per_second: u64) {
+        self.local.outgoing.set_bandwidth(bytes_per_second);
     }
 
     /// Estimated seconds left for the snapshot that is being sent.
-    pub fn snapshot_seconds_left(&self) -> Option<u64> {
-        self.0.outgoing.seconds_left(self.0.env.clock.mono())
+    pub(crate) fn seconds_left(&self) -> Option<u64> {
+        self.local
+            .outgoing
+            .seconds_left(self.local.env.clock.mono())
     }
 }
 

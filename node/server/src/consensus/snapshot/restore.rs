@@ -23,8 +23,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedMutexGuard;
 
 use crate::consensus::{
-    Consensus,
+    local::LocalRaft,
     recovery::revive::sole_member_entry,
+    snapshot::Snapshots,
     storage::state::SnapshotBody,
     types::{SnapshotMeta, WireVote, encode, log_id, stored_membership},
 };
@@ -172,36 +173,36 @@ fn rejoining(state: &mut Verified, record: &Rejoined) -> Result<PatchBuilder> {
     Ok(patch)
 }
 
-impl Consensus {
-    /// The recovery that an installed replacement of a lost group starts. It keeps the lost members
-    /// out if they return.
-    pub(in crate::consensus) fn rejoined(&self) -> Option<Recovery> {
-        Some(Recovery {
-            number: Rejoined::read(&*self.view())?.timeline,
-            by: self.me().member,
-        })
-    }
+/// The recovery that an installed replacement of a lost group starts. It keeps the lost members out
+/// if they return.
+pub(in crate::consensus) fn rejoined(local: &LocalRaft) -> Option<Recovery> {
+    Some(Recovery {
+        number: Rejoined::read(&*local.view())?.timeline,
+        by: local.me.member,
+    })
+}
 
+impl Snapshots {
     /// Reserves `state.redb.incoming`, which snapshots from peers also use.
     pub(crate) async fn reserve_incoming(&self) -> OwnedMutexGuard<()> {
-        self.0.incoming.clone().lock_owned().await
+        self.incoming.clone().lock_owned().await
     }
 
-    /// Installs the state in an empty node. [`Consensus::bootstrap`] then sets the cluster id.
+    /// Installs the state in an empty node. A bootstrap then sets the cluster id.
     pub(crate) async fn install_restored(
         &self,
         restored: Detached,
         incoming: OwnedMutexGuard<()>,
     ) -> Result<()> {
-        let _no_bootstrap = self.0.changing.lock().await;
+        let _no_bootstrap = self.members.lock().await;
         ensure!(
-            self.me().cluster().is_none() && self.log().bounds().last.is_none(),
+            self.local.me.cluster().is_none() && self.local.log.reader().bounds().last.is_none(),
             "the node is no longer empty; restore to a node with a new data directory"
         );
         let Detached {
             state, level, vote, ..
         } = restored;
-        self.me().raise_feature_level(level).await?;
+        self.local.me.raise_feature_level(level).await?;
         let snapshot = Snapshot {
             meta: SnapshotMeta {
                 last_log_id: state.applied().map(log_id),
@@ -209,10 +210,10 @@ impl Consensus {
             },
             snapshot: SnapshotBody::Incoming(state, incoming),
         };
-        let raft = &self.0.raft;
+        let raft = &self.local.raft;
         raft.install_full_snapshot(vote.into(), snapshot).await?;
         let wait = raft.wait(Some(MEMBERSHIP_TIMEOUT));
-        wait.voter_ids([self.me().member.0], "restore").await?;
+        wait.voter_ids([self.local.me.member.0], "restore").await?;
         Ok(())
     }
 }

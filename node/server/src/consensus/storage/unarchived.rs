@@ -8,7 +8,7 @@ use flower_store::LogReader;
 use tokio::sync::{Notify, watch};
 
 use crate::{
-    consensus::Consensus,
+    consensus::local::LocalRaft,
     env::{Env, Mono, ThreadId},
 };
 
@@ -135,14 +135,14 @@ fn is_smaller(log: &LogReader, first: u64, limit_bytes: u64) -> bool {
 
 /// A leader's upload of the log, or a follower's read of the archive's head.
 pub(crate) struct ArchiveAttempt<'a> {
-    consensus: &'a Consensus,
+    retention: &'a LogRetention,
     applied_bytes: u64,
 }
 
 impl ArchiveAttempt<'_> {
     /// Notes that the store has completed a request.
     pub fn advance(&self) {
-        let fails_at = self.consensus.0.env.clock.mono() + STALL;
+        let fails_at = self.retention.local.env.clock.mono() + STALL;
         self.update(|progress| progress.fails_at = fails_at);
     }
 
@@ -160,58 +160,66 @@ impl ArchiveAttempt<'_> {
     }
 
     fn update(&self, change: impl FnOnce(&mut Progress)) {
-        self.consensus.0.unarchived.progress.send_modify(change);
+        self.retention.unarchived.progress.send_modify(change);
     }
 }
 
-impl Consensus {
+/// The archiver's access to the log, and its hold on the entries that it still needs.
+pub(crate) struct LogRetention {
+    pub(in crate::consensus) local: Arc<LocalRaft>,
+    pub(in crate::consensus) unarchived: Unarchived,
+    /// The size at which the log is purged.
+    pub(in crate::consensus) usual_bytes: u64,
+}
+
+impl LogRetention {
     /// Asks that entries from `index` on be kept for the archive.
     pub(crate) fn retain_log_from(&self, index: u64) {
-        let progress = &self.0.unarchived.progress;
+        let progress = &self.unarchived.progress;
         progress.send_modify(|progress| progress.first = index);
     }
 
     pub(crate) fn begin_archive_attempt(&self) -> ArchiveAttempt<'_> {
         let attempt = ArchiveAttempt {
-            consensus: self,
-            applied_bytes: self.0.state.applied_bytes(),
+            retention: self,
+            applied_bytes: self.local.state.applied_bytes(),
         };
-        let stalls_at = self.0.env.clock.mono() + STALL;
+        let stalls_at = self.local.env.clock.mono() + STALL;
         attempt.update(|progress| progress.fails_at = progress.fails_at.min(stalls_at));
         attempt
     }
 
     /// Resolves when a purge or a batch waits for the archive.
     pub(crate) async fn archive_wanted(&self) {
-        self.0.unarchived.wanted.notified().await;
+        self.unarchived.wanted.notified().await;
     }
 
     /// On a leader, delays a batch of a move, an import or a restore while more than half of the
     /// log's usual size is unarchived and the store works. Never call it for a mutation.
     pub(crate) async fn wait_for_archiver(&self) {
-        let unarchived = &self.0.unarchived;
+        let unarchived = &self.unarchived;
         let progress = *unarchived.progress.borrow();
-        if progress.first == u64::MAX || self.elected().is_none() {
+        if progress.first == u64::MAX || self.local.elected().is_none() {
             return;
         }
-        let allowed = self.0.settings.snapshot_after_log_bytes / 2;
+        let allowed = self.usual_bytes / 2;
         // Later writes do not count, so they cannot starve the batch.
-        let applied = self.0.state.applied_bytes();
+        let applied = self.local.state.applied_bytes();
         let backlog = |progress: &Progress| applied.saturating_sub(progress.archived_bytes);
         if backlog(&progress) > allowed / 2 {
             unarchived.request_progress();
         }
         let is_small = |progress: &Progress| backlog(progress) <= allowed;
-        unarchived.wait(&self.0.env, BATCH_WAIT, is_small).await;
+        unarchived.wait(&self.local.env, BATCH_WAIT, is_small).await;
     }
 
     /// Whether the log is large enough to be purged.
     pub(crate) fn wants_purge(&self) -> bool {
-        self.log_stats().log_bytes >= self.0.settings.snapshot_after_log_bytes
+        self.local.log.reader().stats().log_bytes >= self.usual_bytes
     }
 
     pub(crate) fn log(&self) -> LogReader {
-        self.0.log.reader().clone()
+        self.local.log.reader().clone()
     }
 }
 

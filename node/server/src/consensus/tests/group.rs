@@ -135,7 +135,7 @@ impl Running {
     /// Stops without transferring leadership, like a killed process. Keeps the files.
     async fn stop(self) -> (Arc<tempfile::TempDir>, String) {
         self.env.tasks.stop();
-        let _ = self.consensus().0.raft.shutdown().await;
+        let _ = self.consensus().0.local.raft.shutdown().await;
         self.env.tasks.ended().await;
         (self.dir.clone(), self.address.clone())
     }
@@ -504,7 +504,7 @@ async fn a_snapshot_recipient_may_drop_acknowledged_entries() {
     let (lead, other) = (Running::fresh().await, Running::fresh().await);
     lead.bootstrap().await;
     lead.write(1).await;
-    let inner = &lead.consensus().0;
+    let inner = &lead.consensus().0.local;
     let vote = WireVote {
         term: lead.consensus().report().term,
         candidate: lead.member().0,

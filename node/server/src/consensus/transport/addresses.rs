@@ -1,21 +1,21 @@
 //! Keeps every member's name resolved. Followers do not connect to each other until an election,
 //! which must not depend on DNS being up.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use openraft::async_runtime::watch::WatchReceiver;
 
-use crate::{consensus::Consensus, env::Fatal};
+use crate::{consensus::local::LocalRaft, env::Fatal};
 
 /// Interval between lookups. A restarted pod keeps its name but changes its address.
 const REFRESH_EVERY: Duration = Duration::from_secs(5);
 
 /// Resolves the members' names periodically, and whenever the membership or the leader changes.
-pub(crate) async fn refresh(consensus: Consensus) -> Result<(), Fatal> {
-    let env = &consensus.0.env;
-    let mut changes = consensus.0.raft.server_metrics();
+pub(crate) async fn refresh(local: Arc<LocalRaft>) -> Result<(), Fatal> {
+    let env = &local.env;
+    let mut changes = local.raft.server_metrics();
     loop {
-        let metrics = consensus.metrics();
+        let metrics = local.metrics();
         for (id, peer) in metrics.membership_config.nodes() {
             if *id != metrics.id {
                 env.net.prefetch(&peer.address);

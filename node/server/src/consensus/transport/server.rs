@@ -72,7 +72,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Server {
     pub(crate) env: Env,
     pub(crate) clock: Arc<AgreedClock>,
-    pub(crate) integrity: Arc<damage::Monitor>,
+    pub(crate) integrity: Arc<damage::IntegrityState>,
     pub(crate) state: StateStore,
     pub(crate) raft: Raft,
     pub(crate) links: Arc<Links>,

@@ -44,7 +44,7 @@ pub(super) async fn metrics(State(front): State<Front>) -> Response {
         Ok(report) => {
             let mut observed = node.status.observed_at(&view);
             let clocks = crate::metrics::Clocks {
-                skew_ms: node.group.consensus.clock_skew_ms(),
+                skew_ms: node.group.consensus.clocks().skew_ms(),
                 commit_lead_ms: group::clock::commit_lead_ms(&node.group, &*view),
             };
             drop(view);

@@ -197,7 +197,9 @@ impl Task {
             self.partition = progress.partition.clone();
             self.pace = Pace::of(progress.since);
         }
-        let work = self.pace.work(self.consensus.no_room_to_build().await);
+        let work = self
+            .pace
+            .work(self.consensus.volume().backfill_shortage().await);
         let begun = self.env.clock.mono();
         let deadline = begun + PAGE_LIMIT;
         match self

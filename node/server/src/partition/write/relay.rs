@@ -161,7 +161,7 @@ impl Leader {
             WITH_CALLER => postcard::from_bytes(rest).ok()?,
             _ => return None,
         };
-        if !self.consensus.without_room().is_empty() {
+        if !self.consensus.volume().members_out_of_space().is_empty() {
             return None;
         }
         let call = Mutation {

@@ -159,7 +159,7 @@ impl Scheduler {
     /// Whether the disks have room for a run. Expiry frees pages, so it may use a quarter of the
     /// leader's reserve. Only that limits what it sends to the others, so they alone must not be full.
     fn has_room(&self, is_expiry: bool) -> bool {
-        let full = self.consensus.without_room();
+        let full = self.consensus.volume().members_out_of_space();
         full.is_empty()
             || is_expiry && full.contains(&self.consensus.me().member) && {
                 let disk = self.consensus.disk();

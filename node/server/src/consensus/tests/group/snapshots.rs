@@ -24,7 +24,7 @@ pub(super) async fn occupy(node: &Running, thread: ThreadId) -> mpsc::Sender<()>
 
 /// Sends a snapshot of the leader's current state.
 async fn send(lead: &Running, other: &Running) -> Result<WireVote, CallError> {
-    let inner = &lead.consensus().0;
+    let inner = &lead.consensus().0.local;
     let vote = WireVote {
         term: lead.consensus().report().term,
         candidate: lead.member().0,

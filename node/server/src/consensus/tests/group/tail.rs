@@ -13,7 +13,7 @@ async fn replicated_entries_leave_memory_long_before_the_log_is_purged() {
         same_state(&nodes).await;
     }
     for node in &nodes {
-        let log = || node.consensus().0.log.reader().stats();
+        let log = || node.consensus().0.local.log.reader().stats();
         // The size can briefly lack the last entry, even after that is applied.
         until("the log has all entries, and the tail only some", || {
             let stats = log();

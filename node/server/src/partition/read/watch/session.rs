@@ -230,7 +230,7 @@ impl Session {
     /// Ends the watch if its partition has been moved or deleted, or another node must serve it.
     fn check_owner(&self) -> Result<(), End> {
         let inner = &self.watches.0;
-        if inner.consensus.is_withdrawn() {
+        if inner.consensus.damage().is_withdrawn() {
             return Err(End::Moved("this node's state file is damaged"));
         }
         let owned = inner
