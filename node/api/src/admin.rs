@@ -86,7 +86,7 @@ pub mod path {
 /// The preconditions of a mutating call. The node rejects a call whose preconditions are stale.
 /// That fences off an operator that has lost its Lease, or whose Kubernetes API was restored from
 /// an older copy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Preconditions {
     /// The configuration that the caller saw; absent for calls that do not depend on it

@@ -14,6 +14,8 @@ pub mod explain;
 pub mod export;
 pub mod features;
 pub mod files;
+#[doc(hidden)]
+pub mod formation;
 pub mod ids;
 pub mod integrity;
 pub mod jobs;

@@ -24,13 +24,7 @@ use esbuild::Esbuild;
 
 /// The preconditions of a manual request: no FlowerCluster and no expected configuration.
 pub(crate) fn no_preconditions() -> Preconditions {
-    Preconditions {
-        configuration: None,
-        deployment: None,
-        uid: String::new(),
-        generation: 0,
-        adopt: false,
-    }
+    Preconditions::default()
 }
 
 /// Reads a bundle from a file, or from standard input for `-`.

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use flower_api::{
     ClusterId, GroupId, MemberId, PartitionId,
-    admin::{
-        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Endpoint, OfMember, Preconditions,
-    },
+    admin::{AddLearner, AdminApi, AdminError, Deploy, Endpoint, OfMember, Preconditions},
+    formation::{Addresses, Formation},
     report::{Report, Role},
     wire::{Problem, header},
 };
@@ -44,10 +43,7 @@ pub fn peer(host: &str) -> String {
 pub fn preconditions(report: &Report) -> Preconditions {
     Preconditions {
         configuration: report.configuration.as_ref().map(|c| c.version),
-        deployment: None,
-        uid: String::new(),
-        generation: 0,
-        adopt: false,
+        ..Preconditions::default()
     }
 }
 
@@ -109,36 +105,22 @@ impl Cluster {
     /// Forms a group of `hosts`. In group 0, it also deploys the workload's application.
     ///
     /// # Panics
-    /// If a node rejects a call permanently.
+    /// If the deployment fails.
     pub async fn form(&self, hosts: &[String]) {
-        let first = self.report(&hosts[0], |_| true).await;
-        let member = first
-            .identity
-            .member
-            .expect("a fresh directory has a member");
-        let call = Bootstrap {
-            fence: preconditions(&first),
-            cluster: ClusterId("simulated".into()),
-            group: first.identity.group,
-            member,
-            address: peer(&hosts[0]),
-            size: hosts.len() as u32,
+        let addresses = |host: &String| Addresses {
+            admin: endpoint(host),
+            peer: peer(host),
         };
-        let done = self.admin.bootstrap(&endpoint(&hosts[0]), &call).await;
-        done.expect("a fresh node is bootstrapped");
-        for host in &hosts[1..] {
-            let own = self.report(host, |_| true).await;
-            let member = own.identity.member.expect("a fresh directory has a member");
-            self.add(hosts, host, member).await;
-            self.promote(hosts, member).await;
+        let formation = Formation {
+            admin: &self.admin,
+            nodes: hosts.iter().map(addresses).collect(),
+        };
+        let cluster = ClusterId("simulated".into());
+        while formation.form(&cluster).await.is_err() {
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         let (leader, report) = self.leader(hosts).await;
-        let formed = self
-            .admin
-            .formed(&endpoint(&leader), &preconditions(&report))
-            .await;
-        formed.expect("the leader marks the group");
-        if call.group != GroupId(0) {
+        if report.identity.group != GroupId(0) {
             return;
         }
         let deploy = Deploy {

@@ -10,7 +10,6 @@ use std::{
 };
 
 use flower_api::{
-    admin::{AddLearner, path},
     backup::{BackupStatus, Store},
     report::Role,
 };
@@ -25,11 +24,7 @@ use serde_json::{Value, json};
 use super::{
     backup::time,
     common, fails,
-    support::{
-        TestNode,
-        group::{member, of, step},
-        no_preconditions, quick, until,
-    },
+    support::{TestNode, group::form, quick, until},
 };
 
 const HOUR: i64 = 3_600_000;
@@ -267,18 +262,7 @@ async fn a_leader_that_a_majority_contradicts_hands_over() {
         members.push(Member::start(quick()).await);
     }
     let first = &members[0];
-    first.node.bootstrap(3).await.ok();
-    for Member { node, .. } in &members[1..] {
-        let learner = AddLearner {
-            fence: no_preconditions(),
-            member: member(node),
-            address: (node.running.service().unwrap().consensus.listening()).to_string(),
-        };
-        step(&first.node, path::ADD_LEARNER, &learner).await;
-        step(&first.node, path::PROMOTE, &of(member(node))).await;
-    }
-    step(&first.node, path::FORMED, &no_preconditions()).await;
-    first.node.http.deploy(APP).await.ok();
+    form(members.iter().map(|member| &member.node), APP).await;
     let skew = async |member: &Member| member.metric("flower_clock_skew_seconds").await;
 
     let limit = instant().await + HOUR as u64;

@@ -7,8 +7,9 @@ use std::{
 
 use super::{Node, eventually, preconditions, run};
 use flower_api::{
-    ClusterId, GroupId, MemberId,
-    admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, OfMember, Preconditions},
+    ClusterId, MemberId,
+    admin::{AdminApi, AdminError, Deploy, OfMember, Preconditions},
+    formation::{Addresses, Formation, FormationError},
     report::{Report, Role},
 };
 
@@ -26,26 +27,13 @@ pub fn wait<T>(work: impl Future<Output = T>) -> T {
     runtime.unwrap().block_on(work)
 }
 
-/// Forms a group as the operator does: one member, then learners, then voters. The first node
-/// leads it.
+/// Forms a group and deploys `app`. The first node leads it.
 pub fn form(nodes: &[Node], app: &str) {
     let client = nodes[0].admin_client();
-    let first = nodes[0].report("the first answers", |r| r.identity.member.is_some());
-    let bootstrap = Bootstrap {
-        fence: preconditions(&first),
-        cluster: ClusterId("test".into()),
-        group: GroupId(0),
-        member: first.identity.member.unwrap(),
-        address: nodes[0].peer(),
-        size: nodes.len() as u32,
-    };
-    wait(client.bootstrap(&nodes[0].admin(), &bootstrap)).unwrap();
     let all = Vec::from_iter(nodes);
-    for count in 2..=all.len() {
-        add_last(&all[..count]);
-    }
-    on_leader(&all, "the group is formed", |node, fence| {
-        wait(client.formed(&node.admin(), &fence))
+    let cluster = ClusterId("test".into());
+    retry("the group is formed", || {
+        wait(formation(&client, &all).form(&cluster))
     });
     on_leader(&all, "the application is deployed", |node, fence| {
         let deploy = Deploy {
@@ -121,23 +109,26 @@ pub fn leader(nodes: &[Node], running: &[usize]) -> usize {
 
 /// Adds a node as a voter to the group of `leader`.
 pub fn join(leader: &Node, node: &Node) {
-    add_last(&[leader, node]);
+    let client = leader.admin_client();
+    retry("it joins", || {
+        wait(formation(&client, &[leader, node]).join())
+    });
 }
 
-/// Adds the last node as a voter to the group of the others.
-fn add_last(nodes: &[&Node]) {
-    let new = nodes[nodes.len() - 1];
-    let (client, member) = (nodes[0].admin_client(), member(new));
-    on_leader(nodes, "it is added", |node, fence| {
-        let call = AddLearner {
-            fence,
-            member,
-            address: new.peer(),
-        };
-        wait(client.add_learner(&node.admin(), &call))
-    });
-    on_leader(nodes, "it is promoted", |node, fence| {
-        wait(client.promote(&node.admin(), &OfMember { fence, member }))
+fn formation<'a, A>(admin: &'a A, nodes: &[&Node]) -> Formation<'a, A> {
+    let addresses = |node: &&Node| Addresses {
+        admin: node.admin(),
+        peer: node.peer(),
+    };
+    let nodes = nodes.iter().map(addresses).collect();
+    Formation { admin, nodes }
+}
+
+fn retry(what: &str, attempt: impl Fn() -> Result<(), FormationError>) {
+    eventually(what, || {
+        attempt()
+            .inspect_err(|error| eprintln!("{what}: {error}"))
+            .ok()
     });
 }
 

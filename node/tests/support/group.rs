@@ -1,20 +1,14 @@
 //! A group of three in-process nodes.
 
 use flower_api::{
-    MemberId,
-    admin::{AddLearner, OfMember, path},
+    ClusterId, MemberId,
+    admin::{Endpoint, OfMember, path},
+    formation::{Addresses, Formation},
 };
+use flower_cli::admin_client::AdminClient;
 use flower_server::config::ServeSettings;
 
 use super::{TestNode, no_preconditions, until};
-
-/// Makes an admin call, retrying while the group is busy with the previous one.
-pub async fn step(leader: &TestNode, at: &str, call: &impl serde::Serialize) {
-    until(at, async || {
-        leader.http.admin_post(at, call).await.status == 200
-    })
-    .await;
-}
 
 /// Makes `to` the leader. A transfer that times out may still take effect.
 pub async fn transfer(from: &TestNode, to: &TestNode) {
@@ -31,24 +25,36 @@ pub async fn group(app: &str, serve: ServeSettings) -> Vec<TestNode> {
     for _ in 0..3 {
         nodes.push(TestNode::fresh(serve.clone()).await);
     }
-    nodes[0].bootstrap(3).await.ok();
-    for node in &nodes[1..] {
-        let consensus = &node.running.service().unwrap().consensus;
-        let member = consensus.me().member;
-        let learner = AddLearner {
-            fence: no_preconditions(),
-            member,
-            address: consensus.listening().to_string(),
-        };
-        step(&nodes[0], path::ADD_LEARNER, &learner).await;
-        step(&nodes[0], path::PROMOTE, &of(member)).await;
-    }
-    step(&nodes[0], path::FORMED, &no_preconditions()).await;
-    nodes[0].http.deploy(app).await.ok();
+    form(&nodes, app).await;
     nodes
 }
 
-pub fn of(member: MemberId) -> OfMember {
+/// Forms a group of empty nodes, and deploys `app`.
+pub async fn form(nodes: impl IntoIterator<Item = &TestNode>, app: &str) {
+    let nodes = Vec::from_iter(nodes);
+    let addresses = |node: &&TestNode| Addresses {
+        admin: Endpoint(format!("http://{}", node.http.admin)),
+        peer: node
+            .running
+            .service()
+            .unwrap()
+            .consensus
+            .listening()
+            .to_string(),
+    };
+    let formation = Formation {
+        admin: &AdminClient::new(None),
+        nodes: nodes.iter().map(addresses).collect(),
+    };
+    let cluster = ClusterId("cluster".into());
+    until("the group is formed", async || {
+        formation.form(&cluster).await.is_ok()
+    })
+    .await;
+    nodes[0].http.deploy(app).await.ok();
+}
+
+fn of(member: MemberId) -> OfMember {
     OfMember {
         fence: no_preconditions(),
         member,

@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use flower_api::{
     ClusterId,
-    admin::{AddLearner, AdminApi, Bootstrap, Endpoint, OfMember, Preconditions},
+    admin::{AdminApi, Endpoint},
+    formation::{Addresses, Formation},
     ids::GroupId,
     partitions::{GroupAddresses, NodeAddress, SetGroups},
-    report::{Lifecycle, Report, Role},
+    report::{Report, Role},
 };
 use futures::future::try_join_all;
 
@@ -33,11 +34,17 @@ pub(super) async fn cluster(nodes: &[Node]) -> Result<()> {
         .find_map(|report| report.identity.cluster);
     let id = &id.unwrap_or_else(|| ClusterId(uuid::Uuid::now_v7().to_string()));
     let groups: Vec<_> = nodes.chunk_by(|a, b| a.group == b.group).collect();
-    let form = async |group| {
-        while !retry(async || advance(client, group, id).await).await? {
-            tokio::time::sleep(POLL).await;
-        }
-        anyhow::Ok(())
+    let form = async |group: &[Node]| {
+        let addresses = |node: &Node| Addresses {
+            admin: admin(node),
+            peer: address(node.ports.peer),
+        };
+        let formation = Formation {
+            admin: client,
+            nodes: group.iter().map(addresses).collect(),
+        };
+        let failed = || format!("cannot form group {}", group[0].group);
+        retry(async || formation.form(id).await.with_context(failed)).await
     };
     try_join_all(groups.iter().copied().map(form)).await?;
     if groups.len() > 1 {
@@ -91,73 +98,6 @@ async fn reports(client: &AdminClient, nodes: &[Node]) -> Result<Vec<Report>> {
     .await?)
 }
 
-fn leader<'a>(group: &[Node], reports: &'a [Report]) -> Result<(Endpoint, &'a Report)> {
-    let index = reports
-        .iter()
-        .position(|report| report.role == Role::Leader);
-    let index = index.with_context(|| format!("group {} has no leader", group[0].group))?;
-    Ok((admin(&group[index]), &reports[index]))
-}
-
-/// Takes the next step toward a formed group. Returns true if none is left.
-async fn advance(client: &AdminClient, group: &[Node], cluster: &ClusterId) -> Result<bool> {
-    let reports = reports(client, group).await?;
-    let members: Option<Vec<_>> = reports
-        .iter()
-        .map(|report| report.identity.member)
-        .collect();
-    let members = members.context("a node has no member id")?;
-    if reports
-        .iter()
-        .all(|report| report.identity.lifecycle == Lifecycle::Uninitialized)
-    {
-        let call = Bootstrap {
-            fence: bundle::no_preconditions(),
-            cluster: cluster.clone(),
-            group: GroupId(group[0].group.into()),
-            member: members[0],
-            address: address(group[0].ports.peer),
-            size: group.len() as u32,
-        };
-        client.bootstrap(&admin(&group[0]), &call).await?;
-        return Ok(false);
-    }
-    let (at, leader) = leader(group, &reports)?;
-    let configuration = leader
-        .configuration
-        .as_ref()
-        .context("the leader has no configuration")?;
-    let fence = Preconditions {
-        configuration: Some(configuration.version),
-        ..bundle::no_preconditions()
-    };
-    let lost = configuration
-        .members
-        .keys()
-        .find(|member| !members.contains(member));
-    let joining = group
-        .iter()
-        .zip(&members)
-        .find(|(_, member)| !configuration.is_voter(**member));
-    match (lost, joining) {
-        (Some(&member), _) => client.remove(&at, &OfMember { fence, member }).await?,
-        (_, Some((_, &member))) if configuration.members.contains_key(&member) => {
-            client.promote(&at, &OfMember { fence, member }).await?
-        }
-        (_, Some((node, &member))) => {
-            let call = AddLearner {
-                fence,
-                member,
-                address: address(node.ports.peer),
-            };
-            client.add_learner(&at, &call).await?
-        }
-        _ if !leader.formed => client.formed(&at, &fence).await?,
-        _ => return Ok(true),
-    };
-    Ok(false)
-}
-
 async fn register(client: &AdminClient, groups: &[&[Node]]) -> Result<()> {
     let node = |node: &Node| NodeAddress {
         client: address(node.ports.client),
@@ -171,7 +111,9 @@ async fn register(client: &AdminClient, groups: &[&[Node]]) -> Result<()> {
         fence: bundle::no_preconditions(),
         groups: groups.iter().map(group).collect(),
     };
-    let (at, _) = leader(groups[0], &reports(client, groups[0]).await?)?;
+    let reports = reports(client, groups[0]).await?;
+    let leader = reports.iter().position(|one| one.role == Role::Leader);
+    let at = admin(&groups[0][leader.context("group 0 has no leader")?]);
     client.set_groups(&at, &call).await?;
     Ok(())
 }

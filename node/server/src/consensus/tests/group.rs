@@ -187,10 +187,7 @@ impl Running {
 fn preconditions(configuration: Option<flower_api::report::ConfigVersion>) -> Preconditions {
     Preconditions {
         configuration,
-        deployment: None,
-        uid: String::new(),
-        generation: 0,
-        adopt: false,
+        ..Preconditions::default()
     }
 }
 
