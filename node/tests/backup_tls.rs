@@ -11,6 +11,7 @@ mod kept;
 pub mod s3;
 mod schedules;
 mod second_store;
+mod standby;
 mod tenants;
 mod tls;
 

@@ -113,7 +113,9 @@ async fn cancel_promotion(target: &AdminTarget, output: Output) -> Result<(), Fa
     if output == Output::Json {
         return print::json(&done);
     }
-    print::line("No promotion is in effect. Every group accepts mutations within a few seconds.");
+    print::line(
+        "Any promotion is now cancelled. Every group accepts mutations within a few seconds.",
+    );
     Ok(())
 }
 

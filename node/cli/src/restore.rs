@@ -266,15 +266,23 @@ async fn plan(
     let clock = RealClock::new();
     let mut plan = Plan::new(&root, source.clone(), group, args.target(), &clock).await?;
     // Other clusters' archives may be unreadable, which must not prevent the restore.
-    if args.source.is_some()
-        && args.target() == Target::Latest
+    if args.target() == Target::Latest
         && let Ok(archives) = lineage::read(&args.store.open()?, clock.wall_ms()).await
-        && let Some(successor) = archives.successor(&source)
     {
-        plan.warnings.push(format!(
-            "cluster {} was restored from {source} and may hold later writes",
-            successor.cluster
-        ));
+        let own = archives.archives.iter().find(|one| one.cluster == source);
+        if let Some(standby) = own.and_then(|one| one.superseded_by.as_ref()) {
+            plan.warnings.push(format!(
+                "the standby cluster {standby} was promoted in place of {source} and may hold later writes"
+            ));
+        } else if let Some(successor) = archives
+            .successor(&source)
+            .filter(|_| args.source.is_some())
+        {
+            plan.warnings.push(format!(
+                "cluster {} was restored from {source} and may hold later writes",
+                successor.cluster
+            ));
+        }
     }
     Ok((plan, source, groups))
 }

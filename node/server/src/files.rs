@@ -3,6 +3,7 @@
 //! The node that receives a request moves the bytes between its client and the store. It reaches
 //! the file's row through built-in functions, which run in the partition's group like any other.
 
+mod archives;
 mod budget;
 mod download;
 pub(crate) mod grant;

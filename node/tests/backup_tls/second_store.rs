@@ -137,6 +137,53 @@ fn a_corrupt_segment_is_not_copied_and_a_snapshot_bridges_it() {
 }
 
 #[test]
+fn a_copy_that_is_up_to_date_continues_after_the_loss_of_every_snapshot() {
+    let (first, second) = (Fixture::new(), Fixture::new());
+    let node = first.group(&["a"], &copy_to(&second)).remove(0);
+    copied(&node);
+    for part in first.objects("parts") {
+        fs::remove_file(part).unwrap();
+    }
+    add(&node, None);
+    status(&node, "the loss is noticed", |status| {
+        status.last_drill.is_some()
+    });
+    add(&node, None);
+    let (last, _) = copied(&node);
+    assert_eq!(
+        second.restore("x", &[])["stateChecksum"],
+        last.state_checksum
+    );
+}
+
+#[test]
+fn the_copy_takes_no_plaintext_after_encryption_and_is_no_first_store() {
+    let (first, plain, second) = (Fixture::new(), Fixture::new(), Fixture::new());
+    let keys = first.path("keys");
+    fs::write(&keys, super::encryption::OLD[0]).unwrap();
+    let encrypted = [&copy_to(&second)[..], &["--backup-keys-file", &keys]].concat();
+    let mut node = first.group(&["a"], &encrypted).remove(0);
+    copied(&node);
+    node.stop();
+    let before = files(&second.s3.objects);
+
+    node.restart(&settings(&plain, &second));
+    leads(&node);
+    add(&node, None);
+    fails_with(&node, "takes no plaintext");
+    node.stop();
+
+    node.restart(&[&second.settings()[..], &["--backup-keys-file", &keys]].concat());
+    status(&node, "the copy is refused", |status| {
+        status
+            .error
+            .as_ref()
+            .is_some_and(|why| why.contains("the copy in a second store"))
+    });
+    assert_eq!(files(&second.s3.objects), before);
+}
+
+#[test]
 fn pruning_honours_pins_and_is_not_undone_by_the_copier() {
     let (first, second) = (Fixture::new(), Fixture::new());
     let mut settings = settings(&first, &second);

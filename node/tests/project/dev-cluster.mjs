@@ -55,10 +55,11 @@ export function launch(t, program, args, { cwd, env } = {}) {
  * @param {string} source
  * @param {{ replicas?: number, groups?: number, env?: Record<string, string> }} options
  */
-export async function startDev(t, source, { replicas = 1, groups = 1, env } = {}) {
+export async function startDev(t, source, { replicas = 1, groups = 1, data, env } = {}) {
   const files = project(t, { "app.js": source }, { packages: false });
   const port = await reservePorts();
   const args = ["dev", files.path("app.js"), "--output=json", `--port=${port}`, `--replicas=${replicas}`, `--groups=${groups}`];
+  if (data) args.push(`--data=${data}`);
   const dev = launch(t, "flower", args, { env });
   const events = (name) => dev.lines.map((line) => JSON.parse(line)).filter(({ event }) => event === name);
   const output = () => [...dev.lines, ...dev.errors].join("\n");
@@ -90,7 +91,7 @@ export async function startDev(t, source, { replicas = 1, groups = 1, env } = {}
     start,
     write: files.write,
     /** Ends a single node without waiting for its calls. */
-    kill: () => dev.child.kill("SIGKILL"),
+    kill: () => dev.child.kill("SIGKILL") && dev.closed,
     /** What the nodes have logged. */
     log: () => dev.errors.join("\n"),
     flower: async (command, code) => (await run(command, code)).text,

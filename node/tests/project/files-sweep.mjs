@@ -1,7 +1,7 @@
 // The sweep of the file store, with restores, forks and imports.
 
 import assert from "node:assert/strict";
-import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -120,6 +120,34 @@ await test("the sweep", { concurrency: true }, async (t) => {
     });
     await dev.restore("acme", new Date(snapshot.atMs).toISOString());
     assert.equal(await read(acme, pinned), "pinned");
+  }));
+
+  cases.push(t.test("spares the files of an archive that the cluster has left, until its note is deleted", async (t) => {
+    const store = await sweptStore(t);
+    const data = project(t, { "README": "" }, { packages: false }).path("data");
+    const start = () => startWithBackups(t, APP, { data, env: { ...store.env, FLOWER_BACKUP_RETENTION_MS: "1000" } });
+    const first = await start();
+    const pinned = await first.client.upload("blobs", "pinned");
+    const spared = store.objects();
+    await first.flower("backup pin audit --for 1y");
+    await first.flower("files sweep");
+    await app(first.client).remove("blobs", pinned);
+    await first.kill();
+
+    const second = await start();
+    const [note] = (await second.json("files sweep")).skipped;
+    assert.ok(note.includes(first.archive), note);
+    await sleep(GRACE_MS + 50);
+    await app(second.client).remove("blobs", await second.client.upload("blobs", "later"));
+    const sweptTo = (objects) =>
+      eventually(async () => {
+        await second.flower("backup create");
+        await sleep(500);
+        assert.deepEqual(store.objects(), objects);
+      });
+    await sweptTo(spared);
+    rmSync(join(store.root, note.split(" ").at(-1)));
+    await sweptTo([]);
   }));
 
   cases.push(t.test("of a restored cluster never deletes its source's files, and outlives them", async (t) => {

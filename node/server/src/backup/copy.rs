@@ -35,7 +35,7 @@ use super::{
 use crate::env::{Mono, ThreadId};
 
 /// In the second store, says that a group's archive is a copy, and so may be pruned.
-const MARKER: &str = "copy.json";
+pub(super) const MARKER: &str = "copy.json";
 /// In the second store, holds a [`Floor`].
 const PRUNED: &str = "pruned.json";
 /// In the first store, shows whether the second is the same under another name.
@@ -264,6 +264,11 @@ impl Leader {
         let first =
             first.context("the first store does not hold this group's archive at present")?;
         let stored = Origin::read(&stores.second).await?;
+        ensure!(
+            first.encrypted || !stored.as_ref().is_some_and(|one| one.encrypted),
+            "the second store holds an encrypted archive, which takes no plaintext; give the copy \
+             a new prefix too"
+        );
         let timelines = catalog::timelines(&stores.second).await?;
         let (is_own, is_current) = (stored.as_ref().is_some_and(is_ours), stored == Some(first));
         let is_free = match stored {

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     catalog::{self, Document},
+    copy::MARKER,
     encryption::KeyError,
     format::{self, DIVERGED, LOG, MANIFESTS, ORIGIN, PARTS, Pair, Point, read_chunk},
     leader::Leader,
@@ -35,7 +36,7 @@ pub(super) struct Origin {
     pub restored_from: Option<Source>,
     /// Set before the first encrypted object is written, and never cleared.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    encrypted: bool,
+    pub encrypted: bool,
 }
 
 impl Origin {
@@ -68,6 +69,11 @@ pub(super) enum Refusal {
          back; stop it, or set FLOWER_BACKUP_URL to a new prefix"
     )]
     Replaced,
+    #[error(
+        "the archive is the copy in a second store, whose history the retention would delete; \
+         set FLOWER_BACKUP_URL to a new prefix"
+    )]
+    Copy,
 }
 
 /// The state that a group was restored from.
@@ -97,6 +103,7 @@ impl Leader {
             Some(stored) => {
                 let is_ours = self.origin()?.is_some_and(|own| own.has_same_owner(stored));
                 ensure!(is_ours, Refusal::Foreign);
+                ensure!(group.modified_ms(MARKER).await?.is_none(), Refusal::Copy);
             }
             None => ensure!(self.wrote(&group, &timelines).await?, Refusal::Foreign),
         }

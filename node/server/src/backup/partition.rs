@@ -34,8 +34,8 @@ use crate::env::ThreadId;
 /// How many restores of the whole cluster are followed back.
 const MAX_GENERATIONS: usize = 64;
 const MORE_STORES: &str = "name its store with --from (spec.backup.previousStores)";
-const FILES_UNPROTECTED: &str = "the partition has files, and the sweep keeps the bytes of deleted \
-    files only for the current archive; run `flower files check` to find any that are missing";
+const FILES_UNPROTECTED: &str = "the partition has files, and the sweep does not keep the bytes of \
+    deleted files for every other archive; run `flower files check` to find any that are missing";
 
 /// A partition, with the metadata of the group that held it. Drop it on the disk thread.
 pub(crate) struct Archived {

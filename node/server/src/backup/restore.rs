@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use flower_api::{
     GroupId,
     admin::{Bootstrap, code},
@@ -13,7 +13,15 @@ use flower_engine::partition::catalog::{CONFIG, Config};
 use flower_store::Verified;
 use tokio::sync::OwnedMutexGuard;
 
-use super::{Backups, catalog, download::Guarded, job::Tracker, kept, plan::Plan, store::Folder};
+use super::{
+    Backups, catalog,
+    download::Guarded,
+    job::Tracker,
+    kept,
+    plan::Plan,
+    promotion::{Promotions, Rival},
+    store::Folder,
+};
 use crate::{
     consensus::{Consensus, Detached, Founder},
     env::{Env, ThreadId},
@@ -68,6 +76,11 @@ impl Backups {
         if let Some(cluster) = me.cluster() {
             let why = format!("this node belongs to cluster {cluster}; restore to an empty node");
             return refused(code::ALREADY_INITIALIZED, why);
+        }
+        if mode == Mode::Promotion
+            && let Some(why) = self.promotion_obstacle(call.target)
+        {
+            return refused(code::UNSAFE, why);
         }
         let (backups, job) = (self.clone(), Tracker::default());
         *current = Some((call.clone(), job.clone()));
@@ -171,6 +184,10 @@ async fn plan(env: &Env, call: &Restore, mode: Mode) -> Result<Plan> {
     }
     let source = catalog::find_source(&root, call.source.as_ref(), cluster).await?;
     if mode == Mode::Promotion {
+        let current = Promotions::of(&root, &source).current().await?;
+        if let Some(other) = current.filter(|one| one.standby != *cluster) {
+            bail!(Rival::Promoted(other.standby));
+        }
         return Plan::new(&root, source, *group, call.target, &*env.clock).await;
     }
     ensure!(

@@ -10,7 +10,10 @@ mod peers;
 mod reader;
 mod replica;
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
 
 use anyhow::Result;
 use flower_api::{
@@ -42,6 +45,8 @@ pub(super) struct Standby {
     env: Env,
     call: watch::Sender<Follow>,
     status: Mutex<FollowerStatus>,
+    /// Whether the error in the status is that another standby has precedence.
+    has_rival: AtomicBool,
     /// Locked only on the disk thread.
     replica: Arc<Mutex<Option<Replica>>>,
     stop: CancellationToken,
@@ -95,6 +100,7 @@ impl Backups {
                 env: group.env.clone(),
                 call: watch::Sender::new(call.clone()),
                 status: Mutex::default(),
+                has_rival: false.into(),
                 replica: Arc::default(),
                 stop: CancellationToken::new(),
                 stopped: CancellationToken::new(),
@@ -134,6 +140,24 @@ impl Backups {
         inspection.ok_or_else(|| {
             let why = "it has not loaded a snapshot of the same source";
             Problem::new(503, wire::code::NOT_READY, "Not ready", why).retryable()
+        })
+    }
+
+    /// Why this node's follower must not be promoted at `target`. Without one, as after a restart,
+    /// the state comes from the archive.
+    pub(super) fn promotion_obstacle(&self, target: Target) -> Option<String> {
+        let standby = self.standby.lock().clone()?;
+        let status = standby.status();
+        if standby.has_rival.load(Relaxed) {
+            return status.error;
+        }
+        let revision = status.revision?;
+        let has_stopped = standby.call.borrow().promotion.is_some();
+        (!has_stopped || target != Target::Revision(revision)).then(|| {
+            format!(
+                "the follower is at revision {revision}; ask all followers for a promotion until \
+                 they return the same cut, and promote each at its revision there"
+            )
         })
     }
 

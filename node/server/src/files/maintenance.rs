@@ -78,7 +78,7 @@ pub(super) struct Run<'a> {
     task: Task,
 }
 
-fn list(entries: &mut Vec<String>, entry: String) {
+pub(super) fn list(entries: &mut Vec<String>, entry: String) {
     if entries.len() < MAX_LISTED {
         entries.push(entry);
     }
@@ -204,6 +204,8 @@ impl Files {
         if !is_declared && store.folders(&objects).await?.is_empty() {
             return Ok(interval.min(5 * POLL));
         }
+        // The backup store can change again before the next sweep.
+        self.note_archives(&store).await?;
         let since = self.since_last_sweep(&store).await?;
         if let Some(left) = since.and_then(|since| interval.checked_sub(since)) {
             return Ok(left);

@@ -20,7 +20,8 @@ use serde::Serialize;
 
 use super::{
     Files,
-    maintenance::{CONCURRENCY, Failure, Result, Run},
+    archives::EarlierArchive,
+    maintenance::{CONCURRENCY, Failure, Result, Run, list},
     store::Store,
 };
 use crate::{backup::KeptFiles, cluster::files::RowLocation};
@@ -41,10 +42,12 @@ const MARKS: &str = "marks";
 pub(super) struct SweepInputs {
     sweep: Sweep,
     kept: KeptFiles,
+    /// An earlier archive may refer to any object that was uploaded up to this time.
+    spared_until_ms: Option<u64>,
 }
 
 impl Files {
-    fn sweep_key(&self, name: &str) -> Result<String> {
+    pub(super) fn sweep_key(&self, name: &str) -> Result<String> {
         Ok(format!("{}/sweep/{name}", self.own_folder()?))
     }
 
@@ -107,18 +110,35 @@ impl Run<'_> {
             backups: files.backups.restorable(&live).await.map_err(failed)?,
         };
         let kept = files.backups.kept_files(now_ms).await.map_err(failed)?;
-        Ok(SweepInputs { sweep, kept })
+        let mut spared_until_ms = None;
+        for EarlierArchive { url, left_ms, key } in files.note_archives(store).await? {
+            spared_until_ms = spared_until_ms.max(Some(left_ms.saturating_add(sweep.grace_ms)));
+            let why = format!(
+                "the files that the earlier backups at {url} may refer to; once those are gone, delete {key}"
+            );
+            list(&mut self.outcome.lock().skipped, why);
+        }
+        Ok(SweepInputs {
+            sweep,
+            kept,
+            spared_until_ms,
+        })
     }
 
-    /// Those of `objects` that neither a row nor a kept snapshot refers to.
+    /// Those of `objects` that no row, kept snapshot or earlier archive refers to.
     async fn unused(
         &self,
-        SweepInputs { sweep, kept }: &SweepInputs,
+        inputs: &SweepInputs,
         place: RowLocation,
         partition: &Partition,
         mut objects: Vec<String>,
     ) -> Result<Unused> {
-        objects.retain(|key| !kept.spares(partition, key, sweep.grace_ms));
+        objects.retain(|key| {
+            inputs
+                .spared_until_ms
+                .is_none_or(|ms| created_ms(key) > Some(ms))
+                && !inputs.kept.spares(partition, key, inputs.sweep.grace_ms)
+        });
         let cluster = &self.files.cluster;
         Ok(cluster.unused_files(place, partition, objects).await?)
     }
@@ -138,11 +158,11 @@ impl Run<'_> {
 
     pub(super) async fn sweep(
         &self,
-        basis: &SweepInputs,
+        inputs: &SweepInputs,
         place: RowLocation,
         partition: &Partition,
     ) -> Result<()> {
-        let sweep = &basis.sweep;
+        let sweep = &inputs.sweep;
         let marks = self.files.sweep_key(&format!("{MARKS}/{partition}"))?;
         let folder = self.files.folder_of(partition)?;
         let mut listing = self.store.list(&marks);
@@ -156,7 +176,7 @@ impl Run<'_> {
                 Ok(mark) => {
                     let mut objects = mark.objects().to_vec();
                     objects.retain(|key| key.rsplit_once('/').unwrap_or_default().0 == folder);
-                    let current = self.unused(basis, place, partition, objects).await?;
+                    let current = self.unused(inputs, place, partition, objects).await?;
                     sweep.decide(&mark, entry.modified_ms, &current, self.files.now_ms())
                 }
                 Err(_) => SweepDecision::Forget,
@@ -175,7 +195,7 @@ impl Run<'_> {
             if objects.is_empty() {
                 break;
             }
-            let unused = self.unused(basis, place, partition, objects).await?;
+            let unused = self.unused(inputs, place, partition, objects).await?;
             if !unused.objects.is_empty() {
                 self.outcome.lock().unused += unused.objects.len() as u64;
                 let key = format!("{marks}/{}", self.files.new_name());

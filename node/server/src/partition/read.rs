@@ -191,6 +191,9 @@ impl Reader {
         deadline: Mono,
     ) -> Result<QueryResult, Box<Problem>> {
         let view = self.view_of(&key.split().0, class, deadline).await?;
+        if matches!(class, ReadClass::Bounded { .. } | ReadClass::Fresh) {
+            self.queries.check_successor(&view)?;
+        }
         Self::answer(self.queries.answer(key, permit, view, deadline).await?)
     }
 

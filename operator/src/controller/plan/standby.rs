@@ -156,10 +156,10 @@ fn decide(
     let mismatch = mismatch(&followers);
     let is_able = mismatch.is_none() && followers.iter().all(can_be_forced);
     let obstacle = mismatch.or_else(|| obstacle(responses));
+    // A follower waits for a missing part of the archive before it reports an error.
+    let is_current = obstacle.is_none() && followers.iter().all(|one| one.waiting.is_none());
     let next = match (status.phase, mode) {
-        (StandbyPhase::Following, StandbyMode::Promote) if obstacle.is_none() => {
-            StandbyPhase::Promoting
-        }
+        (StandbyPhase::Following, StandbyMode::Promote) if is_current => StandbyPhase::Promoting,
         (StandbyPhase::Following, StandbyMode::ForcePromote) if is_able => StandbyPhase::Promoting,
         (StandbyPhase::Promoting, _) if is_able && Cut::revisions(&followers).is_some() => {
             StandbyPhase::Promoted

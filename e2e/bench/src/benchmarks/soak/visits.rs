@@ -18,6 +18,7 @@ use crate::systems::notes::{self, Editor, Issuer, TENANTS};
 use crate::workload::{Call, Operation};
 
 const UPLOAD_BYTES: usize = 64 << 10;
+const UPLOAD_LIFETIME: Duration = Duration::from_secs(60);
 /// The mean time between a user's calls.
 const THINK_TIME: Duration = Duration::from_secs(1);
 
@@ -26,7 +27,7 @@ pub struct Visits<'a> {
     ports: &'a [u16],
     issuer: &'a Issuer,
     keys: u32,
-    /// The longest visit, and the lifetime of an upload.
+    /// The longest visit.
     minute: Duration,
     started: Cell<u32>,
     scheduled_jobs: Cell<u64>,
@@ -142,7 +143,7 @@ impl<'a> Visits<'a> {
                 self.scheduled_jobs.update(|count| count + 1);
                 Ok(())
             }
-            _ => visitor.upload(self.minute).await,
+            _ => visitor.upload().await,
         }
     }
 }
@@ -168,10 +169,10 @@ impl Visitor {
         Ok(response.into_body())
     }
 
-    /// Uploads a file that expires after `lifetime`, and downloads it.
-    async fn upload(&self, lifetime: Duration) -> Result<()> {
+    /// Uploads a file, and downloads it.
+    async fn upload(&self) -> Result<()> {
         let bytes: Bytes = rand::random_iter::<u8>().take(UPLOAD_BYTES).collect();
-        let expiry = (jiff::Timestamp::now() + lifetime).as_millisecond();
+        let expiry = (jiff::Timestamp::now() + UPLOAD_LIFETIME).as_millisecond();
         let path = format!("files/attachments?name=a&fields=%7B%22expiresAt%22:{expiry}%7D");
         let row: Value = serde_json::from_slice(&self.post(&path, bytes.clone()).await?)?;
         let id = row["id"].as_str().context("the upload has no id")?;

@@ -109,6 +109,10 @@ impl Leader {
     }
 
     pub(super) async fn advance_copy(&self, mirror: &mut Mirror, source: &Source) -> Result<()> {
+        // The first store has lost them all. The copy continues after the next one.
+        let Some(oldest) = source.snapshots.first() else {
+            return Ok(());
+        };
         let mut snapshots = source.snapshots.clone();
         snapshots.retain(|point| point.index >= mirror.pruned);
         let available = Available {
@@ -132,23 +136,24 @@ impl Leader {
                     result => result?,
                 }
             }
-            self.write_head(mirror, source, Some(step)).await?;
+            self.write_head(mirror, source, oldest, Some(step)).await?;
         }
-        self.write_head(mirror, source, None).await
+        self.write_head(mirror, source, oldest, None).await
     }
 
-    /// Sends no request if nothing has changed.
+    /// Sends no request if nothing has changed. `oldest` is the first store's first snapshot.
     async fn write_head(
         &self,
         mirror: &mut Mirror,
         source: &Source,
+        oldest: &Point,
         step: Option<CopyStep>,
     ) -> Result<()> {
         let mut runs = mirror.head.runs.clone();
         if let Some(step) = step {
             step.apply(&mut runs);
         }
-        let (Some(last), Some(oldest)) = (runs.last().cloned(), source.snapshots.first()) else {
+        let Some(last) = runs.last().cloned() else {
             return Ok(());
         };
         runs.retain(|run| run.end.index >= mirror.pruned.min(last.end.index));

@@ -1,8 +1,11 @@
 //! A follower's rounds: it reads the archive, takes its part in a promotion, and reports.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use flower_api::{
     GroupId, Revision,
     backup::standby::{Cut, Follow, PromotionKind},
@@ -165,6 +168,8 @@ impl Follower {
         }
         let status = &mut *self.standby.status.lock();
         status.forceable = error.as_ref().is_some_and(|error| error.is::<Unreadable>());
+        let has_rival = error.as_ref().is_some_and(|error| error.is::<Rival>());
+        self.standby.has_rival.store(has_rival, Relaxed);
         let error = error.map(|error| format!("{error:#}"));
         match (&status.error, &error) {
             (None, Some(error)) => warn!(error, "following the archive failed; will retry"),
@@ -319,6 +324,11 @@ impl Follower {
                 .filter(|one| one.standby == call.cluster)
                 .map(|one| one.id));
         }
+        let groups = self.reader.cursor()?.progress.groups;
+        ensure!(
+            groups as usize <= call.followers.len(),
+            "the source has {groups} groups, and each needs a follower"
+        );
         let claimed = promotions
             .claim(&call.cluster, self.standby.env.clock.wall_ms())
             .await;
@@ -351,8 +361,9 @@ impl Follower {
             Replay::Held(why, _) => return Ok(Round::waiting(why)),
             Replay::Complete => {
                 return Ok(Round::waiting(
-                    "waiting for the source to stop accepting writes; all its members must run \
-                     version 0.3.0 or later. If it is lost, force the promotion",
+                    "waiting for the source to stop accepting writes and archive the last ones. Its \
+                     backups must work, and all its members must run version 0.3.0 or later. Force \
+                     the promotion only if it is lost",
                 ));
             }
         }

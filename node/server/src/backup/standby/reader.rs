@@ -166,8 +166,9 @@ impl Reader {
         }
         Err(damage.unwrap_or_else(|| {
             anyhow!(
-                "the archive has no snapshot of group {} of cluster {source}",
-                call.group
+                "the archive has no snapshot of group {} of cluster {source} at {}",
+                call.group,
+                call.store.url
             )
         }))
     }

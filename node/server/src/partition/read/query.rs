@@ -385,6 +385,13 @@ impl Queries {
         refusal.map_or(Ok(()), Err)
     }
 
+    /// Fails once a standby was promoted, because that may have newer writes.
+    pub(super) fn check_successor(&self, view: &StateView) -> Result<(), Box<Problem>> {
+        let successor = flower_engine::partition::Successor::of(view)
+            .map_err(|e| unreadable(&self.0.env.tasks, &e))?;
+        successor.map_or(Ok(()), |one| Err(Box::new(one.refusal())))
+    }
+
     /// The active deployment of a partition. Every query calls this, so it checks ownership too.
     pub(crate) fn deployment_of(
         &self,
