@@ -294,7 +294,7 @@ impl Program {
             tokens,
             metrics: Arc::new(Metrics::new()),
             // The real machine's memory must not affect the simulation.
-            meter: Meter::new(host, None),
+            meter: Meter::simulated(host),
             plan: None,
         })
     }

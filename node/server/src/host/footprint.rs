@@ -11,12 +11,27 @@ use crate::host::Host;
 pub struct Meter {
     host: Host,
     cgroup: Option<Cgroup>,
+    is_simulated: bool,
 }
 
 impl Meter {
     /// Creates a meter for `host`. `cgroup` is the one that limits this process.
     pub fn new(host: Host, cgroup: Option<Cgroup>) -> Self {
-        Self { host, cgroup }
+        Self {
+            host,
+            cgroup,
+            is_simulated: false,
+        }
+    }
+
+    /// A meter that leaves out the JavaScript heaps. Their size depends on which pages the real
+    /// kernel has copied, and so differs between two runs of one seed.
+    #[doc(hidden)]
+    pub fn simulated(host: Host) -> Self {
+        Self {
+            is_simulated: true,
+            ..Self::new(host, None)
+        }
     }
 
     /// The process's resident set size, in bytes.
@@ -65,6 +80,11 @@ impl Meter {
             resident_bytes: self.resident_bytes(),
             limit_bytes: self.limit_bytes(),
             cgroup_usage_bytes: self.usage_bytes(),
+            javascript_bytes: if self.is_simulated {
+                0
+            } else {
+                footprint.javascript_bytes
+            },
             ..footprint
         }
     }
