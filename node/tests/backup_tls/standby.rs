@@ -59,7 +59,7 @@ impl<'a> Standby<'a> {
             .report("it has started", |report| report.identity.member.is_some());
         let call = Restore {
             bootstrap: Bootstrap {
-                fence: common::fence(&report),
+                fence: common::preconditions(&report),
                 cluster: ClusterId(self.name.into()),
                 group: GroupId(0),
                 member: report.identity.member.unwrap(),

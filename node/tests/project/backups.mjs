@@ -10,12 +10,12 @@ import { eventually, startDev } from "./dev-cluster.mjs";
  * Like `startDev`. The result can also note a time, and restore a partition to it.
  * @param {import("node:test").TestContext} t
  * @param {string} source
- * @param {{ groups?: number, data?: string, env?: Record<string, string> }} options
+ * @param {{ groups?: number, data?: string, port?: number, env?: Record<string, string> }} options
  */
-export async function startWithBackups(t, source, { groups = 1, data, env } = {}) {
+export async function startWithBackups(t, source, { groups = 1, data, port, env } = {}) {
   const archive = mkdtempSync(join(tmpdir(), "flower-archive-"));
   const backup = { FLOWER_BACKUP_URL: `file://${archive}`, FLOWER_BACKUP_INTERVAL_MS: "100" };
-  const dev = await startDev(t, source, { groups, data, env: { ...backup, ...env } });
+  const dev = await startDev(t, source, { groups, data, port, env: { ...backup, ...env } });
   t.after(() => rmSync(archive, { recursive: true, force: true }));
 
   const reports = () => {

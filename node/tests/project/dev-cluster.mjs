@@ -55,9 +55,9 @@ export function launch(t, program, args, { cwd, env } = {}) {
  * @param {string} source
  * @param {{ replicas?: number, groups?: number, env?: Record<string, string> }} options
  */
-export async function startDev(t, source, { replicas = 1, groups = 1, data, env } = {}) {
+export async function startDev(t, source, { replicas = 1, groups = 1, data, port, env } = {}) {
   const files = project(t, { "app.js": source }, { packages: false });
-  const port = await reservePorts();
+  port ??= await reservePorts();
   const args = ["dev", files.path("app.js"), "--output=json", `--port=${port}`, `--replicas=${replicas}`, `--groups=${groups}`];
   if (data) args.push(`--data=${data}`);
   const dev = launch(t, "flower", args, { env });

@@ -125,7 +125,8 @@ await test("the sweep", { concurrency: true }, async (t) => {
   cases.push(t.test("spares the files of an archive that the cluster has left, until its note is deleted", async (t) => {
     const store = await sweptStore(t);
     const data = project(t, { "README": "" }, { packages: false }).path("data");
-    const start = () => startWithBackups(t, APP, { data, env: { ...store.env, FLOWER_BACKUP_RETENTION_MS: "1000" } });
+    const port = await reservePorts();
+    const start = () => startWithBackups(t, APP, { data, port, env: { ...store.env, FLOWER_BACKUP_RETENTION_MS: "1000" } });
     const first = await start();
     const pinned = await first.client.upload("blobs", "pinned");
     const spared = store.objects();

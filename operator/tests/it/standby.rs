@@ -132,18 +132,18 @@ async fn the_source_is_not_stopped_for_a_standby_that_cannot_take_over() {
 
 #[tokio::test(start_paused = true)]
 async fn a_planned_switch_waits_until_no_part_of_the_archive_is_missing() {
-    let mut world = following().await;
+    let mut env = following().await;
     let missing = "the archive lacks the log after revision 11";
-    change(&world.others[0], |follower| {
+    change(&env.others[0], |follower| {
         follower.waiting = Some(missing.into())
     });
-    set_mode(&world, "Promote");
-    world.run(4).await;
-    world.assert_holds(missing);
-    assert_eq!(promotion(&world), None);
-    change(&world.others[0], |follower| follower.waiting = None);
-    world.run(4).await;
-    assert_eq!(promotion(&world), Some(PromotionKind::Planned));
+    set_mode(&env, "Promote");
+    env.run(4).await;
+    env.assert_holds(missing);
+    assert_eq!(promotion(&env), None);
+    change(&env.others[0], |follower| follower.waiting = None);
+    env.run(4).await;
+    assert_eq!(promotion(&env), Some(PromotionKind::Planned));
 }
 
 #[tokio::test(start_paused = true)]
