@@ -119,6 +119,12 @@ impl Load {
         })
     }
 
+    /// Reads the progress from another cluster, to which the clients have been switched.
+    pub async fn observe(&mut self, flower: &Flower) -> Result<()> {
+        self.caller = Caller::of(flower).await?;
+        Ok(())
+    }
+
     /// The latest revision, read through the Service, which needs no Kubernetes API.
     pub async fn revision(&self) -> Result<u64> {
         let any = json!({"key": "k0"});

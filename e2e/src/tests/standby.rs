@@ -109,7 +109,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     east.apply_app(&sites.app, spec).await?;
     step("the source", east.ready(LIMIT)).await?;
     let relay = Relay::start(&east).await?;
-    let load = Load::through(&east, 2, &relay.url, None).await?;
+    let mut load = Load::through(&east, 2, &relay.url, None).await?;
     tenant::create(&east, "acme", 1).await?;
     let caller = Caller::of(&east).await?.at(&relay.url).within("acme");
     let acme = Workload::through(caller, 2, Duration::from_millis(100));
@@ -122,6 +122,8 @@ async fn run(fixture: Fixture) -> Result<String> {
     step("its metrics", monitored(&west)).await?;
     step("the planned switch", switch(&east, &west, &relay)).await?;
     acme.wait_for_writes(LIMIT).await?;
+    load.observe(&west).await?;
+    load.wait_for_writes().await?;
     reported(&north, "Following", "StandbyFailed", "has been promoted").await?;
     north
         .change(json!({"restore": {"standby": "ForcePromote"}}))
