@@ -1,4 +1,4 @@
-// What the tutorial tells its reader to do and see in a browser.
+// The tutorial's browser steps, and their expected results.
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually, openPage, screenshot, startBrowser } from "../chromium.mjs";
