@@ -358,7 +358,7 @@ fn a_count_over_no_rows_is_hollow() {
     assert_eq!(db.cells(), 0);
     let first = db.mutate("add", json!({"room": 1}));
     assert_eq!(db.mutate("keep", key), 0);
-    assert_eq!(db.cells(), 5, "a note is there, and half of it is none");
+    assert_eq!(db.cells(), 5, "the value is 0, but it depends on a row");
     let second = db.mutate("add", json!({"room": 2}));
     db.mutate("drop", json!({ "id": first }));
     assert_eq!(db.cells(), 5, "the other room has one");
