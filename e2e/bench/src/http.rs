@@ -10,6 +10,7 @@ use anyhow::{Result, ensure};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 
+use crate::host::TIMEOUT;
 use socket::Socket;
 
 /// Clients that share one HTTP/2 connection, for Flower and etcd alike.
@@ -88,25 +89,35 @@ impl Http {
 
     /// Sends a request with an optional idempotency key. Returns the body of a successful response.
     pub async fn send(&mut self, route: &Route, key: Option<&str>, body: Bytes) -> Result<Bytes> {
-        let (status, body) = match self {
+        let response = match self {
             Self::Http1(socket) => http1::send(socket, route, key, &body).await?,
             Self::H2c(connection) => connection.send(route, key, body).await?,
         };
-        ensure!(
-            StatusCode::is_success(&status),
-            "{} returned {status}: {}",
-            route.uri.path(),
-            String::from_utf8_lossy(&body)
-        );
-        Ok(body)
+        successful(route.uri.path(), response)
     }
 }
 
-/// Sends one request on a new connection.
-pub async fn once(port: u16, method: Method, path: &str, body: String) -> Result<Bytes> {
+fn successful(path: &str, (status, body): (StatusCode, Bytes)) -> Result<Bytes> {
+    let text = || String::from_utf8_lossy(&body);
+    ensure!(status.is_success(), "{path} returned {status}: {}", text());
+    Ok(body)
+}
+
+/// Sends one request on a new connection, and returns any response.
+pub async fn exchange_once(
+    port: u16,
+    method: Method,
+    path: &str,
+    body: Vec<u8>,
+) -> Result<(StatusCode, Bytes)> {
     let route = Route::new(method, path, &[("content-type", "application/json")]);
-    let mut client = Http::connect(port, Protocol::Http1).await?;
-    tokio::time::timeout(crate::host::TIMEOUT, client.send(&route, None, body.into())).await?
+    let mut socket = Socket::connect(port).await?;
+    tokio::time::timeout(TIMEOUT, http1::send(&mut socket, &route, None, &body)).await?
+}
+
+/// Like [`exchange_once`], but returns the body of a successful response.
+pub async fn once(port: u16, method: Method, path: &str, body: String) -> Result<Bytes> {
+    successful(path, exchange_once(port, method, path, body.into()).await?)
 }
 
 #[cfg(test)]

@@ -100,6 +100,8 @@ pub struct Group {
     pub ports: Vec<u16>,
     /// The admin port of each Flower node.
     pub admin_ports: Vec<u16>,
+    /// The peer address of each Flower node.
+    pub peers: Vec<String>,
     /// Holds the data and logs.
     pub directory: TempDir,
     /// Other directories that the nodes read.
@@ -120,6 +122,7 @@ impl Group {
             processes: Vec::new(),
             ports: Vec::new(),
             admin_ports: Vec::new(),
+            peers: Vec::new(),
             directory,
             files: Vec::new(),
             fsync_delay_micros: options.fsync_delay_micros,

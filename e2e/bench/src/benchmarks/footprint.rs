@@ -31,12 +31,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     setup.nodes = 1;
     setup.cgroups = &cgroups;
     let result = measure(options, &setup, samples).await;
-    for cgroup in &cgroups {
-        ensure!(
-            cgroup.oom_kills()? == 0.0,
-            "a node was killed for exceeding {LIMIT_MIB} MiB"
-        );
-    }
+    cgroups.iter().try_for_each(Cgroup::check)?;
     result
 }
 
@@ -112,9 +107,9 @@ pub(super) async fn restart(group: &mut Group, orders: u32) -> Result<Values> {
 
 /// The time from adding an empty node until it has applied everything.
 pub(super) async fn catch_up(setup: &Setup<'_>, group: &mut Group) -> Result<Values> {
-    let address = setup.start_node(group, 1).await?;
+    setup.start_node(group).await?;
     let start = Instant::now();
-    setup.join(group, 1, &address).await?;
+    flower::join(group).await?;
     group.leader().await?;
     let mut values = Values::from([(Metric::Seconds, start.elapsed().as_secs_f64())]);
     let metrics = Metrics::scrape(group.admin_ports[1]).await?;

@@ -9,7 +9,7 @@ use http::Method;
 use serde_json::json;
 
 use crate::host::usage;
-use crate::http::{Http, Protocol, Route, metrics::Metrics};
+use crate::http::{Http, Protocol, metrics::Metrics};
 use crate::load::Load;
 use crate::options::Options;
 use crate::report::{Measurement, Metric, Samples, Values, targets::Check};
@@ -123,14 +123,10 @@ impl Database {
 
     async fn create(&self, first: usize, partitions: usize) -> Result<()> {
         let mut http = Http::connect(self.group.admin_ports[0], Protocol::Http1).await?;
-        let route = Route::new(Method::POST, "/v1/admin/partitions", &[flower::JSON]);
+        let route = flower::route(Method::POST, "/v1/admin/partitions", None, None);
         for index in (first..partitions).step_by(LOADERS) {
-            http.send(
-                &route,
-                None,
-                json!({ "name": name(index) }).to_string().into(),
-            )
-            .await?;
+            let request = json!({ "name": name(index) }).to_string();
+            http.send(&route, None, request.into()).await?;
         }
         Ok(())
     }
@@ -146,7 +142,7 @@ impl Database {
     /// The time since `start`, and the memory after a checkpoint and a pause.
     async fn idle(&self, start: Instant, partitions: usize) -> Result<Values> {
         let (seconds, port) = (start.elapsed().as_secs_f64(), self.group.admin_ports[0]);
-        crate::http::once(port, Method::POST, "/v1/admin/checkpoint", String::new()).await?;
+        flower::admin::checkpoint(port).await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
         let wakeups = usage::wakeups(&self.group.processes, Duration::from_secs(1)).await?;
         let found = Metrics::scrape(port).await?.get("flower_partitions")?;

@@ -1,6 +1,6 @@
 //! The accounts of pgbench under a small memory limit, and its TPC-B transaction, beside PostgreSQL.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
 use crate::host::{cgroup::Cgroup, scratch, usage};
 use crate::load::Load;
@@ -23,12 +23,7 @@ pub async fn accounts(options: &Options, samples: &mut Samples) -> Result<()> {
         take_turns(options, &banks, (LOOKUPS, Operation::Read, 16), samples).await
     }
     .await;
-    for cgroup in &cgroups {
-        ensure!(
-            cgroup.oom_kills()? == 0.0,
-            "a server was killed for exceeding {LIMIT_MIB} MiB"
-        );
-    }
+    cgroups.iter().try_for_each(Cgroup::check)?;
     result
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::footprint::{self, BATCH, CATCH_UP, LIMIT_MIB, ORDERS};
@@ -28,12 +28,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
             samples.add(&case, System::Flower.name(), values);
         };
         let result = measure(options, &cgroups, orders, &mut record).await;
-        for cgroup in &cgroups {
-            ensure!(
-                cgroup.oom_kills()? == 0.0,
-                "a node was killed for exceeding {LIMIT_MIB} MiB"
-            );
-        }
+        cgroups.iter().try_for_each(Cgroup::check)?;
         result?;
     }
     Ok(())
@@ -74,12 +69,9 @@ async fn measure(
     group.processes[0].restart_with(&settings)?;
     group.leader().await?;
     let snapshot = async || {
-        let report = flower::report(group.admin_ports[0]).await?;
-        ensure!(
-            !report["backup"]["lastSnapshot"].is_null(),
-            "the backup is still running"
-        );
-        Ok(())
+        let backup = flower::admin::report(group.admin_ports[0]).await?.backup;
+        let last = backup.and_then(|backup| backup.last_snapshot);
+        last.context("the backup is still running")
     };
     group.wait_long("the backup", snapshot).await?;
     let mut values = super::memory(&group.processes[0])?;

@@ -5,7 +5,6 @@ mod corpus;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use http::Method;
 use serde_json::json;
 
 use crate::host::usage;
@@ -77,8 +76,7 @@ async fn load_flower(options: &Options, corpus: &Corpus) -> Result<Group> {
         let args = json!({ "from": index * ROWS_PER_WRITE, "texts": texts });
         session.mutate("add", args).await?;
     }
-    let port = group.admin_ports[0];
-    crate::http::once(port, Method::POST, "/v1/admin/checkpoint", String::new()).await?;
+    flower::admin::checkpoint(group.admin_ports[0]).await?;
     Ok(group)
 }
 
@@ -115,7 +113,7 @@ impl Client {
             let session = postgres::Session::with_statements(port, &[("top", TOP)]).await?;
             return Ok(Self::Postgres(session));
         }
-        let route = flower::query_route("top", "local");
+        let route = flower::DEFAULT.query("top", "local");
         let http = Http::connect(port, Protocol::Http1).await?;
         Ok(Self::Flower(http, Box::new(route)))
     }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Result, ensure};
+use flower_api::tls::Mode;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair,
@@ -42,10 +43,8 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     setup.settings = &settings;
     let secure = setup.start().await?;
     for port in &secure.admin_ports {
-        ensure!(
-            flower::report(*port).await?["tls"]["mode"] == MODE,
-            "a node does not use TLS for its peers"
-        );
+        let mode = flower::admin::report(*port).await?.tls.map(|tls| tls.mode);
+        ensure!(mode == Some(Mode::Dial), "a node's peers do not use TLS");
     }
     let mut groups = [(PLAIN, "http", plain), (TLS, "https", secure)];
     for (.., group) in &groups {

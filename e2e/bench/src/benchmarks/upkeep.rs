@@ -4,12 +4,11 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
-use http::Method;
 use serde_json::json;
 
 use super::partitions::Database;
 use crate::host::{MIB, usage};
-use crate::http::{Protocol, metrics::Metrics, once};
+use crate::http::{Protocol, metrics::Metrics};
 use crate::load::Latencies;
 use crate::options::Options;
 use crate::report::{Measurement, Metric, Samples, Values, find, number, targets::Check};
@@ -34,13 +33,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
 }
 
 async fn checkpointed_mib(group: &Group) -> Result<f64> {
-    once(
-        group.admin_ports[0],
-        Method::POST,
-        "/v1/admin/checkpoint",
-        String::new(),
-    )
-    .await?;
+    flower::admin::checkpoint(group.admin_ports[0]).await?;
     Ok(flower::state_mib(group))
 }
 

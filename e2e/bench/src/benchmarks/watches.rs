@@ -55,10 +55,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     }
     let cgroups = [Cgroup::create(LIMIT_MIB)?];
     let values = browsers(options, &cgroups).await;
-    ensure!(
-        cgroups[0].oom_kills()? == 0.0,
-        "the node was killed for exceeding {LIMIT_MIB} MiB"
-    );
+    cgroups[0].check()?;
     samples.add(
         "own connections and keys, 512 MiB limit",
         System::Flower.name(),
@@ -154,7 +151,6 @@ struct Watches {
 impl Watches {
     /// Opens `count` watches spread over `keys` keys, and checks their initial results.
     async fn open(port: u16, count: u32, keys: u32) -> Result<Self> {
-        let route = flower::post_route("_", "watch", None);
         let (sender, deliveries) = mpsc::unbounded_channel();
         let mut watches = Self {
             count,
@@ -165,19 +161,10 @@ impl Watches {
         for first in (0..count).step_by(WATCHES_PER_CONNECTION as usize) {
             let mut connection = http2::Connection::open(port).await?;
             for index in first..count.min(first + WATCHES_PER_CONNECTION) {
-                let key = Call::new(Operation::Read, index % keys).key;
-                let body = json!({ "queries": [{ "name": "get", "args": { "k": key } }] });
-                let response = connection
-                    .start(&route, None, body.to_string().into())
-                    .await?;
-                ensure!(
-                    response.status().is_success(),
-                    "watch {index} was refused: {}",
-                    response.status()
-                );
-                watches
-                    .readers
-                    .spawn(read(response.into_body(), index % keys, sender.clone()));
+                let args = json!({ "k": Call::new(Operation::Read, index % keys).key });
+                let events = flower::DEFAULT.watch(&mut connection, args).await?;
+                let reader = read(events, index % keys, sender.clone());
+                watches.readers.spawn(reader);
             }
         }
         for _ in 0..count {

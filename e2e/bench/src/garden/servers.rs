@@ -4,13 +4,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail, ensure};
+use flower_api::report::Role;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::actors::Shared;
 use crate::host::{retry, usage};
-use crate::systems::{Group, flower::report};
+use crate::systems::{Group, flower::admin::report};
 
 /// A leader kill. Both durations start at the kill.
 #[derive(Serialize, Deserialize)]
@@ -116,12 +117,12 @@ impl<'a> Meter<'a> {
         self.group.processes[old_leader].restart()?;
         self.cpu_seen[old_leader] = 0.0;
         let caught_up = async || {
-            let committed = report(ports[new_leader]).await?["positions"]["committed"].as_u64();
+            let committed = report(ports[new_leader]).await?.positions.committed;
             // Under load, a healthy follower also trails the leader slightly.
             tokio::time::sleep(Duration::from_millis(50)).await;
             let node = report(ports[old_leader]).await?;
             ensure!(
-                node["ready"] == true && node["positions"]["applied"].as_u64() >= committed,
+                node.ready && node.positions.applied >= committed,
                 "the node is behind"
             );
             Ok(())
@@ -143,7 +144,7 @@ impl<'a> Meter<'a> {
 
 async fn leader(admin_ports: &[u16], killed: Option<usize>) -> Result<usize> {
     for (node, port) in admin_ports.iter().enumerate() {
-        if Some(node) != killed && report(*port).await?["role"] == "leader" {
+        if Some(node) != killed && report(*port).await?.role == Role::Leader {
             return Ok(node);
         }
     }
@@ -154,17 +155,12 @@ async fn leader(admin_ports: &[u16], killed: Option<usize>) -> Result<usize> {
 pub async fn checksums(group: &Group) -> Result<Vec<String>> {
     let attempt = async || {
         let reports = try_join_all(group.admin_ports.iter().copied().map(report)).await?;
-        let checksum = |node: &Value| {
-            ensure!(
-                node["positions"]["applied"] == reports[0]["positions"]["applied"],
-                "a replica is behind"
-            );
-            Ok(node["stateChecksum"]
-                .as_str()
-                .context("the report has no checksum")?
-                .to_owned())
-        };
-        reports.iter().map(checksum).collect()
+        let applied = reports[0].positions.applied;
+        let is_level = reports.iter().all(|node| node.positions.applied == applied);
+        ensure!(is_level, "a replica is behind");
+        Ok(Vec::from_iter(
+            reports.into_iter().map(|node| node.state_checksum),
+        ))
     };
     group.wait("the replicas to converge", attempt).await
 }

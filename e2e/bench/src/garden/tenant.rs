@@ -1,7 +1,6 @@
 //! One pizza chain: its routes, its shops and the driver's record of its calls.
 
 use anyhow::{Result, ensure};
-use http::Method;
 use parking_lot::Mutex;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::json;
@@ -11,7 +10,7 @@ use super::client::{Client, Request};
 use super::settings::Settings;
 use crate::http::Route;
 use crate::options::spelling;
-use crate::systems::flower::{self, route};
+use crate::systems::flower::{self, Partition};
 
 /// A tenant.
 pub struct Tenant {
@@ -62,23 +61,16 @@ impl Tenant {
         index: usize,
         token: Option<&str>,
     ) -> Result<Self> {
-        let to = |function, read| {
-            route(
-                Method::POST,
-                &format!("/v1/p/{name}/{function}"),
-                token,
-                read,
-            )
-        };
+        let partition = Partition(&name, token);
         let class = spelling(&settings.read_consistency);
         let mut tenant = Self {
             routes: Routes {
-                shop: to("q/shop", Some(&class)),
-                ranking: to("q/ranking", Some(&class)),
-                tip: to("m/tip", None),
-                order: to("m/placeOrder", None),
-                claim: to("m/deliveries.claim", None),
-                deliver: to("m/deliver", None),
+                shop: partition.query("shop", &class),
+                ranking: partition.query("ranking", &class),
+                tip: partition.mutation("tip"),
+                order: partition.mutation("placeOrder"),
+                claim: partition.mutation("deliveries.claim"),
+                deliver: partition.mutation("deliver"),
             },
             ledger: Ledger::new(&name, settings.bake_ms).into(),
             name: name.clone(),
@@ -91,7 +83,7 @@ impl Tenant {
             tenant.stored(client).await?.shops.is_empty(),
             "partition {name} already has data; delete it or choose another --tenant-prefix"
         );
-        let open = to("m/openShop", None);
+        let open = partition.mutation("openShop");
         for _ in 0..settings.shops {
             let args = json!({ "name": name, "bakeMs": settings.bake_ms });
             let id: String = client.send(&tenant.mutation(&open, args)).await?.json()?;
@@ -126,8 +118,7 @@ impl Tenant {
         function: &str,
         args: impl ToString,
     ) -> Result<T> {
-        let path = format!("/v1/p/{}/q/{function}", self.name);
-        let route = route(Method::POST, &path, self.token.as_deref(), Some("fresh"));
+        let route = Partition(&self.name, self.token.as_deref()).query(function, "fresh");
         client.send(&self.query(&route, args)).await?.json()
     }
 

@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::usage::{field, read};
 
@@ -89,6 +89,16 @@ impl Cgroup {
             .open(self.path.join("cgroup.procs"))?;
         // SAFETY: the closure writes to an open file and does not allocate.
         unsafe { command.pre_exec(move || members.write_all(b"0")) };
+        Ok(())
+    }
+
+    /// Fails if a process was killed for exceeding the limit.
+    pub fn check(&self) -> Result<()> {
+        let kills = self.oom_kills()?;
+        ensure!(
+            kills == 0.0,
+            "a server was killed for exceeding its memory limit"
+        );
         Ok(())
     }
 

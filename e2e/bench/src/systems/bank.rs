@@ -8,7 +8,6 @@ use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use http::Method;
 use rand::distr::{Alphanumeric, SampleString};
 use rand::{SeedableRng, rngs::SmallRng};
 use serde_json::json;
@@ -28,8 +27,8 @@ const STATEMENTS: [(&str, &str); 2] = [
     ("transfer", "SELECT transfer($1, $2, $3, $4)"),
 ];
 
-static BALANCE: LazyLock<Route> = LazyLock::new(|| flower::query_route("balance", "local"));
-static TRANSFER: LazyLock<Route> = LazyLock::new(|| flower::mutation_route("transfer"));
+static BALANCE: LazyLock<Route> = LazyLock::new(|| flower::DEFAULT.query("balance", "local"));
+static TRANSFER: LazyLock<Route> = LazyLock::new(|| flower::DEFAULT.mutation("transfer"));
 
 /// A database with the tables.
 pub struct Bank {
@@ -131,7 +130,7 @@ impl Bank {
             "the import printed: {printed}"
         );
         if group.system == System::Flower {
-            crate::http::once(port, Method::POST, "/v1/admin/checkpoint", String::new()).await?;
+            flower::admin::checkpoint(port).await?;
         } else {
             let mut session = postgres::Session::open(port).await?;
             session.query("VACUUM ANALYZE").await?;

@@ -1,30 +1,30 @@
 //! Calls to Flower, with the headers that the JavaScript client sends.
 
+pub mod admin;
 mod setup;
 pub mod sharded;
 
 use std::sync::LazyLock;
 use std::time::UNIX_EPOCH;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
 use http::Method;
 use serde_json::{Value, json};
 
 use super::{Counters, Group};
-use crate::http::{Http, Protocol, Route, metrics::Metrics};
+use crate::http::{Http, Protocol, Route, http2, metrics::Metrics};
 use crate::workload::{Call, Operation};
-pub use setup::{Setup, deploy, leader, member, report};
+pub use setup::{Setup, deploy, join, leader};
 
 /// The key-value application.
 pub const KV: &str = include_str!("../../apps/kv.js");
 
-/// The content type of requests.
-pub const JSON: (&str, &str) = ("content-type", "application/json");
+const JSON: (&str, &str) = ("content-type", "application/json");
 
-static PUT: LazyLock<Route> = LazyLock::new(|| mutation_route("put"));
-static GET: LazyLock<Route> = LazyLock::new(|| query_route("get", "local"));
-static GET_FRESH: LazyLock<Route> = LazyLock::new(|| query_route("get", "fresh"));
+static PUT: LazyLock<Route> = LazyLock::new(|| DEFAULT.mutation("put"));
+static GET: LazyLock<Route> = LazyLock::new(|| DEFAULT.query("get", "local"));
+static GET_FRESH: LazyLock<Route> = LazyLock::new(|| DEFAULT.query("get", "fresh"));
 
 /// A route for JSON, with a bearer token and a read class if they are given.
 pub fn route(method: Method, path: &str, token: Option<&str>, read: Option<&str>) -> Route {
@@ -35,28 +35,47 @@ pub fn route(method: Method, path: &str, token: Option<&str>, read: Option<&str>
     Route::new(method, path, &headers)
 }
 
-/// The route to a resource of a partition, such as `q/get`.
-pub fn post_route(partition: &str, resource: &str, token: Option<&str>) -> Route {
-    route(
-        Method::POST,
-        &format!("/v1/p/{partition}/{resource}"),
-        token,
-        None,
-    )
-}
+/// A partition, and the token of its caller.
+#[derive(Clone, Copy)]
+pub struct Partition<'a>(pub &'a str, pub Option<&'a str>);
 
-pub(super) fn mutation_route(name: &str) -> Route {
-    post_route("_", &format!("m/{name}"), None)
-}
+/// The default partition, without a token.
+pub const DEFAULT: Partition = Partition("_", None);
 
-/// The route to a query of the default partition.
-pub fn query_route(name: &str, class: &str) -> Route {
-    route(
-        Method::POST,
-        &format!("/v1/p/_/q/{name}"),
-        None,
-        Some(class),
-    )
+impl Partition<'_> {
+    /// The route to a resource, such as `q/get`.
+    pub fn route(self, method: Method, resource: &str) -> Route {
+        route(
+            method,
+            &format!("/v1/p/{}/{resource}", self.0),
+            self.1,
+            None,
+        )
+    }
+
+    /// The route to a mutation.
+    pub fn mutation(self, name: &str) -> Route {
+        self.route(Method::POST, &format!("m/{name}"))
+    }
+
+    /// The route to a query with an explicit read class.
+    pub fn query(self, name: &str, class: &str) -> Route {
+        let path = format!("/v1/p/{}/q/{name}", self.0);
+        route(Method::POST, &path, self.1, Some(class))
+    }
+
+    /// Watches the query `get`, and returns the event stream.
+    pub async fn watch(self, over: &mut http2::Connection, args: Value) -> Result<h2::RecvStream> {
+        let body = json!({ "queries": [{ "name": "get", "args": args }] }).to_string();
+        let route = self.route(Method::POST, "watch");
+        let (head, mut events) = over.start(&route, None, body.into()).await?.into_parts();
+        if !head.status.is_success() {
+            let problem = http2::chunk(&mut events).await?.unwrap_or_default();
+            let problem = String::from_utf8_lossy(&problem);
+            bail!("a watch was refused with {}: {problem}", head.status);
+        }
+        Ok(events)
+    }
 }
 
 /// A new UUIDv7. As in the JavaScript client, all bits after the time are random.
@@ -121,30 +140,38 @@ async fn call_at(http: &mut Http, route: &Route, body: Bytes, call: &Call) -> Re
     }
 }
 
-/// A connection for calls to any function of an application.
-pub struct Session(Http);
+/// A connection for calls to any function in a partition.
+pub struct Session {
+    http: Http,
+    partition: String,
+}
 
 impl Session {
-    /// Connects to the leader.
+    /// Connects to the leader, for the default partition.
     pub async fn open(group: &Group) -> Result<Self> {
+        Self::open_in(group, DEFAULT.0).await
+    }
+
+    /// Connects to the leader.
+    pub async fn open_in(group: &Group, partition: &str) -> Result<Self> {
         let port = group.ports[group.leader().await?];
-        Ok(Self(Http::connect(port, Protocol::Http1).await?))
+        let http = Http::connect(port, Protocol::Http1).await?;
+        let partition = partition.into();
+        Ok(Self { http, partition })
     }
 
     /// Runs a mutation.
     pub async fn mutate(&mut self, name: &str, args: Value) -> Result<Value> {
-        let body =
-            send_mutation(&mut self.0, &mutation_route(name), args.to_string().into()).await?;
+        let route = Partition(&self.partition, None).mutation(name);
+        let body = send_mutation(&mut self.http, &route, args.to_string().into()).await?;
         Ok(serde_json::from_slice(&body)?)
     }
 
     /// Runs a linearizable query.
     pub async fn query(&mut self, name: &str, args: Value) -> Result<Value> {
-        let body = self
-            .0
-            .send(&query_route(name, "fresh"), None, args.to_string().into())
-            .await?;
-        Ok(serde_json::from_slice(&body)?)
+        let route = Partition(&self.partition, None).query(name, "fresh");
+        let body = self.http.send(&route, None, args.to_string().into());
+        Ok(serde_json::from_slice(&body.await?)?)
     }
 }
 

@@ -11,9 +11,10 @@ use http::Method;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Client, Group, System, flower, postgres};
+use super::flower::{self, Partition, Session};
+use super::{Client, Group, System, postgres};
 use crate::host::{cgroup::Cgroup, process, scratch};
-use crate::http::{Http, Protocol, Route, once};
+use crate::http::{Http, Protocol, Route};
 use crate::options::Options;
 use crate::workload::{Call, Operation};
 pub use issuer::Issuer;
@@ -57,7 +58,7 @@ struct Caller {
 impl Caller {
     fn new(tenant: &str, user: Option<(String, String)>) -> Self {
         let (id, token) = user.unzip();
-        let route = |function| flower::post_route(tenant, function, token.as_deref());
+        let route = |function| Partition(tenant, token.as_deref()).route(Method::POST, function);
         Self {
             id,
             tenant: tenant.into(),
@@ -189,14 +190,11 @@ fn deploy(options: &Options, project: &Path, port: u16) -> Result<()> {
 
 /// Creates a partition with the notes of these numbers.
 async fn create(group: &Group, name: &str, keys: &[u32]) -> Result<()> {
-    let (leader, body) = (group.leader().await?, json!({ "name": name }).to_string());
-    let path = "/v1/admin/partitions";
-    once(group.admin_ports[leader], Method::POST, path, body).await?;
-    let mut http = Http::connect(group.ports[leader], Protocol::Http1).await?;
-    let route = flower::post_route(name, "m/fill", None);
+    let port = group.admin_ports[group.leader().await?];
+    flower::admin::post(port, "partitions", &json!({ "name": name })).await?;
+    let mut session = Session::open_in(group, name).await?;
     for keys in keys.chunks(1_000) {
-        let args = json!({ "keys": keys }).to_string();
-        flower::send_mutation(&mut http, &route, args.into()).await?;
+        session.mutate("fill", json!({ "keys": keys })).await?;
     }
     Ok(())
 }

@@ -71,10 +71,11 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
 
 /// The leader's applied revision and the last revision that can be restored.
 async fn revisions(port: u16) -> Result<(u64, u64)> {
-    let report = flower::report(port).await?;
-    let (applied, backup) = (report["positions"]["revision"].as_u64(), &report["backup"]);
-    let both = applied.zip(backup["window"]["latestRevision"].as_u64());
-    both.with_context(|| format!("the leader reports no recoverable window: {backup}"))
+    let report = flower::admin::report(port).await?;
+    let backup = report.backup.context("the leader reports no backups")?;
+    let missing = || format!("the leader reports no recoverable window: {backup:?}");
+    let window = backup.window.as_ref().with_context(missing)?;
+    Ok((report.positions.revision.0, window.latest_revision.0))
 }
 
 /// Waits until every write can be restored.

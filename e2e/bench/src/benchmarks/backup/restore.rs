@@ -2,8 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail, ensure};
-use http::Method;
+use anyhow::{Context, Result, bail, ensure};
 use rand::distr::{Alphanumeric, SampleString};
 use rand::{SeedableRng, rngs::SmallRng};
 use serde_json::{Value, json};
@@ -12,7 +11,7 @@ use crate::benchmarks::density::LIMIT_MIB;
 use crate::host::{MIB, TIMEOUT, cgroup::Cgroup};
 use crate::options::Options;
 use crate::report::{Measurement, Metric, Samples, Values, find, targets::Check};
-use crate::systems::flower::{self, Session, Setup};
+use crate::systems::flower::{self, Session, Setup, admin};
 use crate::systems::{Group, System};
 
 const DOCUMENTS: &str = include_str!("../../../apps/documents.js");
@@ -25,10 +24,7 @@ const RESTORE: &str = "restore";
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     let cgroups = [Cgroup::create(LIMIT_MIB)?];
     let result = measure(options, &cgroups, samples).await;
-    ensure!(
-        cgroups[0].oom_kills()? == 0.0,
-        "a node was killed for exceeding {LIMIT_MIB} MiB"
-    );
+    cgroups[0].check()?;
     result
 }
 
@@ -69,10 +65,14 @@ async fn measure(options: &Options, cgroups: &[Cgroup], samples: &mut Samples) -
 
     setup.settings = &settings[..1];
     let mut copy = Group::empty(System::Flower, options)?;
-    let address = setup.start_node(&mut copy, 0).await?;
-    let member = flower::member(&copy, 0).await?;
+    setup.start_node(&mut copy).await?;
+    let identify = async || {
+        let identity = admin::report(copy.admin_ports[0]).await?.identity;
+        identity.member.context("the node has no member id")
+    };
+    let member = copy.wait("startup", identify).await?;
     let request = json!({
-        "bootstrap": { "fence": {}, "cluster": "restored", "group": 0, "member": member, "address": address, "size": 1 },
+        "bootstrap": { "fence": {}, "cluster": "restored", "group": 0, "member": member, "address": copy.peers[0], "size": 1 },
         "store": { "url": url },
         "groups": 1,
     });
@@ -87,16 +87,9 @@ fn document(n: u64) -> String {
 
 /// Repeats an admin request until its job completes, and returns the time and the node's memory.
 async fn job(group: &Group, action: &str, request: Value) -> Result<Values> {
-    let (start, path) = (Instant::now(), format!("/v1/admin/{action}"));
+    let start = Instant::now();
     loop {
-        let body = crate::http::once(
-            group.admin_ports[0],
-            Method::POST,
-            &path,
-            request.to_string(),
-        )
-        .await?;
-        let job: Value = serde_json::from_slice(&body)?;
+        let job = admin::post(group.admin_ports[0], action, &request).await?;
         match job["phase"].as_str() {
             Some("completed") => break,
             Some("running") if start.elapsed() < 5 * TIMEOUT => {

@@ -10,10 +10,10 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::host::TIMEOUT;
-use crate::http::{Http, Route, http2};
+use crate::http::{Http, http2};
 use crate::load::Latencies;
 use crate::report::{Metric, Values};
-use crate::systems::flower;
+use crate::systems::flower::{self, Partition};
 use crate::systems::notes::{self, Editor, Issuer, TENANTS};
 use crate::workload::{Call, Operation};
 
@@ -42,6 +42,7 @@ struct Tally {
 
 struct Visitor {
     tenant: u32,
+    partition: String,
     token: String,
     /// The note that the visitor watches and edits.
     note: u32,
@@ -101,6 +102,7 @@ impl<'a> Visits<'a> {
         let connection = http2::Connection::open(port).await?;
         let mut visitor = Visitor {
             tenant,
+            partition: notes::tenant(tenant),
             token: token.clone(),
             note: self.random_note(tenant),
             editor: Editor::of_user(Http::H2c(connection.clone()), tenant, id, token),
@@ -149,24 +151,19 @@ impl<'a> Visits<'a> {
 }
 
 impl Visitor {
-    fn route(&self, method: Method, path: &str) -> Route {
-        let path = format!("/v1/p/{}/{path}", notes::tenant(self.tenant));
-        flower::route(method, &path, Some(&self.token), None)
+    fn partition(&self) -> Partition<'_> {
+        Partition(&self.partition, Some(&self.token))
     }
 
-    async fn post(&self, path: &str, body: Bytes) -> Result<Bytes> {
-        let mut http = Http::H2c(self.connection.clone());
-        flower::send_mutation(&mut http, &self.route(Method::POST, path), body).await
+    async fn post(&self, resource: &str, body: Bytes) -> Result<Bytes> {
+        let route = self.partition().route(Method::POST, resource);
+        flower::send_mutation(&mut Http::H2c(self.connection.clone()), &route, body).await
     }
 
-    async fn watch(&mut self) -> Result<h2::RecvStream> {
+    async fn watch(&self) -> Result<h2::RecvStream> {
         let args = json!({ "k": Call::new(Operation::Read, self.note).key, "n": 0 });
-        let body = json!({ "queries": [{ "name": "get", "args": args }] }).to_string();
-        let route = self.route(Method::POST, "watch");
-        let response = self.connection.start(&route, None, body.into()).await?;
-        let status = response.status();
-        ensure!(status.is_success(), "a watch was refused with {status}");
-        Ok(response.into_body())
+        let mut connection = self.connection.clone();
+        self.partition().watch(&mut connection, args).await
     }
 
     /// Uploads a file, and downloads it.
@@ -176,7 +173,8 @@ impl Visitor {
         let path = format!("files/attachments?name=a&fields=%7B%22expiresAt%22:{expiry}%7D");
         let row: Value = serde_json::from_slice(&self.post(&path, bytes.clone()).await?)?;
         let id = row["id"].as_str().context("the upload has no id")?;
-        let route = self.route(Method::GET, &format!("files/attachments/{id}"));
+        let path = format!("files/attachments/{id}");
+        let route = self.partition().route(Method::GET, &path);
         let mut http = Http::H2c(self.connection.clone());
         let downloaded = http.send(&route, None, Bytes::new()).await?;
         ensure!(downloaded == bytes, "file {id} has other bytes");

@@ -1,11 +1,15 @@
-//! Forms a Flower group through the admin API, in the same steps as the operator.
+//! Starts Flower nodes, forms their group and deploys an application.
 
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
+use flower_api::ClusterId;
+use flower_api::formation::{Addresses, Formation};
+use flower_api::report::Role;
 use http::Method;
 use serde_json::{Value, json};
 
+use super::admin::{self, Loopback, report};
 use crate::host::{cgroup::Cgroup, free_port, process};
 use crate::http::once;
 use crate::options::Options;
@@ -63,9 +67,10 @@ impl<'a> Setup<'a> {
             .collect();
         groups.extend(futures::future::try_join_all(others.iter().map(Self::form)).await?);
         let addresses: Vec<_> = groups.iter().enumerate().map(addresses).collect();
+        let request = json!({ "fence": {}, "groups": addresses });
         let register = async || {
             let port = groups[0].admin_ports[leader(&groups[0]).await?];
-            admin(port, "groups", json!({ "fence": {}, "groups": addresses })).await
+            admin::post(port, "groups", &request).await
         };
         groups[0]
             .wait("registration of the groups", register)
@@ -79,21 +84,18 @@ impl<'a> Setup<'a> {
     /// Starts the nodes and forms the group, without an application.
     pub async fn form(&self) -> Result<Group> {
         let mut group = Group::empty(System::Flower, self.options)?;
-        for node in 0..self.nodes {
-            let address = self.start_node(&mut group, node).await?;
-            self.join(&group, node, &address).await?;
+        for _ in 0..self.nodes {
+            self.start_node(&mut group).await?;
         }
-        let port = group.admin_ports[0];
-        group
-            .wait("formation", async || {
-                admin(port, "formed", fence(port).await?).await
-            })
-            .await?;
+        let cluster = ClusterId("bench".into());
+        let form = async || Ok(formation(&group).form(&cluster).await?);
+        group.wait("formation", form).await?;
         Ok(group)
     }
 
-    /// Starts an empty node and returns its peer address.
-    pub async fn start_node(&self, group: &mut Group, node: usize) -> Result<String> {
+    /// Starts an empty node.
+    pub async fn start_node(&self, group: &mut Group) -> Result<()> {
+        let node = group.ports.len();
         let (client, peer, admin) = (free_port()?, free_port()?, free_port()?);
         let address = format!("127.0.0.1:{peer}");
         let mut command = process::command(&self.program);
@@ -113,45 +115,35 @@ impl<'a> Setup<'a> {
             cgroup.confine(&mut command)?;
         }
         group.admin_ports.push(admin);
-        group.add(command, client).await?;
-        Ok(address)
+        group.peers.push(address);
+        group.add(command, client).await
     }
+}
 
-    /// Makes a started node a voter.
-    pub async fn join(&self, group: &Group, node: usize, address: &str) -> Result<()> {
-        let member = member(group, node).await?;
-        let steps = match node {
-            0 => vec![(
-                "bootstrap",
-                json!({ "cluster": "bench", "group": self.group, "address": address, "size": self.nodes }),
-            )],
-            _ => vec![
-                ("add-learner", json!({ "address": address })),
-                ("promote", json!({})),
-            ],
-        };
-        for (action, fields) in steps {
-            let attempt = async || {
-                let mut body = fields.clone();
-                body["member"] = member.clone();
-                body["fence"] = fence(group.admin_ports[0]).await?;
-                admin(group.admin_ports[0], action, body).await
-            };
-            group.wait_long(action, attempt).await?;
-        }
-        Ok(())
+fn formation(group: &Group) -> Formation<'static, Loopback> {
+    let nodes = group.admin_ports.iter().zip(&group.peers);
+    let nodes = nodes.map(|(port, peer)| Addresses {
+        admin: admin::endpoint(*port),
+        peer: peer.clone(),
+    });
+    Formation {
+        admin: &Loopback,
+        nodes: nodes.collect(),
     }
+}
+
+/// Makes the nodes that were started after the formation voters.
+pub async fn join(group: &Group) -> Result<()> {
+    let attempt = async || Ok(formation(group).join().await?);
+    group.wait_long("the new member", attempt).await
 }
 
 /// Deploys an application through the first node, and waits for its backfill.
 pub async fn deploy(group: &Group, source: &str) -> Result<()> {
     let port = group.admin_ports[0];
-    admin(
-        port,
-        "deploy",
-        json!({ "fence": fence(port).await?, "source": source }),
-    )
-    .await?;
+    let version = report(port).await?.configuration.map(|known| known.version);
+    let request = json!({ "fence": { "configuration": version }, "source": source });
+    admin::post(port, "deploy", &request).await?;
     let active = async || {
         let body = once(port, Method::GET, "/v1/admin/deployments", String::new()).await?;
         let deployments: Value = serde_json::from_slice(&body)?;
@@ -159,16 +151,6 @@ pub async fn deploy(group: &Group, source: &str) -> Result<()> {
         Ok(())
     };
     group.wait("the deployment", active).await
-}
-
-/// The member id of a node, once it has started.
-pub async fn member(group: &Group, node: usize) -> Result<Value> {
-    let identify = async || {
-        let member = report(group.admin_ports[node]).await?["identity"]["member"].take();
-        ensure!(!member.is_null(), "the node has no member id");
-        Ok(member)
-    };
-    group.wait("startup", identify).await
 }
 
 fn addresses((index, group): (usize, &Group)) -> Value {
@@ -183,29 +165,6 @@ fn addresses((index, group): (usize, &Group)) -> Value {
     json!({ "group": index, "nodes": nodes })
 }
 
-/// Posts to the admin API.
-async fn admin(port: u16, action: &str, body: Value) -> Result<()> {
-    once(
-        port,
-        Method::POST,
-        &format!("/v1/admin/{action}"),
-        body.to_string(),
-    )
-    .await
-    .map(drop)
-}
-
-/// A node's report.
-pub async fn report(port: u16) -> Result<Value> {
-    let body = once(port, Method::GET, "/v1/admin/report", String::new()).await?;
-    Ok(serde_json::from_slice(&body)?)
-}
-
-/// The precondition for an admin request under the current membership.
-async fn fence(port: u16) -> Result<Value> {
-    Ok(json!({ "configuration": report(port).await?["configuration"]["version"] }))
-}
-
 /// The leader's index; fails unless all nodes are ready and have applied the same entries.
 pub async fn leader(group: &Group) -> Result<usize> {
     let mut reports = Vec::new();
@@ -213,20 +172,15 @@ pub async fn leader(group: &Group) -> Result<usize> {
         once(*port, Method::GET, "/readyz", String::new()).await?;
         reports.push(report(*port).await?);
     }
-    let leader = reports.iter().position(|report| report["role"] == "leader");
+    let leader = reports.iter().position(|node| node.role == Role::Leader);
     let leader = leader.context("no node is the leader")?;
-    let applied = |report: &Value| {
-        report["positions"]["applied"]
-            .as_u64()
-            .context("the report has no applied index")
-    };
     for report in &reports {
         ensure!(
-            report["leader"] == reports[leader]["leader"],
+            report.leader == reports[leader].leader,
             "the nodes disagree on the leader"
         );
         ensure!(
-            applied(report)? >= applied(&reports[leader])?,
+            report.positions.applied >= reports[leader].positions.applied,
             "a follower is behind"
         );
     }

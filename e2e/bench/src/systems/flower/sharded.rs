@@ -1,9 +1,10 @@
 //! The key-value application with its keys divided among partitions.
 
 use anyhow::Result;
+use http::Method;
 use serde_json::json;
 
-use super::{call_at, post_route, request, send_mutation};
+use super::{Partition, call_at, request, send_mutation};
 use crate::http::{Http, Route};
 use crate::workload::{Call, Operation};
 
@@ -20,7 +21,7 @@ pub struct Shard {
 impl Shard {
     /// A shard in `partition`.
     pub fn new(partition: &str) -> Self {
-        let route = |function| post_route(partition, function, None);
+        let route = |function| Partition(partition, None).route(Method::POST, function);
         Self {
             fill: route("m/fill"),
             put: route("m/put"),
