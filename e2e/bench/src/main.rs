@@ -83,7 +83,7 @@ async fn run(options: &Options) -> Result<()> {
         };
         if let Some(garden) = &report.garden {
             failures.extend(garden.errors());
-            let written = garden::report::write(&report, &options.target);
+            let written = garden::report::write(&report, garden, &options.target);
             failures.extend(written.err().map(|error| format!("{error:#}")));
         }
         eprintln!("  finished in {} s\n", start.elapsed().as_secs());
@@ -125,6 +125,6 @@ fn print(name: Name, report: &Report) -> Result<()> {
     if name == Name::Latency {
         text += &benchmarks::latency::comparison(&report.measurements);
     }
-    text += &tables::checks(&report.checks);
+    text += &tables::checks(&report.checks).text();
     Ok(std::io::stdout().write_all(text.as_bytes())?)
 }

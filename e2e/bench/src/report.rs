@@ -1,6 +1,7 @@
 //! Results, their targets and their presentation.
 
 mod chart;
+pub mod html;
 mod metric;
 pub mod page;
 pub mod tables;

@@ -9,7 +9,7 @@ use crate::host::process::{self, Process};
 use crate::load::arrivals::Arrivals;
 use crate::options::Options;
 use crate::report::targets::{Check, PEERS};
-use crate::report::{Measurement, Metric, Samples, find, number, tables};
+use crate::report::{Measurement, Metric, Samples, find, number, tables::Table};
 use crate::systems::{Group, System};
 
 const SYSTEMS: [System; 3] = [System::Flower, System::Postgres, System::Etcd];
@@ -134,13 +134,11 @@ pub fn comparison(all: &[Measurement]) -> String {
         let pair = get(Metric::AcknowledgedMs).zip(get(Metric::WriteP99Ms));
         pair.map_or(String::new(), |(p50, p99)| format!("{p50} / {p99}"))
     };
-    let line = |title: &str, cells: [String; 3]| [title.into()].into_iter().chain(cells).collect();
-    let mut lines = vec![line(
-        "Write p50 / p99, ms",
-        SYSTEMS.map(|system| system.name().into()),
-    )];
+    let [flower, postgres, etcd] = SYSTEMS.map(System::name);
+    let mut table = Table::new(["Write p50 / p99, ms", flower, postgres, etcd], 1);
     for Row(case, ..) in ROWS.iter().filter(|_| !all.is_empty()) {
-        lines.push(line(case, SYSTEMS.map(|system| cell(case, system))));
+        let [flower, postgres, etcd] = SYSTEMS.map(|system| cell(case, system));
+        table.push(&[case, &flower, &postgres, &etcd], &[]);
     }
-    tables::table(&lines, 1)
+    table.text()
 }

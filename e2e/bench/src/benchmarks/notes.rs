@@ -7,7 +7,7 @@ use crate::load::Load;
 use crate::load::arrivals::{Arrivals, CLIENTS};
 use crate::options::Options;
 use crate::report::targets::Check;
-use crate::report::{Measurement, Metric, Samples, Values, find_labelled, number, tables};
+use crate::report::{Measurement, Metric, Samples, Values, find_labelled, number, tables::Table};
 use crate::systems::System;
 use crate::systems::notes::{Callers, Notes};
 use crate::workload::Operation::{self, Read, Write};
@@ -172,8 +172,8 @@ pub fn parity(all: &[Measurement]) -> Vec<Check> {
 
 /// The headline table, with one column per system.
 pub fn comparison(all: &[Measurement]) -> String {
-    let line = |title: String, cells: [String; 2]| [title].into_iter().chain(cells).collect();
-    let mut lines = vec![line("Workload".into(), SYSTEMS.map(|s| s.name().into()))];
+    let [flower, postgres] = SYSTEMS.map(System::name);
+    let mut table = Table::new(["Workload", flower, postgres], 1);
     for Row { case, workload, .. } in ROWS.iter().filter(|_| !all.is_empty()) {
         let (unit, metrics): (_, &[_]) = match workload {
             Workload::Closed(..) => ("calls/s", &[Metric::CallsPerSecond]),
@@ -186,7 +186,8 @@ pub fn comparison(all: &[Measurement]) -> String {
             let figure = |metric: &Metric| find_labelled(all, case, system.name(), *metric);
             Vec::from_iter(metrics.iter().filter_map(figure).map(number)).join(" / ")
         };
-        lines.push(line(format!("{case}: {unit}"), SYSTEMS.map(cell)));
+        let [flower, postgres] = SYSTEMS.map(cell);
+        table.push(&[&format!("{case}: {unit}"), &flower, &postgres], &[]);
     }
-    tables::table(&lines, 1)
+    table.text()
 }

@@ -5,8 +5,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
+use super::tables::{self, Table};
 use super::targets::{Check, LINES, PEERS};
-use super::{Measurement, Results, chart, tables};
+use super::{Measurement, Results, chart};
 use crate::benchmarks::{Name, density, latency, notes};
 use crate::options::spelling;
 use crate::systems::System;
@@ -72,13 +73,12 @@ fn update(directory: &Path, results: &Results) -> Result<()> {
         }
     }
     losses.sort_by(|(_, a), (_, b)| deficit(b).total_cmp(&deficit(a)));
-    let soak = tables::detail_rows(figures(Name::Soak));
     let sections = [
         ("provenance", provenance(results)),
         ("end users", notes::comparison(figures(Name::Notes))),
         ("arrivals", latency::comparison(figures(Name::Latency))),
         ("comparison", tables::comparison(figures(Name::Table))),
-        ("soak", tables::table(&soak, 2)),
+        ("soak", tables::measurements(figures(Name::Soak)).text()),
         ("others", summary(&others)),
         ("losses", summary(&losses)),
     ];
@@ -123,15 +123,16 @@ fn is_loss(check: &Check) -> bool {
 }
 
 fn summary(checks: &[(Name, Check)]) -> String {
-    let mut rows = vec![["Benchmark", "Figure", "Result"].map(String::from).to_vec()];
+    let mut table = Table::new(["Benchmark", "Figure", "Result"], 3);
     for (name, check) in checks.iter().filter(|(_, check)| check.value.is_some()) {
         let title = match check.system.strip_prefix("Flower ") {
             Some(protocol) => format!("{}, {protocol}", check.title),
             None => check.title.clone(),
         };
-        rows.push(vec![spelling(name), title, check.figure() + &check.unit()]);
+        let result = check.figure() + &check.unit();
+        table.push(&[&spelling(name), &title, &result], &[]);
     }
-    tables::table(&rows, 3)
+    table.text()
 }
 
 fn provenance(results: &Results) -> String {

@@ -1,6 +1,7 @@
-//! Markdown tables, aligned so that they are also readable in a terminal.
+//! Tables, and their Markdown form, which is aligned so that it is also readable in a terminal.
 
 use std::collections::BTreeSet;
+use std::iter::once;
 
 use super::targets::{Check, LINES};
 use super::{Measurement, Metric, Report, number};
@@ -15,54 +16,70 @@ pub const COLUMNS: [(System, Protocol); 4] = [
     (System::Etcd, Protocol::H2c),
 ];
 
-/// Formats a heading row and its body. Columns after the first `text_columns` are right-aligned.
-pub fn table(rows: &[Vec<String>], text_columns: usize) -> String {
-    if rows.len() < 2 {
-        return String::new();
-    }
-    let width = |column: usize| {
-        rows.iter()
-            .map(|row| row[column].chars().count())
-            .fold(3, usize::max)
-    };
-    let widths: Vec<_> = (0..rows[0].len()).map(width).collect();
-    let rule = |(column, width): (usize, &usize)| {
-        "-".repeat(width - 1) + if column < text_columns { "-" } else { ":" }
-    };
-    let rule = widths.iter().enumerate().map(rule).collect();
-    let mut text = String::new();
-    for row in [&rows[0], &rule].into_iter().chain(&rows[1..]) {
-        for (column, (cell, width)) in row.iter().zip(&widths).enumerate() {
-            text += &if column < text_columns {
-                format!("| {cell:<width$} ")
-            } else {
-                format!("| {cell:>width$} ")
-            };
-        }
-        text += "|\n";
-    }
-    text + "\n"
+/// A table. It is not shown if it has only headings.
+pub struct Table {
+    /// The column headings, then the body.
+    pub rows: Vec<Vec<String>>,
+    /// The number of leading columns that are left-aligned.
+    pub text_columns: usize,
 }
 
-fn cell(value: Option<f64>) -> String {
-    value.map(number).unwrap_or_default()
+impl Table {
+    /// A table without a body.
+    pub fn new<'a>(headings: impl IntoIterator<Item = &'a str>, text_columns: usize) -> Self {
+        let rows = vec![headings.into_iter().map(String::from).collect()];
+        Self { rows, text_columns }
+    }
+
+    /// Adds a row of texts followed by figures. A missing figure leaves its cell empty.
+    pub fn push(&mut self, texts: &[&str], figures: &[Option<f64>]) {
+        let texts = texts.iter().copied().map(String::from);
+        let figures = figures.iter().map(|figure| figure.map(number));
+        let row = texts.chain(figures.map(Option::unwrap_or_default));
+        self.rows.push(row.collect());
+    }
+
+    /// The Markdown form.
+    pub fn text(&self) -> String {
+        let Self { rows, text_columns } = self;
+        if rows.len() < 2 {
+            return String::new();
+        }
+        let width = |column: usize| {
+            let cells = rows.iter().map(|row| row[column].chars().count());
+            cells.fold(3, usize::max)
+        };
+        let widths: Vec<_> = (0..rows[0].len()).map(width).collect();
+        let rule = |(column, width): (usize, &usize)| {
+            "-".repeat(width - 1) + if column < *text_columns { "-" } else { ":" }
+        };
+        let rule = widths.iter().enumerate().map(rule).collect();
+        let mut text = String::new();
+        for row in [&rows[0], &rule].into_iter().chain(&rows[1..]) {
+            for (column, (cell, width)) in row.iter().zip(&widths).enumerate() {
+                text += &if column < *text_columns {
+                    format!("| {cell:<width$} ")
+                } else {
+                    format!("| {cell:>width$} ")
+                };
+            }
+            text += "|\n";
+        }
+        text + "\n"
+    }
 }
 
 /// The headline figures, with one column per system.
 pub fn comparison(all: &[Measurement]) -> String {
-    let row =
-        |title: &str, cells: [String; 4]| [title.to_owned()].into_iter().chain(cells).collect();
-    let mut rows = vec![row(
-        "Workload",
-        COLUMNS.map(|(system, protocol)| system.label(protocol)),
-    )];
+    let labels = COLUMNS.map(|(system, protocol)| system.label(protocol));
+    let mut table = Table::new(once("Workload").chain(labels.iter().map(String::as_str)), 1);
     for line in &LINES {
         let values = COLUMNS.map(|(system, protocol)| line.value(all, system, protocol));
         if values.iter().any(Option::is_some) {
-            rows.push(row(line.title, values.map(cell)));
+            table.push(&[line.title], &values);
         }
     }
-    table(&rows, 1)
+    table.text()
 }
 
 /// Every figure. A new table starts where the kind of measurement changes.
@@ -71,40 +88,26 @@ pub fn details(all: &[Measurement]) -> String {
         [Metric::P50Ms, Metric::DirtiedBytesPerCall].map(|metric| measured.get(metric).is_some())
     };
     all.chunk_by(|a, b| kind(a) == kind(b))
-        .map(|section| table(&detail_rows(section), 2))
+        .map(|section| measurements(section).text())
         .collect()
 }
 
-/// A heading row and one row for each measurement.
-pub fn detail_rows(section: &[Measurement]) -> Vec<Vec<String>> {
-    let metrics: BTreeSet<_> = section
-        .iter()
-        .flat_map(|measured| measured.values.keys())
-        .collect();
-    let headings = ["Workload", "System"]
-        .into_iter()
-        .chain(metrics.iter().map(|metric| metric.label()));
-    let mut rows = vec![headings.map(String::from).collect()];
-    for measured in section {
-        let mut row = vec![measured.case.clone(), measured.system.clone()];
-        row.extend(metrics.iter().map(|metric| cell(measured.get(**metric))));
-        rows.push(row);
+/// One row for each measurement.
+pub fn measurements(all: &[Measurement]) -> Table {
+    let metrics: BTreeSet<_> = all.iter().flat_map(|row| row.values.keys()).collect();
+    let labels = metrics.iter().map(|metric| metric.label());
+    let mut table = Table::new(["Workload", "System"].into_iter().chain(labels), 2);
+    for measured in all {
+        let figures = Vec::from_iter(metrics.iter().map(|metric| measured.get(**metric)));
+        table.push(&[&measured.case, &measured.system], &figures);
     }
-    rows
+    table
 }
 
 /// The targets and their results. The results for two protocols share a cell.
-pub fn checks(all: &[Check]) -> String {
-    table(&check_rows(all), 5)
-}
-
-/// A heading row and one row for each target.
-pub fn check_rows(all: &[Check]) -> Vec<Vec<String>> {
-    let mut rows = vec![
-        ["Target", "Required", "Result", "Goal", "Result"]
-            .map(String::from)
-            .to_vec(),
-    ];
+pub fn checks(all: &[Check]) -> Table {
+    let mut table = Table::new(["Target", "Required", "Result", "Goal", "Result"], 5);
+    let rows = &mut table.rows;
     let result = |check: &Check| match check.value {
         Some(_) if !check.met() => format!("{} (missed)", check.figure()),
         _ => check.figure(),
@@ -128,7 +131,7 @@ pub fn check_rows(all: &[Check]) -> Vec<Vec<String>> {
     } else if all.iter().all(|check| !check.required) {
         rows.iter_mut().for_each(|row| drop(row.drain(1..3)));
     }
-    rows
+    table
 }
 
 /// The command, date, hardware and versions.
