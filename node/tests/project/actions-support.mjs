@@ -113,6 +113,7 @@ export async function serve(t, dotenv, env) {
   await admin("bootstrap", { member: (await admin("identity")).member, fence: {}, address, cluster: "test", group: 0, size: 1 });
   await admin("formed", {});
   await until(async () => (await admin("report")).ready);
-  await commands({ url, adminUrl }, shared)("deploy", path("app.js"));
-  return { url, write, db: client(t, url, { token: token("client") }) };
+  const flower = commands({ url, adminUrl }, shared);
+  await flower("deploy", path("app.js"));
+  return { url, path, write, flower, db: client(t, url, { token: token("client") }) };
 }

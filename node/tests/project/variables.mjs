@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../client/dev-cluster.mjs";
-import { dev, dotenv, KEY, mockService } from "./actions-support.mjs";
+import { dev, dotenv, KEY, mockService, serve, source } from "./actions-support.mjs";
 
 await test("missing variables", async (t) => {
   const service = await mockService(t);
-  const { db, url, adminUrl, files, flower, output } = await dev(t, dotenv(service));
+  const { db, url, adminUrl, files, output } = await dev(t, dotenv(service));
   const othersWork = async () => {
     assert.deepEqual(await db.action("forAnyone"), ["service", null]);
     assert.equal((await fetch(`${url}/v1/p/_/http/page`)).status, 200);
@@ -47,14 +47,16 @@ await test("missing variables", async (t) => {
     assert.equal(output().match(/the value of SPARE ends on line 3.* put quotes around/g).length, 1);
     assert.doesNotMatch(output(), /c2Vjb25k/);
   });
+});
 
-  await t.test("a rollback needs the values of its bundle", async () => {
-    files.write("plain.js", files.read("app.js").replace('secret("API_KEY")', 'secret("API_KEY", { optional: true })'));
-    files.write(".env", dotenv(service, ""));
-    await flower("deploy", files.path("plain.js"));
-    await assert.rejects(flower("deploy", "--rollback"), /needs a value for API_KEY/);
-    files.write(".env", dotenv(service));
-    // `flower dev` deploys when the file changes, which can overtake the rollback.
-    await until(() => flower("deploy", "--rollback").then(() => true, ({ message }) => void assert.match(message, /stale-deployment/)));
-  });
+// On `flower serve`, because `flower dev` deploys again whenever .env changes.
+await test("a rollback needs the values of its bundle", async (t) => {
+  const service = await mockService(t);
+  const { path, write, flower } = await serve(t, dotenv(service));
+  write("plain.js", source("actions-app.js").replace('secret("API_KEY")', 'secret("API_KEY", { optional: true })'));
+  write(".env", dotenv(service, ""));
+  await flower("deploy", path("plain.js"));
+  await assert.rejects(flower("deploy", "--rollback"), /needs a value for API_KEY/);
+  write(".env", dotenv(service));
+  await flower("deploy", "--rollback");
 });
