@@ -16,7 +16,7 @@ use crate::{
 /// Orders per mutation while seeding.
 const BATCH: u64 = 500;
 /// Caches for seeding and for the measured mutations.
-const ROOMY: Caches = Caches {
+const LARGE_CACHES: Caches = Caches {
     page_mib: 4_096,
     value_mib: 64,
 };
@@ -61,7 +61,7 @@ fn seed(db: &mut Database, orders: u64, log: &dyn Fn(&str)) -> Result<(f64, f64)
 /// # Errors
 /// If the directory cannot be used.
 pub fn fixed(dir: &Path, orders: u64) -> Result<(Vec<Class>, Vec<Work>)> {
-    let mut db = Database::open(dir, ROOMY)?;
+    let mut db = Database::open(dir, LARGE_CACHES)?;
     seed(&mut db, orders, &|_| ())?;
     let sizes = sizes(&*db.view())?;
     let work = ops::work(ops::Side {
@@ -78,7 +78,7 @@ pub fn fixed(dir: &Path, orders: u64) -> Result<(Vec<Class>, Vec<Work>)> {
 /// If the directory cannot be used.
 pub fn footprint(dir: &Path, orders: u64, log: &dyn Fn(&str)) -> Result<Run> {
     log("seeding");
-    let mut db = Database::open(dir, ROOMY)?;
+    let mut db = Database::open(dir, LARGE_CACHES)?;
     let seeding_ms = seed(&mut db, orders, log)?;
     let sizes = sizes(&*db.view())?;
     let file_bytes = db.state.stats().file_bytes;
@@ -122,27 +122,27 @@ pub fn footprint(dir: &Path, orders: u64, log: &dyn Fn(&str)) -> Result<Run> {
 /// Measures single-order mutations: first with all pages cached, alternating with a small database,
 /// and then with a typical node's caches.
 fn mutations(dir: &Path, orders: u64) -> Result<(Vec<Mutation>, Vec<Mutation>)> {
-    let mut db = filled(dir, ROOMY)?;
+    let mut db = filled(dir, LARGE_CACHES)?;
     let mut sides = vec![ops::Side {
         db: &mut db,
         orders,
         next: 2 * orders,
     }];
     let folder = tempfile::tempdir_in(dir)?;
-    let mut small = Database::open(folder.path(), ROOMY)?;
+    let mut small = Database::open(folder.path(), LARGE_CACHES)?;
     if orders > BESIDE {
         seed(&mut small, BESIDE, &|_| ())?;
         // Reopen it, because seeding left all its values cached, unlike those of the large
         // database.
         small.close(false)?;
-        small = filled(folder.path(), ROOMY)?;
+        small = filled(folder.path(), LARGE_CACHES)?;
         sides.push(ops::Side {
             db: &mut small,
             orders: BESIDE,
             next: BESIDE,
         });
     }
-    let mut done = ops::mutations(&mut sides, ROOMY.page_mib)?.into_iter();
+    let mut done = ops::mutations(&mut sides, LARGE_CACHES.page_mib)?.into_iter();
     let (mut mutations, beside) = (
         done.next().unwrap_or_default(),
         done.next().unwrap_or_default(),

@@ -28,24 +28,25 @@ pub use batch::{
 pub use compare::{Difference, Impact, compare, compare_with};
 pub use duplicates::DuplicateSearch;
 pub use history::previous;
+#[cfg(feature = "planted")]
+#[doc(hidden)]
+pub use injected_bugs::{InjectedBug, InjectedBug as Planted};
 pub use kept::{Inputs, inputs};
 pub use layout::Layout;
 pub use migrations::{MigrationHistory, retired_migrations};
-#[cfg(feature = "planted")]
-pub use planted::Planted;
 pub use staging::plan_staging;
 
 /// Whether a test has injected the named bug. Constant `false` without the `planted` feature.
-macro_rules! is_planted {
+macro_rules! is_injected {
     ($deployment:expr, $bug:ident) => {{
         #[cfg(feature = "planted")]
-        let injected = $deployment.has($crate::deploy::Planted::$bug);
+        let injected = $deployment.has($crate::deploy::InjectedBug::$bug);
         #[cfg(not(feature = "planted"))]
         let injected = false;
         injected
     }};
 }
-pub(crate) use is_planted;
+pub(crate) use is_injected;
 
 /// A deployed bundle, ready to run.
 #[derive(Debug, Clone)]
@@ -66,7 +67,7 @@ pub struct Deployment {
     pub generation: Generation,
     #[cfg(feature = "planted")]
     #[doc(hidden)]
-    pub planted: Option<Planted>,
+    pub planted: Option<InjectedBug>,
 }
 
 impl Deployment {
@@ -281,13 +282,13 @@ mod diff;
 mod duplicates;
 pub(crate) mod fill;
 mod history;
+#[cfg(feature = "planted")]
+mod injected_bugs;
 mod jobs;
 mod kept;
 pub(crate) mod layout;
 pub(crate) mod migrations;
 mod plan;
-#[cfg(feature = "planted")]
-mod planted;
 mod record;
 mod staging;
 mod sweep;

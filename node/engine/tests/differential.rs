@@ -26,7 +26,7 @@ use std::{
 };
 
 use case::{Case, Tally};
-use flower_engine::deploy::Planted;
+use flower_engine::deploy::InjectedBug;
 
 /// Stack size of an evaluating thread. The reference recurses wherever the engine does.
 const STACK: usize = 64 << 20;
@@ -38,7 +38,7 @@ const DEFAULT_STEPS: u64 = 800;
 /// Deployments in a run of [`STEPS`] calls.
 const DEPLOYMENTS: u64 = 600;
 /// Number of calls within which an injected bug must be found.
-const PLANTED_STEPS: u64 = 2_000;
+const INJECTED_BUG_STEPS: u64 = 2_000;
 
 /// Runs `act` on `count` threads with large stacks.
 fn with_stack<T: Send>(count: usize, act: impl Fn() -> T + Send + Sync) -> Vec<T> {
@@ -96,16 +96,16 @@ fn failure_report(seed: u64, case: Case, why: String) -> String {
 }
 
 /// Runs cases with consecutive seeds until `steps` calls have run or a case fails.
-fn execute(steps: u64, planted: Option<Planted>) -> Result<Tally, String> {
+fn execute(steps: u64, bug: Option<InjectedBug>) -> Result<Tally, String> {
     // Injected bugs must be found within a fixed number of calls, so their seeds never vary.
-    let first = if planted.is_some() { 1 } else { first_seed() };
+    let first = if bug.is_some() { 1 } else { first_seed() };
     let (next, executed, failed) = (AtomicU64::new(first), AtomicU64::new(0), Mutex::new(None));
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let tallies = with_stack(threads, || {
         let mut tally = Tally::default();
         while executed.load(Ordering::Relaxed) < steps {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            let case = Case::random(seed, planted);
+            let case = Case::random(seed, bug);
             match case.execute() {
                 Ok(one) => {
                     executed.fetch_add(one.steps, Ordering::Relaxed);
@@ -115,7 +115,7 @@ fn execute(steps: u64, planted: Option<Planted>) -> Result<Tally, String> {
                     executed.store(u64::MAX / 2, Ordering::Relaxed);
                     let mut first = failed.lock().expect("no thread panics with it");
                     if first.is_none() {
-                        *first = Some(match planted {
+                        *first = Some(match bug {
                             Some(_) => format!("seed {seed} {why}"),
                             None => failure_report(seed, case, why),
                         });
@@ -235,7 +235,7 @@ fn a_backfill_that_keeps_versioned_values_matches_the_reference() {
 #[test]
 fn a_failing_case_is_shrunk() {
     let failing = |seed| {
-        let case = Case::random(seed, Some(Planted::KeptCell));
+        let case = Case::random(seed, Some(InjectedBug::KeptCell));
         case.execute().err().map(|why| (case, why))
     };
     let (before, case, why, again) = with_stack(1, || {
@@ -254,18 +254,18 @@ fn a_failing_case_is_shrunk() {
 /// Tests the checker itself: it must find each injected engine bug quickly.
 #[test]
 fn each_injected_bug_is_found() {
-    for planted in [
-        Planted::UnwrittenReader,
-        Planted::StaleHeight,
-        Planted::IgnoredWindow,
-        Planted::KeptCell,
-        Planted::StaleCertificate,
+    for bug in [
+        InjectedBug::UnwrittenReader,
+        InjectedBug::StaleHeight,
+        InjectedBug::IgnoredWindow,
+        InjectedBug::KeptCell,
+        InjectedBug::StaleCertificate,
     ] {
-        let found = execute(PLANTED_STEPS, Some(planted));
+        let found = execute(INJECTED_BUG_STEPS, Some(bug));
         let why = found.expect_err(&format!(
-            "{planted:?} is not found in {PLANTED_STEPS} calls"
+            "{bug:?} is not found in {INJECTED_BUG_STEPS} calls"
         ));
-        println!("{planted:?}: {}", why.lines().next().unwrap_or_default());
+        println!("{bug:?}: {}", why.lines().next().unwrap_or_default());
     }
 }
 

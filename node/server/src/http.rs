@@ -87,7 +87,10 @@ pub enum Stage {
 
 /// Both HTTP ports, which are served from before the data is opened until shutdown. Cheap to clone.
 #[derive(Clone)]
-pub struct Front(Arc<Inner>);
+pub struct Frontend(Arc<Inner>);
+
+#[doc(hidden)]
+pub use Frontend as Front;
 
 struct Inner {
     env: Env,
@@ -110,7 +113,7 @@ struct Inner {
     bodies: body::Budget,
 }
 
-impl Front {
+impl Frontend {
     /// Creates the front end in [`Stage::Opening`].
     pub fn new(
         env: &Env,
@@ -120,7 +123,7 @@ impl Front {
     ) -> Self {
         let connections = Connections::new(env, &settings);
         let bodies = body::Budget::new(settings.limits.args_bytes);
-        let front = Self(Arc::new(Inner {
+        let frontend = Self(Arc::new(Inner {
             env: env.clone(),
             callers: callers::Callers::start(env, &settings.users, &tokens),
             tokens,
@@ -138,10 +141,10 @@ impl Front {
             connections,
             bodies,
         }));
-        let tracked = front.clone();
+        let tracked = frontend.clone();
         env.tasks
             .spawn("readiness", async move { tracked.track_readiness().await });
-        front
+        frontend
     }
 
     /// Stops counting the HTTP/1.1 connections of watches, which the watch limit bounds.
@@ -184,16 +187,16 @@ impl Front {
             loopback: bound.ip().to_canonical().is_loopback(),
         });
         let plain = api == Api::Client && self.0.settings.cors.is_none();
-        let front = self.clone();
+        let frontend = self.clone();
         let admin_calls = (api == Api::Admin).then(|| calls::routes(self.clone()));
         Arc::new(move |mut request, peer| {
             let plaintext = request.extensions().get::<plaintext::Plaintext>();
             if let Some(problem) = plaintext.and_then(|p| p.refusal(request.uri().path())) {
-                let id = front.request_id(&request.into_parts().0);
+                let id = frontend.request_id(&request.into_parts().0);
                 return Box::pin(std::future::ready(problem::respond(problem, &id)));
             }
             if let Some(Err(problem)) = gate.as_ref().map(|gate| gate.check(&request)) {
-                let id = front.request_id(&request.into_parts().0);
+                let id = frontend.request_id(&request.into_parts().0);
                 return Box::pin(std::future::ready(problem::respond(*problem, &id)));
             }
             match &admin_calls {
@@ -202,12 +205,12 @@ impl Front {
                 }
                 Some(_) => {}
                 // Never on the admin port, which is the console's origin.
-                None if let Some(route) = endpoints::route(&front, request.uri().path()) => {
-                    return Box::pin(endpoints::serve(front.clone(), route, request, peer));
+                None if let Some(route) = endpoints::route(&frontend, request.uri().path()) => {
+                    return Box::pin(endpoints::serve(frontend.clone(), route, request, peer));
                 }
-                None => front.note_source(&mut request, peer),
+                None => frontend.note_source(&mut request, peer),
             }
-            calls::dispatch(plain.then_some(&front), &router, request)
+            calls::dispatch(plain.then_some(&frontend), &router, request)
         })
     }
 

@@ -332,8 +332,8 @@ impl Faults {
             Fault::FullDisk { ms, .. } => {
                 let disk = &sim.places[name].disk;
                 // Below the reserve, with a little room for writes in flight.
-                let room = self.rng.random_range(0..=1_u64) << 20;
-                disk.set_capacity(disk.used() + room);
+                let margin = self.rng.random_range(0..=1_u64) << 20;
+                disk.set_capacity(disk.used() + margin);
                 self.bad_disks.insert(name.to_owned());
                 self.heal_after(sim, *ms, Undo::Capacity(name.to_owned()));
             }

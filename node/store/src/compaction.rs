@@ -46,12 +46,12 @@ impl OpenDir {
     pub fn is_compaction_due(&self) -> bool {
         let Compaction { pending, last } = self.dir.compaction();
         let disk = &**self.dir.disk();
-        let has_room = || {
+        let has_space = || {
             let needed = needs_bytes_on(disk, &self.state.view());
             disk.space().is_ok_and(|space| space.free >= needed)
         };
         let failed = last.is_some_and(|last| last.error.is_some());
-        pending || (self.needs_conversion() && !failed && has_room())
+        pending || (self.needs_conversion() && !failed && has_space())
     }
 
     /// Runs a compaction that [is due](Self::is_compaction_due). Call it before applying any entry. If the copy fails, the old

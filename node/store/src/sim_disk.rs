@@ -48,7 +48,7 @@ enum Operation {
 
 impl Operation {
     /// Whether it can fail on a full disk.
-    fn takes_room(self) -> bool {
+    fn takes_space(self) -> bool {
         matches!(
             self,
             Self::Create(_) | Self::Write { .. } | Self::Length { .. } | Self::WriteSmall(_)
@@ -333,7 +333,7 @@ impl Device {
                 self.alive(epoch)
             }
             Some((from, Fault::Eio)) if at >= from => Err(io::Error::from_raw_os_error(5)),
-            Some((from, Fault::Enospc)) if at >= from && operation.takes_room() => {
+            Some((from, Fault::Enospc)) if at >= from && operation.takes_space() => {
                 Err(io::Error::from_raw_os_error(28))
             }
             _ => Ok(()),

@@ -57,7 +57,7 @@ async fn call(at: SocketAddr, function: &str) -> Vec<TcpStream> {
 }
 
 /// Whether another call is admitted. If so, the node waits for its body, which never arrives.
-async fn is_room(at: SocketAddr, function: &str) -> bool {
+async fn has_capacity(at: SocketAddr, function: &str) -> bool {
     let head = head(function, CALLS);
     let request = format!("{head}flower-deadline-ms: 500\r\nconnection: close\r\n\r\n");
     let received = exchange(at, request.as_bytes()).await;
@@ -78,9 +78,15 @@ async fn leave(node: &TestNode, function: &str, callers: Vec<TcpStream>, gate: W
         descriptors() + 2 * CALLS <= open + 8
     })
     .await;
-    assert!(!is_room(at, function).await, "more is let in meanwhile");
+    assert!(
+        !has_capacity(at, function).await,
+        "more is let in meanwhile"
+    );
     drop(gate);
-    until("there is room again", async || is_room(at, function).await).await;
+    until("there is room again", async || {
+        has_capacity(at, function).await
+    })
+    .await;
     serves(node).await;
 }
 

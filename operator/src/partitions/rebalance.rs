@@ -107,10 +107,10 @@ impl Rebalancer {
         };
         let items = self.items(declared, listing, bounds.groups)?;
         let sizes = Vec::from_iter(listing.partitions.values().map(|one| space.size_of(one)));
-        let has_room = |group: usize, item: usize| {
+        let has_space = |group: usize, item: usize| {
             space.shortage(GroupId(group as u32), sizes[item]).is_none()
         };
-        let choice = choice::choose(&items, bounds, &has_room)?;
+        let choice = choice::choose(&items, bounds, &has_space)?;
         let partition = listing.partitions.keys().nth(choice.item)?.clone();
         Some(Rebalance {
             note: explain(&partition, &items[choice.item], &choice),

@@ -60,7 +60,7 @@ fn act() -> impl Strategy<Value = Act> {
         1 => (1u32..4).prop_map(Act::Memory),
         2 => (1u32..4, select(&["elastic", "rigid"][..])).prop_map(|(size, class)| Act::Storage(size, class)),
         1 => (0u32..5, select(&["compact", "catch-up"][..])).prop_map(|(at, what)| Act::Request(at, what)),
-        1 => (0u32..5, any::<bool>()).prop_map(|(at, room)| Act::Bloat(at, room)),
+        1 => (0u32..5, any::<bool>()).prop_map(|(at, has_space)| Act::Bloat(at, has_space)),
     ]
 }
 
@@ -118,10 +118,10 @@ async fn perform(env: &mut TestEnv, act: &Act) {
             spec["storage"] = json!({ "size": format!("{gib}Gi"), "storageClassName": class });
         }),
         Act::Request(ordinal, request) => env.request(*ordinal, request),
-        Act::Bloat(ordinal, room) => {
+        Act::Bloat(ordinal, has_space) => {
             if let Some(node) = env.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
                 node.footprint.state_file_bytes = 4 << 30;
-                node.capacity.compaction_needs_bytes = if *room { 0 } else { 1 << 30 };
+                node.capacity.compaction_needs_bytes = if *has_space { 0 } else { 1 << 30 };
             }
         }
         Act::Restart => env.restart_operator(),

@@ -84,7 +84,7 @@ impl Sequencer {
         let leading = self.leading.as_mut()?;
         let trim = leading.trim_at_ms <= now.mono_ms;
         let alone = trim || self.queue.front().is_some_and(|w| !is_mutation(w));
-        if !self.preparing.has_room() || (alone && !self.preparing.is_empty()) {
+        if !self.preparing.has_capacity() || (alone && !self.preparing.is_empty()) {
             return None;
         }
         let (job, command) = if trim {

@@ -87,7 +87,7 @@ impl Preparations {
     }
 
     /// Whether another mutation may start. Commands other than mutations run alone.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         let alone = self.all.front().is_some_and(|p| !is_mutation(&p.command));
         !alone && self.all.len() < self.width
     }

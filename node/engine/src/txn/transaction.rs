@@ -21,7 +21,7 @@ use crate::{
         record::{self, Row},
         view::{PatchBuilder, View},
     },
-    deploy::{Deployment, is_planted},
+    deploy::{Deployment, is_injected},
     error::{CallError, ViewError},
     limits::{Cost, Deadline, Limits, Stamp, setting},
     problem,
@@ -216,7 +216,7 @@ impl Transaction {
             None => {
                 let cell =
                     space == Space::Cells || space == Space::Data && !key.ends_with(ROW_TAIL);
-                if !(cell && is_planted!(self.deployment, StaleCertificate)) {
+                if !(cell && is_injected!(self.deployment, StaleCertificate)) {
                     self.reads.record(space, key);
                 }
                 self.view.get(space, key)?

@@ -4,7 +4,7 @@
 use std::{collections::VecDeque, ops::AddAssign, sync::Arc};
 
 use bytes::Bytes;
-use flower_engine::{Patch, Space, View, deploy::Planted, view::MemoryView};
+use flower_engine::{Patch, Space, View, deploy::InjectedBug, view::MemoryView};
 use serde_json::Value;
 
 use super::{
@@ -29,7 +29,7 @@ pub struct Case {
     pub app: App,
     pub steps: Vec<Step>,
     /// An injected engine bug that the case must find.
-    pub planted: Option<Planted>,
+    pub bug: Option<InjectedBug>,
 }
 
 /// Coverage counters.
@@ -97,15 +97,11 @@ impl Tally {
 
 impl Case {
     /// Generates the case for a seed.
-    pub fn random(seed: u64, planted: Option<Planted>) -> Self {
+    pub fn random(seed: u64, bug: Option<InjectedBug>) -> Self {
         let mut rng = Rng::new(seed);
         let app = App::random(&mut rng);
         let steps = steps::random(&mut rng, &app, STEPS);
-        Self {
-            app,
-            steps,
-            planted,
-        }
+        Self { app, steps, bug }
     }
 
     /// Runs the case. The engine runs it twice, once with frequently replaced isolates, and the
@@ -114,8 +110,8 @@ impl Case {
     pub fn execute(&self) -> Result<Tally, String> {
         let bundle = self.app.text();
         let reference = Reference::new(&bundle);
-        let mut reused = TestDb::new(&bundle, self.planted, u32::MAX)?;
-        let mut fresh = TestDb::new(&bundle, self.planted, 9)?;
+        let mut reused = TestDb::new(&bundle, self.bug, u32::MAX)?;
+        let mut fresh = TestDb::new(&bundle, self.bug, 9)?;
         let mut states: VecDeque<(Arc<MemoryView>, Patch)> = VecDeque::new();
         let mut tally = Tally::default();
         for step in &self.steps {

@@ -7,7 +7,7 @@ use flower_api::{Revision, wire::Problem};
 use flower_engine::{
     CallError, Deadline, Deployment, Isolate, Limits, Patch, PatchBuilder, ReadSet, Stamp, View,
     ViewError,
-    deploy::{self, BatchEnd, BatchTask, Planted},
+    deploy::{self, BatchEnd, BatchTask, InjectedBug},
     inspect,
     view::MemoryView,
 };
@@ -37,12 +37,12 @@ pub struct EngineOutcome {
 }
 
 impl TestDb {
-    /// Loads a bundle, with `planted` as an optional injected bug.
-    pub fn new(bundle: &str, planted: Option<Planted>, fresh_after: u32) -> Result<Self, String> {
+    /// Loads a bundle, optionally with an injected bug.
+    pub fn new(bundle: &str, bug: Option<InjectedBug>, fresh_after: u32) -> Result<Self, String> {
         let limits = Limits::default();
         let manifest = inspect(bundle, &limits, &Deadline::never()).map_err(|e| e.to_string())?;
         let mut deployment = Deployment::fresh(bundle, manifest);
-        deployment.planted = planted;
+        deployment.planted = bug;
         let deployment = Arc::new(deployment);
         let isolate = isolate(&deployment)?;
         Ok(Self {

@@ -44,7 +44,7 @@ impl Budget {
     }
 
     /// The number of scheduled actions that may still start. They leave half of the slots to clients.
-    pub fn room_for_scheduled(&self) -> usize {
+    pub fn scheduled_capacity(&self) -> usize {
         let usage = self.usage.lock();
         match usage.is_closed {
             true => 0,
@@ -125,9 +125,9 @@ mod tests {
             budget.slot(&busy, true).unwrap(),
         ];
         assert!(budget.slot(&busy, false).is_err() && budget.slot(&quiet, true).is_err());
-        assert_eq!(budget.room_for_scheduled(), 0);
+        assert_eq!(budget.scheduled_capacity(), 0);
         let _other = budget.slot(&quiet, false).unwrap();
         drop(held);
-        assert_eq!((budget.room_for_scheduled(), budget.gauge.get()), (2, 1));
+        assert_eq!((budget.scheduled_capacity(), budget.gauge.get()), (2, 1));
     }
 }

@@ -167,13 +167,13 @@ impl<'a> Driver<'a> {
         let growth = self.heap_bytes.saturating_sub(self.first_heap_bytes);
         let drops_responses = self.handled_bytes >= self.heap_bytes.max(2 * growth);
         loop {
-            let is_cramped = !memory.has_room(self.expected_bytes() as usize);
-            if !needs_gas && !drops_responses && !is_cramped {
+            let is_memory_low = !memory.has_capacity(self.expected_bytes() as usize);
+            if !needs_gas && !drops_responses && !is_memory_low {
                 return None;
             }
             let limit = plan.own_heaps_bytes;
             let heap = (actions.own_heaps).reserve(&call.partition, self.heap_bytes, limit);
-            if heap.is_some() || !is_cramped {
+            if heap.is_some() || !is_memory_low {
                 return heap;
             }
             let group = &actions.node.group;

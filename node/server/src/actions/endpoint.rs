@@ -222,7 +222,7 @@ async fn relay(
         for slice in chunk.chunks(SLICE_BYTES) {
             writer.write(Bytes::copy_from_slice(slice), &context.memory)?;
             let env = &context.actions.node.group.env;
-            match env.within(stall_timeout, writer.room()).await {
+            match env.within(stall_timeout, writer.writable()).await {
                 Some(true) => {}
                 // A client that has counted the last byte need not wait for the end.
                 Some(false) => return Ok(left == Some(0)),

@@ -284,7 +284,7 @@ impl Account {
     }
 
     /// Whether its share has room for `bytes` more.
-    pub fn has_room(&self, bytes: usize) -> bool {
+    pub fn has_capacity(&self, bytes: usize) -> bool {
         (self.pool.0.lock()).fits(&self.holder(), bytes, self.is_job)
     }
 

@@ -103,14 +103,14 @@ impl Actions {
             let deploying = index < *deployments.borrow_and_update();
             let (now, view) = (env.clock.wall_ms(), consensus.view());
             agenda.follow(&*view, index, consensus.recent(), now)?;
-            let room = (self.budget.room_for_scheduled()).min(MAX_CLAIMS - claims.len());
-            for run in agenda.take_due(&*view, now, room)? {
+            let free_slots = (self.budget.scheduled_capacity()).min(MAX_CLAIMS - claims.len());
+            for run in agenda.take_due(&*view, now, free_slots)? {
                 claims.push(self.claim(run));
             }
             drop(view);
             let next = agenda.next();
             let sleep = match next.unwrap_or(0).saturating_sub(now) {
-                0 if room == 0 => PAUSE,
+                0 if free_slots == 0 => PAUSE,
                 ms => Duration::from_millis(ms.clamp(1, MAX_SLEEP_MS)),
             };
             tokio::select! {

@@ -42,7 +42,7 @@ pub(super) enum Operation {
         stream: u64,
     },
     /// Waits for room in a pipe, and returns false if its reader is gone.
-    Room {
+    Writable {
         pipe: u64,
     },
     /// Returns once the reader is gone.
@@ -164,9 +164,9 @@ impl Operation {
                 return Ok(json!(WireBody::of(&collect(context, source).await?)));
             }
             Self::Discard { stream } => streams.discard(stream),
-            Self::Room { pipe } => {
-                let room = streams.writer(pipe).map(|writer| writer.room());
-                return Ok(OptionFuture::from(room).await.unwrap_or(false).into());
+            Self::Writable { pipe } => {
+                let writable = streams.writer(pipe).map(|writer| writer.writable());
+                return Ok(OptionFuture::from(writable).await.unwrap_or(false).into());
             }
             Self::Closed { pipe } => {
                 let closed = streams.writer(pipe).map(|writer| writer.closed());

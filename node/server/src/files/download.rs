@@ -171,9 +171,9 @@ impl Pump {
                 Err(error) if self.range.start == start => return Err(error),
                 Ok(true) | Err(_) => {}
             }
-            let room = self.reader.reserve();
-            let has_room = self.files.group.env.within(self.stall, room).await;
-            if has_room.map(|room| room.is_ok()) != Some(true) {
+            let permit = self.reader.reserve();
+            let reserved = self.files.group.env.within(self.stall, permit).await;
+            if reserved.map(|permit| permit.is_ok()) != Some(true) {
                 return Ok(());
             }
             let memory = self.files.reserve_turn(&self.range).await;
@@ -203,9 +203,9 @@ impl Pump {
                 continue;
             }
             let blocked = group.now();
-            let room = loop {
+            let permit = loop {
                 match group.env.within(TURN, reader.reserve()).await {
-                    Some(Ok(room)) => break room,
+                    Some(Ok(permit)) => break permit,
                     None if files.budget.is_contended() => return Ok(true),
                     None if group.now() - blocked < self.stall => {}
                     Some(Err(_)) | None => return Ok(false),
@@ -220,7 +220,7 @@ impl Pump {
             }
             let metrics = &group.file_metrics;
             metrics.downloaded_bytes.inc_by(slice.len() as u64);
-            room.send(slice);
+            permit.send(slice);
         }
         Ok(false)
     }

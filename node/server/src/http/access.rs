@@ -20,7 +20,7 @@ use flower_engine::{
 };
 use parking_lot::Mutex;
 
-use super::{Front, body, calls::Call};
+use super::{Frontend, body, calls::Call};
 use crate::partition::write::prepare::{cancel, no_application};
 
 /// Bundles whose declarations stay in memory.
@@ -129,7 +129,7 @@ impl RuleCache {
     }
 }
 
-impl Front {
+impl Frontend {
     /// The declarations that apply to a partition, as far as this node knows.
     pub(super) fn rules(&self, partition: &Partition) -> Result<Option<Arc<Rules>>> {
         let group = &self.node()?.group;
@@ -145,7 +145,7 @@ impl Call {
             return Ok(None);
         }
         self.node()?;
-        let denial = match self.front.rules(&self.partition)? {
+        let denial = match self.frontend.rules(&self.partition)? {
             Some(rules) => rules.denial(&caller, wanted),
             None => Some(no_application()),
         };

@@ -16,7 +16,7 @@ use futures::{FutureExt, StreamExt};
 use http::StatusCode;
 
 use super::{
-    Front, args,
+    Frontend, args,
     body::{self, Bound},
     calls::{Call, HandlerResult, json, kind_of_call, serve},
     envelope::{self, ENVELOPE_BYTES, STREAMS, UPLOAD_BYTES, Upload},
@@ -37,8 +37,8 @@ use crate::{
 /// The size limit of an envelope without its body.
 const HEAD_BYTES: u64 = 256 << 10;
 
-pub(super) async fn action(State(front): State<Front>, request: Request) -> Response {
-    serve(front, None, request, run_action).await
+pub(super) async fn action(State(frontend): State<Frontend>, request: Request) -> Response {
+    serve(frontend, None, request, run_action).await
 }
 
 async fn run_action(call: Call, body: Body) -> HandlerResult {
@@ -61,7 +61,7 @@ async fn run_action(call: Call, body: Body) -> HandlerResult {
         call.identity.caller()
     };
     node.group.gate().call(call.partition.name(), &caller)?;
-    let actions = call.front.0.actions.get().and_then(Weak::upgrade);
+    let actions = call.frontend.0.actions.get().and_then(Weak::upgrade);
     let actions = actions.ok_or_else(|| not_ready("this node is stopping; use another node"))?;
     // Actions have their own memory budget, and must not hold up other calls while they wait.
     drop(permit);
@@ -75,7 +75,7 @@ async fn run_action(call: Call, body: Body) -> HandlerResult {
         job: None,
         scope: call.log_scope(),
     };
-    let stall_timeout = Duration::from_millis(call.front.0.settings.watches.stall_ms);
+    let stall_timeout = Duration::from_millis(call.frontend.0.settings.watches.stall_ms);
     let transport = Transport {
         upload: upload.map(|body| envelope::source(body, call.endpoint_header(&UPLOAD_BYTES))),
         stall_timeout: call
@@ -123,14 +123,20 @@ impl Call {
     ) -> Result<(String, Body), Box<Problem>> {
         let bytes = bytes.min(HEAD_BYTES) as usize;
         let read = envelope::read_request(&mut body, bytes);
-        let envelope = self.front.0.env.until(self.deadline, read).await.flatten();
+        let envelope = self
+            .frontend
+            .0
+            .env
+            .until(self.deadline, read)
+            .await
+            .flatten();
         let envelope = envelope.ok_or_else(|| malformed("the request is incomplete"))?;
         Ok((body::arguments(&envelope)?, body))
     }
 
     /// The size limit of such a request.
     pub(super) fn envelope_bound(&self) -> Option<Bound> {
-        let node = self.is_endpoint().then(|| self.front.running())??;
+        let node = self.is_endpoint().then(|| self.frontend.running())??;
         Some(Bound {
             what: "the request",
             bytes: 2 * node.group.options.app.body_bytes as u64 + HEAD_BYTES,
@@ -139,7 +145,7 @@ impl Call {
     }
 }
 
-impl Front {
+impl Frontend {
     pub(super) fn start_actions(&self, node: &Arc<Components>) {
         let actions = Actions::start(node, Box::new(self.clone()), &self.0.metrics);
         self.0.actions.get_or_init(|| Arc::downgrade(&actions));
@@ -151,15 +157,15 @@ impl Front {
     }
 }
 
-impl Gateway for Front {
+impl Gateway for Frontend {
     fn call(&self, mut request: Request) -> Fut<'static, Response> {
         let caller = request.extensions_mut().remove::<Caller>();
         self.sign_as_action(request.headers_mut(), caller.as_ref());
-        let front = State(self.clone());
+        let frontend = State(self.clone());
         match kind_of_call(request.uri().path()) {
-            Some("q") => Box::pin(query::query(front, request)),
-            Some("m") => Box::pin(mutation::mutation(front, request)),
-            _ => Box::pin(mutation::receipt(front, request)),
+            Some("q") => Box::pin(query::query(frontend, request)),
+            Some("m") => Box::pin(mutation::mutation(frontend, request)),
+            _ => Box::pin(mutation::receipt(frontend, request)),
         }
     }
 
@@ -172,7 +178,7 @@ impl Gateway for Front {
         header: String,
         partition: Option<Partition>,
     ) -> Fut<'static, Result<Option<Arc<str>>, Box<Problem>>> {
-        let front = self.clone();
-        Box::pin(async move { front.claims(header.as_bytes(), partition.as_ref()).await })
+        let frontend = self.clone();
+        Box::pin(async move { frontend.claims(header.as_bytes(), partition.as_ref()).await })
     }
 }

@@ -29,7 +29,7 @@ use http::{HeaderValue, header as standard};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    Front, Stage,
+    Frontend, Stage,
     body::{self, Bound},
     capacity, explain, exports, fork, jobs, logs, migrations, partitions,
     problem::{method_not_allowed, not_found, respond, set},
@@ -55,7 +55,7 @@ pub(super) const ESCAPED: u64 = 2;
 pub(super) const LIMIT: Duration = Duration::from_secs(30);
 
 /// The routes of the admin port.
-pub(super) fn router(front: Front) -> Router {
+pub(super) fn router(frontend: Frontend) -> Router {
     Router::new()
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))
@@ -84,14 +84,14 @@ pub(super) fn router(front: Front) -> Router {
         .merge(super::backup::routes())
         .merge(super::console::routes())
         .merge(partitions::routes())
-        .merge(routed(&front))
+        .merge(routed(&frontend))
         .fallback(nothing)
         .method_not_allowed_fallback(wrong_method)
-        .with_state(front)
+        .with_state(frontend)
 }
 
 /// The routes that the group of a partition serves; that of `_` unless the path names another.
-fn routed(front: &Front) -> Router<Front> {
+fn routed(frontend: &Frontend) -> Router<Frontend> {
     let mut router = super::staging::routes()
         .route(path::DEPLOY, post(deploy))
         .route(GROUPS, post(partitions::set_groups))
@@ -119,37 +119,37 @@ fn routed(front: &Front) -> Router<Front> {
             .route(&scoped("{partition}", path), handler.clone())
             .route(path, handler);
     }
-    router.route_layer(from_fn_with_state(front.clone(), partitions::route))
+    router.route_layer(from_fn_with_state(frontend.clone(), partitions::route))
 }
 
-async fn nothing(State(front): State<Front>, request: Request) -> Response {
+async fn nothing(State(frontend): State<Frontend>, request: Request) -> Response {
     let (parts, _) = request.into_parts();
     let here = "this is the admin port; use the client port (7700 by default)";
     let problem = not_found(parts.uri.path(), "/v1/p/", here);
-    respond(problem, &front.request_id(&parts))
+    respond(problem, &frontend.request_id(&parts))
 }
 
-async fn wrong_method(State(front): State<Front>, request: Request) -> Response {
+async fn wrong_method(State(frontend): State<Frontend>, request: Request) -> Response {
     let (parts, _) = request.into_parts();
     let problem = method_not_allowed(&parts.method, parts.uri.path());
-    respond(problem, &front.request_id(&parts))
+    respond(problem, &frontend.request_id(&parts))
 }
 
 /// Runs an admin handler with the common steps: request id, authentication, body and logging.
 pub(super) async fn handle<T: Serialize, R: Future<Output = Result<T, Box<Problem>>> + Send>(
-    front: Front,
+    frontend: Frontend,
     request: Request,
     bound: Bound,
-    run: impl FnOnce(Front, bytes::Bytes, Mono) -> R + Send,
+    run: impl FnOnce(Frontend, bytes::Bytes, Mono) -> R + Send,
 ) -> Response {
     let (parts, body) = request.into_parts();
-    let id = front.request_id(&parts);
-    let deadline = front.0.env.clock.mono() + LIMIT;
+    let id = frontend.request_id(&parts);
+    let deadline = frontend.0.env.clock.mono() + LIMIT;
     let changes = parts.method != http::Method::GET;
     let result = async {
-        front.authenticate(Api::Admin, &parts.headers)?;
-        let body = body::read(&front.0.env, body, bound, deadline).await?;
-        run(front.clone(), body, deadline).await
+        frontend.authenticate(Api::Admin, &parts.headers)?;
+        let body = body::read(&frontend.0.env, body, bound, deadline).await?;
+        run(frontend.clone(), body, deadline).await
     }
     .await;
     let call = parts.uri.path();
@@ -178,9 +178,9 @@ pub(super) async fn handle<T: Serialize, R: Future<Output = Result<T, Box<Proble
     }
 }
 
-async fn identity(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, _, _| async move {
-        match &**front.0.stage.load() {
+async fn identity(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, _, _| async move {
+        match &**frontend.0.stage.load() {
             Stage::Broken(identity) => Ok((**identity).clone()),
             Stage::Running(running) => Ok(running.identity()),
             Stage::Opening => Err(super::problem::not_ready("this node is opening its data")),
@@ -189,46 +189,54 @@ async fn identity(State(front): State<Front>, request: Request) -> Response {
     .await
 }
 
-async fn report(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, _, _| async move {
+async fn report(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, _, _| async move {
         // The operator needs this report to replace a member whose data is lost.
-        if let Stage::Broken(identity) = &**front.0.stage.load() {
-            let why = front.verdict().reason().unwrap_or_default();
+        if let Stage::Broken(identity) = &**frontend.0.stage.load() {
+            let why = frontend.verdict().reason().unwrap_or_default();
             return Ok(Report {
                 backup: Some(backup::BackupStatus::default()),
-                tls: front.0.env.net.tls().map(|tls| tls.status()),
+                tls: frontend.0.env.net.tls().map(|tls| tls.status()),
                 ..Report::bare((**identity).clone(), why)
             });
         }
-        let node = front.node()?;
+        let node = frontend.node()?;
         node.status
-            .report(front.verdict().reason())
+            .report(frontend.verdict().reason())
             .await
             .map_err(|fatal| Box::new(internal(fatal.to_string())))
     })
     .await
 }
 
-pub(super) fn bundle_bound(front: &Front) -> Bound {
+pub(super) fn bundle_bound(frontend: &Frontend) -> Bound {
     Bound {
         what: "the deployment request",
-        bytes: front.0.settings.bundle_bytes * ESCAPED + BODY.bytes,
+        bytes: frontend.0.settings.bundle_bytes * ESCAPED + BODY.bytes,
         setting: "FLOWER_LIMIT_BUNDLE",
     }
 }
 
-async fn deploy(State(front): State<Front>, request: Request) -> Response {
-    let (bound, reach) = (bundle_bound(&front), super::staging::reach(request.uri()));
-    handle_on_leader(front, request, bound, |node, bytes, deadline| async move {
-        let call: Deploy = body::json(&bytes)?;
-        node.deployer.deploy(reach?, call, deadline).await
-    })
+async fn deploy(State(frontend): State<Frontend>, request: Request) -> Response {
+    let (bound, reach) = (
+        bundle_bound(&frontend),
+        super::staging::reach(request.uri()),
+    );
+    handle_on_leader(
+        frontend,
+        request,
+        bound,
+        |node, bytes, deadline| async move {
+            let call: Deploy = body::json(&bytes)?;
+            node.deployer.deploy(reach?, call, deadline).await
+        },
+    )
     .await
 }
 
 /// Handles a leader-only request, forwarding it if another node leads.
 pub(super) async fn handle_on_leader<T, R>(
-    front: Front,
+    frontend: Frontend,
     request: Request,
     bound: Bound,
     run: impl FnOnce(Arc<Components>, bytes::Bytes, Mono) -> R + Send,
@@ -237,63 +245,68 @@ where
     T: Serialize + DeserializeOwned + Send,
     R: Future<Output = Result<T, Box<Problem>>> + Send,
 {
-    let (origin, request) = origin(&front, request);
+    let (origin, request) = origin(&frontend, request);
     let uri = request.uri().clone();
-    handle(front, request, bound, |front, bytes, deadline| async move {
-        let node = front.node()?;
-        let above = front.0.settings.admin_above_peer;
-        let path = uri.path_and_query().map_or(uri.path(), |all| all.as_str());
-        let there = node.group.router.admin_there(path, &bytes, &origin, above);
-        if let Some(response) = there.await {
-            return response;
-        }
-        run(node, bytes, deadline).await
-    })
+    handle(
+        frontend,
+        request,
+        bound,
+        |frontend, bytes, deadline| async move {
+            let node = frontend.node()?;
+            let above = frontend.0.settings.admin_above_peer;
+            let path = uri.path_and_query().map_or(uri.path(), |all| all.as_str());
+            let there = node.group.router.admin_there(path, &bytes, &origin, above);
+            if let Some(response) = there.await {
+                return response;
+            }
+            run(node, bytes, deadline).await
+        },
+    )
     .await
 }
 
 /// The parts of a request that are forwarded to the leader.
-pub(super) fn origin(front: &Front, request: Request) -> (Origin, Request) {
+pub(super) fn origin(frontend: &Frontend, request: Request) -> (Origin, Request) {
     let (mut parts, body) = request.into_parts();
     // Use the same request id here and on the leader.
-    let request_id = front.request_id(&parts);
+    let request_id = frontend.request_id(&parts);
     set(&mut parts.headers, header::REQUEST_ID, &request_id);
     let origin = Origin {
         request_id: String::from(&*request_id),
         authorization: parts.headers.get(standard::AUTHORIZATION).cloned(),
         forwarded: parts.headers.contains_key(header::FORWARDED_BY),
-        deadline: front.0.env.clock.mono() + LIMIT,
+        deadline: frontend.0.env.clock.mono() + LIMIT,
     };
     (origin, Request::from_parts(parts, body))
 }
 
-async fn deployment(State(front): State<Front>, request: Request) -> Response {
+async fn deployment(State(frontend): State<Frontend>, request: Request) -> Response {
     let uri = request.uri().clone();
-    handle(front, request, BODY, |front, _, _| async move {
-        partitions::tenant(&*front.node()?, &uri)?.active_deployment()
+    handle(frontend, request, BODY, |frontend, _, _| async move {
+        partitions::tenant(&*frontend.node()?, &uri)?.active_deployment()
     })
     .await
 }
 
-async fn source(State(front): State<Front>, request: Request) -> Response {
+async fn source(State(frontend): State<Frontend>, request: Request) -> Response {
     let uri = request.uri().clone();
-    handle(front, request, BODY, |front, _, _| async move {
-        partitions::tenant(&*front.node()?, &uri)?.source()
+    handle(frontend, request, BODY, |frontend, _, _| async move {
+        partitions::tenant(&*frontend.node()?, &uri)?.source()
     })
     .await
 }
 
-async fn derived_inputs(State(front): State<Front>, request: Request) -> Response {
+async fn derived_inputs(State(frontend): State<Frontend>, request: Request) -> Response {
     let uri = request.uri().clone();
-    handle(front, request, BODY, |front, _, _| async move {
-        partitions::tenant(&*front.node()?, &uri)?.derived_inputs()
+    handle(frontend, request, BODY, |frontend, _, _| async move {
+        partitions::tenant(&*frontend.node()?, &uri)?.derived_inputs()
     })
     .await
 }
 
-async fn checkpoint(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, _, _| async move {
-        let node = front.node()?;
+async fn checkpoint(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, _, _| async move {
+        let node = frontend.node()?;
         let made = node.group.consensus.checkpoint().await;
         made.map_err(|fatal| Box::new(internal(fatal.to_string())))?;
         Ok(node.group.done())
@@ -301,10 +314,10 @@ async fn checkpoint(State(front): State<Front>, request: Request) -> Response {
     .await
 }
 
-async fn prepare_stop(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, _, _| async move {
-        front.prepare_stop().await;
-        Ok(front.running().map_or(
+async fn prepare_stop(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, _, _| async move {
+        frontend.prepare_stop().await;
+        Ok(frontend.running().map_or(
             Done {
                 configuration: None,
             },

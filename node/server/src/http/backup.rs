@@ -9,7 +9,7 @@ use axum::{
 use flower_api::{backup::path, clock};
 
 use super::{
-    Front,
+    Frontend,
     admin::{BODY, handle, handle_on_leader},
     body,
 };
@@ -18,9 +18,10 @@ use crate::{
     group,
 };
 
-pub(super) fn routes() -> Router<Front> {
-    let restore =
-        |mode| post(move |front: State<Front>, request: Request| restore(front, request, mode));
+pub(super) fn routes() -> Router<Frontend> {
+    let restore = |mode| {
+        post(move |frontend: State<Frontend>, request: Request| restore(frontend, request, mode))
+    };
     Router::new()
         .route(path::BACKUP, post(backup))
         .route(path::SCHEDULES, post(schedules))
@@ -37,45 +38,45 @@ pub(super) fn routes() -> Router<Front> {
         .route(clock::PATH, post(group_clock))
 }
 
-async fn backup(State(front): State<Front>, request: Request) -> Response {
-    handle_on_leader(front, request, BODY, |node, bytes, _| async move {
+async fn backup(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle_on_leader(frontend, request, BODY, |node, bytes, _| async move {
         Ok(node.backups.request(body::json(&bytes)?)?)
     })
     .await
 }
 
-async fn schedules(State(front): State<Front>, request: Request) -> Response {
-    handle_on_leader(front, request, BODY, |node, bytes, _| async move {
+async fn schedules(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle_on_leader(frontend, request, BODY, |node, bytes, _| async move {
         node.backups.set_schedules(body::json(&bytes)?)?;
         Ok(node.group.done())
     })
     .await
 }
 
-async fn pin(State(front): State<Front>, request: Request) -> Response {
-    handle_on_leader(front, request, BODY, |node, bytes, _| async move {
+async fn pin(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle_on_leader(frontend, request, BODY, |node, bytes, _| async move {
         Ok(node.backups.pin(body::json(&bytes)?)?)
     })
     .await
 }
 
-async fn release(State(front): State<Front>, request: Request) -> Response {
-    handle_on_leader(front, request, BODY, |node, bytes, _| async move {
+async fn release(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle_on_leader(frontend, request, BODY, |node, bytes, _| async move {
         Ok(node.backups.release(body::json(&bytes)?).await?)
     })
     .await
 }
 
-async fn kept(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, _, _| async move {
-        Ok(front.node()?.backups.kept().await?)
+async fn kept(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, _, _| async move {
+        Ok(frontend.node()?.backups.kept().await?)
     })
     .await
 }
 
-async fn restore(State(front): State<Front>, request: Request, mode: Mode) -> Response {
-    handle(front, request, BODY, |front, bytes, _| async move {
-        let node = front.node()?;
+async fn restore(State(frontend): State<Frontend>, request: Request, mode: Mode) -> Response {
+    handle(frontend, request, BODY, |frontend, bytes, _| async move {
+        let node = frontend.node()?;
         Ok(node
             .backups
             .restore(&node.group, body::json(&bytes)?, mode)?)
@@ -83,40 +84,45 @@ async fn restore(State(front): State<Front>, request: Request, mode: Mode) -> Re
     .await
 }
 
-async fn follow(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, _| async move {
-        let (node, call) = (front.node()?, body::json(&bytes)?);
-        Ok(node.backups.follow(&node.group, &front.0.tokens, call)?)
+async fn follow(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, bytes, _| async move {
+        let (node, call) = (frontend.node()?, body::json(&bytes)?);
+        Ok(node.backups.follow(&node.group, &frontend.0.tokens, call)?)
     })
     .await
 }
 
-async fn inspect_follower(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, _| async move {
-        let (node, question) = (front.node()?, body::json(&bytes)?);
+async fn inspect_follower(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, bytes, _| async move {
+        let (node, question) = (frontend.node()?, body::json(&bytes)?);
         Ok(node.backups.inspect_follower(question).await?)
     })
     .await
 }
 
-async fn cancel_promotion(State(front): State<Front>, request: Request) -> Response {
-    handle_on_leader(front, request, BODY, |node, _, _| async move {
+async fn cancel_promotion(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle_on_leader(frontend, request, BODY, |node, _, _| async move {
         node.backups.cancel_promotion().await?;
         Ok(node.group.done())
     })
     .await
 }
 
-async fn archives(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, _| async move {
-        Ok(lineage::archives(&front.0.env, body::json(&bytes)?).await?)
+async fn archives(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, bytes, _| async move {
+        Ok(lineage::archives(&frontend.0.env, body::json(&bytes)?).await?)
     })
     .await
 }
 
-async fn group_clock(State(front): State<Front>, request: Request) -> Response {
-    handle_on_leader(front, request, BODY, |node, bytes, deadline| async move {
-        group::clock::status(&node.group, body::json(&bytes)?, deadline).await
-    })
+async fn group_clock(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle_on_leader(
+        frontend,
+        request,
+        BODY,
+        |node, bytes, deadline| async move {
+            group::clock::status(&node.group, body::json(&bytes)?, deadline).await
+        },
+    )
     .await
 }

@@ -20,7 +20,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::{
-    Front,
+    Frontend,
     body::{self, Bound},
     calls::{HandlerResult, function_name, json},
     mutation, names,
@@ -49,10 +49,10 @@ struct Entry<'a> {
     args: Option<&'a RawValue>,
 }
 
-pub(super) async fn mutations(State(front): State<Front>, request: Request) -> Response {
+pub(super) async fn mutations(State(frontend): State<Frontend>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
-    let id = front.request_id(&parts);
-    match run(&front, parts, body).await {
+    let id = frontend.request_id(&parts);
+    match run(&frontend, parts, body).await {
         Ok(mut response) => {
             set_text(response.headers_mut(), names::REQUEST_ID, &id);
             response
@@ -62,15 +62,17 @@ pub(super) async fn mutations(State(front): State<Front>, request: Request) -> R
 }
 
 /// An error means that no call has run.
-async fn run(front: &Front, mut parts: Parts, body: Body) -> HandlerResult {
-    front.identify(&parts).await?;
-    let inner = &front.0;
+async fn run(frontend: &Frontend, mut parts: Parts, body: Body) -> HandlerResult {
+    frontend.identify(&parts).await?;
+    let inner = &frontend.0;
     let bound = Bound {
         what: "the calls of a batch",
         bytes: inner.settings.limits.args_bytes,
         setting: "FLOWER_LIMIT_ARGS",
     };
-    let read = inner.bodies.read(&inner.env, body, bound, front.deadline());
+    let read = inner
+        .bodies
+        .read(&inner.env, body, bound, frontend.deadline());
     let (bytes, permit) = read.await?;
     parts.extensions.insert(permit);
     let Batch { calls } = serde_json::from_slice(&bytes)
@@ -85,7 +87,7 @@ async fn run(front: &Front, mut parts: Parts, body: Body) -> HandlerResult {
     let until = inner.env.clock.mono() + TIME_BUDGET;
     let (mut results, mut size, mut group) = (Vec::new(), 0, None);
     for call in &calls {
-        let response = mutation::mutation(State(front.clone()), request(&parts, call));
+        let response = mutation::mutation(State(frontend.clone()), request(&parts, call));
         let response = Box::pin(response).await;
         group = response.headers().get(GROUP_HEADER).cloned();
         let (result, has_receipt) = result(response).await;

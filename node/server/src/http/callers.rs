@@ -19,7 +19,7 @@ use flower_store::sabotage::{FeatureBug, is_injected};
 use http::{HeaderMap, HeaderName, HeaderValue, header::AUTHORIZATION, request::Parts};
 
 use super::{
-    Front,
+    Frontend,
     access::RuleCache,
     admin, body,
     hop::{self, Credentials},
@@ -126,12 +126,12 @@ impl Identity {
         }
     }
 
-    pub fn check_partition(&self, front: &Front, partition: &Partition) -> Result<()> {
+    pub fn check_partition(&self, frontend: &Frontend, partition: &Partition) -> Result<()> {
         match self.0.as_deref() {
             Some((Role::User(_, user), _))
                 if user.partitions.iter().all(|name| name != partition.name()) =>
             {
-                let claim = &front.0.settings.users.partition_claim;
+                let claim = &frontend.0.settings.users.partition_claim;
                 let hint = match user.partitions.first() {
                     Some(name) if Partition::new(name).is_ok() => {
                         format!("; it grants '{:.200}'", user.partitions.join("', '"))
@@ -151,20 +151,20 @@ impl Identity {
     }
 
     /// The `Authorization` header for forwarding the request to another node.
-    pub fn forwarded(&self, front: &Front, parts: &Parts) -> Option<HeaderValue> {
+    pub fn forwarded(&self, frontend: &Frontend, parts: &Parts) -> Option<HeaderValue> {
         match self.0.as_deref() {
             None => parts.headers.get(AUTHORIZATION).cloned(),
-            Some((_, credentials)) => credentials.wrap(&front.0.tokens),
+            Some((_, credentials)) => credentials.wrap(&frontend.0.tokens),
         }
     }
 
     /// Counts a watch against the quota, and returns the check that precedes each of its updates.
-    pub fn admit_watch(&self, front: &Front, parts: &Parts) -> Result<Allowed> {
+    pub fn admit_watch(&self, frontend: &Frontend, parts: &Parts) -> Result<Allowed> {
         let permit = self
             .quota()
-            .map(|caller| front.quotas().watch(caller))
+            .map(|caller| frontend.quotas().watch(caller))
             .transpose()?;
-        let (front, identity) = (front.clone(), self.clone());
+        let (frontend, identity) = (frontend.clone(), self.clone());
         let header = parts
             .headers
             .get(AUTHORIZATION)
@@ -173,12 +173,14 @@ impl Identity {
         Ok(Arc::new(move || {
             let _held = &permit;
             match identity.0.as_deref() {
-                None => front.check_token(Api::Client, header.as_ref().map(HeaderValue::as_bytes)),
+                None => {
+                    frontend.check_token(Api::Client, header.as_ref().map(HeaderValue::as_bytes))
+                }
                 Some((Role::Admin | Role::AsUser(_), given)) => {
-                    front.check_token(Api::Admin, Some(given.header.as_bytes()))
+                    frontend.check_token(Api::Admin, Some(given.header.as_bytes()))
                 }
                 Some((Role::Anonymous | Role::Action(_), _)) => Ok(()),
-                Some((Role::User(issuer, user), _)) => issuer.check_current(&front.0.env, user),
+                Some((Role::User(issuer, user), _)) => issuer.check_current(&frontend.0.env, user),
             }
         }))
     }
@@ -202,16 +204,21 @@ pub(super) fn rewrite_admin_call(request: &mut Request) -> bool {
 }
 
 /// `POST /v1/dev/token`, which exists only on a node without authentication.
-pub(super) async fn dev_token(State(front): State<Front>, request: Request) -> Response {
-    admin::handle(front, request, admin::BODY, |front, bytes, _| async move {
-        let token =
-            dev::issue(body::json(&bytes)?, front.0.env.clock.wall_ms()).map_err(malformed)?;
-        Ok(serde_json::json!({ "token": token }))
-    })
+pub(super) async fn dev_token(State(frontend): State<Frontend>, request: Request) -> Response {
+    admin::handle(
+        frontend,
+        request,
+        admin::BODY,
+        |frontend, bytes, _| async move {
+            let token = dev::issue(body::json(&bytes)?, frontend.0.env.clock.wall_ms())
+                .map_err(malformed)?;
+            Ok(serde_json::json!({ "token": token }))
+        },
+    )
     .await
 }
 
-impl Front {
+impl Frontend {
     pub(super) async fn identify(&self, parts: &Parts) -> Result<Identity> {
         let header = only(&parts.headers, &AUTHORIZATION)?.map(HeaderValue::as_bytes);
         let api = parts.extensions.get().copied().unwrap_or(Api::Client);

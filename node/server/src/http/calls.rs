@@ -30,7 +30,7 @@ use tower::ServiceExt;
 use tracing::Span;
 
 use super::{
-    Front, Readiness, Stage, actions, batch,
+    Frontend, Readiness, Stage, actions, batch,
     body::{self, Bound},
     callers::{self, Identity},
     cors, jobs, mutation, names,
@@ -53,10 +53,10 @@ const NAME_CHARS: usize = 128;
 pub(super) type HandlerResult = Result<Response, Box<Problem>>;
 
 /// The routes of the client port.
-pub(super) fn router(front: Front) -> Router {
-    let origins = front.0.settings.cors.clone();
-    let leaving = middleware::from_fn_with_state(front.clone(), last_response);
-    let routes = routes(front).layer(leaving);
+pub(super) fn router(frontend: Frontend) -> Router {
+    let origins = frontend.0.settings.cors.clone();
+    let leaving = middleware::from_fn_with_state(frontend.clone(), last_response);
+    let routes = routes(frontend).layer(leaving);
     match origins.is_none() {
         true => routes,
         false => routes.layer(middleware::from_fn(move |request, next| {
@@ -70,16 +70,20 @@ pub(super) fn router(front: Front) -> Router {
 /// oversized body, whose unread remainder makes the connection unusable. HTTP/2 uses GOAWAY and
 /// stream resets instead. A node that is not ready also closes after a call that it could not serve,
 /// so that a load balancer sends the retry elsewhere.
-async fn last_response(State(front): State<Front>, request: Request, next: Next) -> Response {
-    close_if_last(&front, request.version(), next.run(request).await)
+async fn last_response(State(frontend): State<Frontend>, request: Request, next: Next) -> Response {
+    close_if_last(&frontend, request.version(), next.run(request).await)
 }
 
-pub(super) fn close_if_last(front: &Front, version: Version, mut response: Response) -> Response {
+pub(super) fn close_if_last(
+    frontend: &Frontend,
+    version: Version,
+    mut response: Response,
+) -> Response {
     let old = version < Version::HTTP_2;
     let unread = response.status() == StatusCode::PAYLOAD_TOO_LARGE;
     let unserved = matches!(response.status().as_u16(), 503 | 504)
-        && matches!(**front.0.verdict.load(), Readiness::NotReady(_));
-    if old && (unread || unserved || front.0.leaving.load(Ordering::Relaxed)) {
+        && matches!(**frontend.0.verdict.load(), Readiness::NotReady(_));
+    if old && (unread || unserved || frontend.0.leaving.load(Ordering::Relaxed)) {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(CONNECTION, close);
     }
@@ -89,20 +93,20 @@ pub(super) fn close_if_last(front: &Front, version: Version, mut response: Respo
 /// Routes a request. On a port without middleware, given as `plain`, queries and mutations go
 /// straight to their handlers: the router costs as much as a cache hit.
 pub(super) fn dispatch(
-    plain: Option<&Front>,
+    plain: Option<&Frontend>,
     router: &Router,
     request: Request,
 ) -> Fut<'static, Response> {
     let route = kind_of_call(request.uri().path());
     let version = request.version();
     match (plain.cloned(), route, request.method()) {
-        (Some(front), Some("q"), &Method::GET | &Method::POST) => {
-            let response = query::query(State(front.clone()), request);
-            Box::pin(response.map(move |response| close_if_last(&front, version, response)))
+        (Some(frontend), Some("q"), &Method::GET | &Method::POST) => {
+            let response = query::query(State(frontend.clone()), request);
+            Box::pin(response.map(move |response| close_if_last(&frontend, version, response)))
         }
-        (Some(front), Some("m"), &Method::POST) => {
-            let response = mutation::mutation(State(front.clone()), request);
-            Box::pin(response.map(move |response| close_if_last(&front, version, response)))
+        (Some(frontend), Some("m"), &Method::POST) => {
+            let response = mutation::mutation(State(frontend.clone()), request);
+            Box::pin(response.map(move |response| close_if_last(&frontend, version, response)))
         }
         _ => Box::pin(router.clone().oneshot(request).map(|Ok(response)| response)),
     }
@@ -121,9 +125,9 @@ fn first_segment(path: &str) -> Option<(&str, &str)> {
     Some((&path[..slash], &path[slash + 1..]))
 }
 
-pub(super) fn routes(front: Front) -> Router {
+pub(super) fn routes(frontend: Frontend) -> Router {
     let mut router = Router::new();
-    if front.0.tokens.are_off() {
+    if frontend.0.tokens.are_off() {
         router = router.route("/v1/dev/token", post(callers::dev_token));
     }
     router
@@ -143,33 +147,33 @@ pub(super) fn routes(front: Front) -> Router {
         .merge(super::files::routes())
         .fallback(nothing)
         .method_not_allowed_fallback(wrong_method)
-        .with_state(front)
+        .with_state(frontend)
 }
 
 /// For load balancers that check the port that they serve. The admin port also gives the reason.
-async fn readiness(State(front): State<Front>) -> (StatusCode, &'static str) {
-    match front.verdict() {
+async fn readiness(State(frontend): State<Frontend>) -> (StatusCode, &'static str) {
+    match frontend.verdict() {
         Readiness::Ready => (StatusCode::OK, "ready\n"),
         Readiness::NotReady(_) => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n"),
     }
 }
 
-async fn nothing(State(front): State<Front>, request: Request) -> Response {
+async fn nothing(State(frontend): State<Frontend>, request: Request) -> Response {
     let (parts, _) = request.into_parts();
     let here = "this is the client port; use the admin port (7702 by default)";
     let problem = not_found(parts.uri.path(), "/v1/admin/", here);
-    respond(problem, &front.request_id(&parts))
+    respond(problem, &frontend.request_id(&parts))
 }
 
-async fn wrong_method(State(front): State<Front>, request: Request) -> Response {
+async fn wrong_method(State(frontend): State<Frontend>, request: Request) -> Response {
     let (parts, _) = request.into_parts();
     let problem = method_not_allowed(&parts.method, parts.uri.path());
-    respond(problem, &front.request_id(&parts))
+    respond(problem, &frontend.request_id(&parts))
 }
 
 /// The context of one client call.
 pub(super) struct Call {
-    pub(super) front: Front,
+    pub(super) frontend: Frontend,
     /// Shared, which keeps the futures that hold a call small.
     pub(super) parts: Arc<Parts>,
     pub(super) partition: Partition,
@@ -181,9 +185,9 @@ pub(super) struct Call {
 
 impl Call {
     fn is_local(&self) -> Result<bool, Box<Problem>> {
-        match &**self.front.0.stage.load() {
+        match &**self.frontend.0.stage.load() {
             Stage::Running(running) => is_local(
-                &self.front,
+                &self.frontend,
                 &running.components,
                 &self.partition,
                 &self.parts.headers,
@@ -194,7 +198,7 @@ impl Call {
 
     /// The response of another group, or `None` if the call must run here with `body`.
     async fn proxy(&mut self, body: &mut Body) -> Result<Option<Response>, Box<Problem>> {
-        if let Some(credentials) = self.identity.forwarded(&self.front, &self.parts) {
+        if let Some(credentials) = self.identity.forwarded(&self.frontend, &self.parts) {
             Arc::make_mut(&mut self.parts)
                 .headers
                 .insert(standard::AUTHORIZATION, credentials);
@@ -256,7 +260,7 @@ impl Call {
     /// `flower dev` has no replica to lag behind, so a revision that it lacks comes from an
     /// earlier, discarded database and would never arrive.
     pub(super) fn session_floor(&self, node: &Components, seen: Revision) -> Revision {
-        if self.front.0.settings.dev && seen > node.group.consensus.view().revision() {
+        if self.frontend.0.settings.dev && seen > node.group.consensus.view().revision() {
             return Revision(0);
         }
         seen
@@ -288,7 +292,7 @@ impl Call {
 
     /// The node's components, if it is in a group.
     pub(super) fn node(&self) -> Result<Arc<Components>, Box<Problem>> {
-        let node = self.front.node()?;
+        let node = self.frontend.node()?;
         node.group.takes_part()?;
         Ok(node)
     }
@@ -303,7 +307,7 @@ impl Call {
     pub(super) fn origin(&self) -> Origin {
         Origin {
             request_id: String::from(&*self.id),
-            authorization: self.identity.forwarded(&self.front, &self.parts),
+            authorization: self.identity.forwarded(&self.frontend, &self.parts),
             forwarded: self.parts.headers.contains_key(names::FORWARDED_BY),
             deadline: self.deadline,
         }
@@ -313,7 +317,7 @@ impl Call {
         &self,
         body: Body,
     ) -> Result<(bytes::Bytes, MemoryPermit), Box<Problem>> {
-        let inner = &self.front.0;
+        let inner = &self.frontend.0;
         let bound = self.envelope_bound().unwrap_or_else(|| self.args_bound());
         // A batch has reserved the memory for its calls. Waiting for more could deadlock.
         if let Some(permit) = self.parts.extensions.get::<MemoryPermit>() {
@@ -329,7 +333,7 @@ impl Call {
     pub(super) fn args_bound(&self) -> Bound {
         Bound {
             what: "the arguments",
-            bytes: self.front.0.settings.limits.args_bytes,
+            bytes: self.frontend.0.settings.limits.args_bytes,
             setting: "FLOWER_LIMIT_ARGS",
         }
     }
@@ -354,29 +358,29 @@ pub(super) fn function_name(name: &str) -> Result<&str, Box<Problem>> {
 
 /// Runs a handler with the steps that all calls share: authentication, routing, logs and metrics.
 pub(super) fn serve(
-    front: Front,
+    frontend: Frontend,
     kind: Option<CallKind>,
     request: Request,
     run: impl AsyncFnOnceSend,
 ) -> impl Future<Output = Response> + Send {
     let (parts, body) = request.into_parts();
-    serve_parts(front, kind, Arc::new(parts), body, run)
+    serve_parts(frontend, kind, Arc::new(parts), body, run)
 }
 
 async fn serve_parts(
-    front: Front,
+    frontend: Frontend,
     kind: Option<CallKind>,
     parts: Arc<Parts>,
     mut body: Body,
     run: impl AsyncFnOnceSend,
 ) -> Response {
-    let id = front.request_id(&parts);
-    let begun = front.0.env.clock.mono();
+    let id = frontend.request_id(&parts);
+    let begun = frontend.0.env.clock.mono();
     let mut traced = None;
     let mut is_proxied = false;
     let reply = async {
-        let identity = front.identify(&parts).await?;
-        let mut call = prepare(&front, identity, parts.clone(), &id)?;
+        let identity = frontend.identify(&parts).await?;
+        let mut call = prepare(&frontend, identity, parts.clone(), &id)?;
         traced = call.start_span();
         let anonymous = !call.partition.is_root() && call.identity.caller() == Caller::Anonymous;
         let proxied = match anonymous {
@@ -402,11 +406,11 @@ async fn serve_parts(
         );
     }
     if let Some(span) = traced {
-        front.finish_span(*span, &reply);
+        frontend.finish_span(*span, &reply);
     }
-    let took = (front.0.env.clock.mono() - begun).as_secs_f64();
+    let took = (frontend.0.env.clock.mono() - begun).as_secs_f64();
     if let Some(kind) = kind {
-        let (metrics, outcome) = (&front.0.metrics, outcome(&reply));
+        let (metrics, outcome) = (&frontend.0.metrics, outcome(&reply));
         if !is_proxied {
             metrics.call(kind, outcome, took);
         }
@@ -439,7 +443,7 @@ where
 }
 
 fn prepare(
-    front: &Front,
+    frontend: &Frontend,
     identity: Identity,
     parts: Arc<Parts>,
     id: &Arc<str>,
@@ -450,17 +454,17 @@ fn prepare(
         .strip_prefix("/v1/p/")
         .and_then(first_segment);
     let partition = crate::partition::parse(segments.unwrap_or_default().0)?;
-    identity.check_partition(front, &partition)?;
-    let mut deadline = front.deadline();
+    identity.check_partition(frontend, &partition)?;
+    let mut deadline = frontend.deadline();
     let left = parts.headers.get(names::DEADLINE_MS);
     if let Some(left) = left
         .and_then(|v| v.to_str().ok())
         .and_then(|v| v.parse().ok())
     {
-        deadline = deadline.min(front.0.env.clock.mono() + Duration::from_millis(left));
+        deadline = deadline.min(frontend.0.env.clock.mono() + Duration::from_millis(left));
     }
     Ok(Call {
-        front: front.clone(),
+        frontend: frontend.clone(),
         parts,
         partition,
         id: id.clone(),

@@ -16,25 +16,30 @@ use flower_api::{
 };
 
 use super::{
-    Front,
+    Frontend,
     admin::{BODY, handle, handle_on_leader, internal},
     body,
 };
 use crate::service::Components;
 
-pub(super) async fn catch_up(State(front): State<Front>, request: Request) -> Response {
-    handle_on_leader(front, request, BODY, |node, bytes, deadline| async move {
-        let call: OfMember = body::json(&bytes)?;
-        node.group.act_for(&call.fence, deadline).await?;
-        Ok(node.group.consensus.catch_up(&call).await?)
-    })
+pub(super) async fn catch_up(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle_on_leader(
+        frontend,
+        request,
+        BODY,
+        |node, bytes, deadline| async move {
+            let call: OfMember = body::json(&bytes)?;
+            node.group.act_for(&call.fence, deadline).await?;
+            Ok(node.group.consensus.catch_up(&call).await?)
+        },
+    )
     .await
 }
 
-pub(super) async fn compact(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, _| async move {
+pub(super) async fn compact(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, bytes, _| async move {
         let call: Compact = body::json(&bytes)?;
-        let node = addressed(&front, call.member)?;
+        let node = addressed(&frontend, call.member)?;
         let needed = node.capacity.report().compaction_needs_bytes;
         let free = node.group.consensus.disk().free_bytes;
         if free < needed {
@@ -62,20 +67,20 @@ pub(super) async fn compact(State(front): State<Front>, request: Request) -> Res
     .await
 }
 
-pub(super) async fn scrub(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, _| async move {
+pub(super) async fn scrub(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, bytes, _| async move {
         let call: Scrub = body::json(&bytes)?;
-        let node = addressed(&front, call.member)?;
+        let node = addressed(&frontend, call.member)?;
         node.group.consensus.damage().request_scrub();
         Ok(node.group.done())
     })
     .await
 }
 
-pub(super) async fn tune(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, _| async move {
+pub(super) async fn tune(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, bytes, _| async move {
         let call: Tune = body::json(&bytes)?;
-        let node = addressed(&front, call.member)?;
+        let node = addressed(&frontend, call.member)?;
         if !SNAPSHOT_BANDWIDTH.contains(&call.snapshot_bandwidth_bytes) {
             let (low, high) = SNAPSHOT_BANDWIDTH.into_inner();
             let why = format!("snapshotBandwidthBytes must be from {low} to {high}");
@@ -89,10 +94,10 @@ pub(super) async fn tune(State(front): State<Front>, request: Request) -> Respon
     .await
 }
 
-pub(super) async fn lower_memory(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, _| async move {
+pub(super) async fn lower_memory(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, bytes, _| async move {
         let call: LowerMemory = body::json(&bytes)?;
-        let node = addressed(&front, call.member)?;
+        let node = addressed(&frontend, call.member)?;
         node.capacity.lower_memory(call.limit_bytes).await?;
         Ok(node.group.done())
     })
@@ -100,8 +105,8 @@ pub(super) async fn lower_memory(State(front): State<Front>, request: Request) -
 }
 
 /// The service, if this node is the member that the request names.
-fn addressed(front: &Front, member: MemberId) -> Result<Arc<Components>, Box<Problem>> {
-    let node = front.node()?;
+fn addressed(frontend: &Frontend, member: MemberId) -> Result<Arc<Components>, Box<Problem>> {
+    let node = frontend.node()?;
     let me = node.group.consensus.me().member;
     if member != me {
         let why = format!("the request is for member {member}; this is {me}");

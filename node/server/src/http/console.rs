@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    Front,
+    Frontend,
     admin::{BODY, handle, internal},
     problem::malformed,
     relay::Relay,
@@ -75,7 +75,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
 /// How long one silent node may delay the reports of the others.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) fn routes() -> Router<Front> {
+pub(super) fn routes() -> Router<Frontend> {
     let mut router = Router::new()
         .route("/console", get(async || Redirect::temporary("console/")))
         .route("/v1/admin/reports", get(reports))
@@ -116,13 +116,13 @@ struct Reports {
 }
 
 /// `GET /v1/admin/reports`. It needs no leader, so it also works during an outage.
-async fn reports(State(front): State<Front>, request: Request) -> Response {
+async fn reports(State(frontend): State<Frontend>, request: Request) -> Response {
     let authorization = request.headers().get(header::AUTHORIZATION).cloned();
-    handle(front, request, BODY, |front, _, _| async move {
-        let node = front.node()?;
+    handle(frontend, request, BODY, |frontend, _, _| async move {
+        let node = frontend.node()?;
         let local = node
             .status
-            .report(front.verdict().reason())
+            .report(frontend.verdict().reason())
             .await
             .map_err(|fatal| Box::new(internal(fatal.to_string())))?;
         let relay = Relay {
@@ -130,7 +130,7 @@ async fn reports(State(front): State<Front>, request: Request) -> Response {
             authorization,
             deadline: node.group.now() + REPORT_TIMEOUT,
         };
-        let known = known_nodes(&local, front.0.settings.admin_above_peer);
+        let known = known_nodes(&local, frontend.0.settings.admin_above_peer);
         let nodes = known.into_iter().map(|(group, member, address)| {
             let (relay, local) = (&relay, &local);
             async move {
@@ -171,34 +171,39 @@ fn known_nodes(report: &Report, admin_above_peer: i32) -> Vec<(GroupId, Option<M
 }
 
 /// `POST /v1/admin/groups/{group}/backup`: passes a backup request to a registered group.
-async fn group_backup(State(front): State<Front>, request: Request) -> Response {
+async fn group_backup(State(frontend): State<Frontend>, request: Request) -> Response {
     let authorization = request.headers().get(header::AUTHORIZATION).cloned();
     let group = request.uri().path().rsplit('/').nth(1);
     let group = group.and_then(|group| group.parse().ok()).map(GroupId);
-    handle(front, request, BODY, |front, body, deadline| async move {
-        let node = front.node()?;
-        let addresses = node.cluster.groups.addresses()?;
-        let registered = addresses.iter().find(|one| Some(one.group) == group);
-        let registered = registered.ok_or_else(|| {
-            malformed("no such group is registered; GET /v1/admin/groups lists the groups")
-        })?;
-        let relay = Relay {
-            node: &node,
-            authorization,
-            deadline,
-        };
-        // The request is idempotent, and any node forwards it to its leader.
-        let mut result = Err(unavailable(registered.group, "it has no nodes"));
-        for node in &registered.nodes {
-            let path = backup::path::BACKUP;
-            result = relay
-                .send(Method::POST, &node.admin, path, body.clone())
-                .await;
-            if !result.as_ref().is_err_and(|problem| problem.retryable) {
-                break;
+    handle(
+        frontend,
+        request,
+        BODY,
+        |frontend, body, deadline| async move {
+            let node = frontend.node()?;
+            let addresses = node.cluster.groups.addresses()?;
+            let registered = addresses.iter().find(|one| Some(one.group) == group);
+            let registered = registered.ok_or_else(|| {
+                malformed("no such group is registered; GET /v1/admin/groups lists the groups")
+            })?;
+            let relay = Relay {
+                node: &node,
+                authorization,
+                deadline,
+            };
+            // The request is idempotent, and any node forwards it to its leader.
+            let mut result = Err(unavailable(registered.group, "it has no nodes"));
+            for node in &registered.nodes {
+                let path = backup::path::BACKUP;
+                result = relay
+                    .send(Method::POST, &node.admin, path, body.clone())
+                    .await;
+                if !result.as_ref().is_err_and(|problem| problem.retryable) {
+                    break;
+                }
             }
-        }
-        result
-    })
+            result
+        },
+    )
     .await
 }

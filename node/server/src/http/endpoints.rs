@@ -15,7 +15,7 @@ use reqwest::Url;
 use serde_json::json;
 
 use super::{
-    Front, actions,
+    Frontend, actions,
     body::Bound,
     calls::{close_if_last, function_name},
     envelope::{self, STREAMS, UPLOAD_BYTES, Upload, lost},
@@ -36,32 +36,32 @@ use crate::{
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
 /// The endpoint that serves a path, if any. A node without its data cannot tell, and is not ready.
-pub(super) fn route(front: &Front, path: &str) -> Option<Result<Route>> {
+pub(super) fn route(frontend: &Frontend, path: &str) -> Option<Result<Route>> {
     if !mounts::is_mountable(path) {
         return Route::standard(path).map(Ok);
     }
-    match front.rules(&Partition::default()) {
+    match frontend.rules(&Partition::default()) {
         Ok(rules) => Route::mounted(&rules?.endpoints, path).map(Ok),
         Err(problem) => (path != "/").then_some(Err(problem)),
     }
 }
 
 pub(super) async fn serve(
-    front: Front,
+    frontend: Frontend,
     route: Result<Route>,
     mut request: Request,
     peer: IpAddr,
 ) -> Response {
     request.extensions_mut().insert(peer);
     let (parts, body) = request.into_parts();
-    let id = front.request_id(&parts);
+    let id = frontend.request_id(&parts);
     let mut span = None;
     let reply = match route {
-        Ok(route) => call(&front, &route, &parts, body, &id, &mut span).await,
+        Ok(route) => call(&frontend, &route, &parts, body, &id, &mut span).await,
         Err(problem) => Err(problem),
     };
     if let Some(span) = span {
-        front.finish_span(span, &reply);
+        frontend.finish_span(span, &reply);
     }
     let mut response = reply.unwrap_or_else(|problem| respond(*problem, &id));
     if parts.method == Method::HEAD {
@@ -78,7 +78,7 @@ pub(super) async fn serve(
     headers
         .entry(header::CONTENT_SECURITY_POLICY)
         .or_insert(sandbox);
-    close_if_last(&front, parts.version, response)
+    close_if_last(&frontend, parts.version, response)
 }
 
 /// Turns a response into that of a `HEAD` request, which has the headers of a `GET`.
@@ -92,7 +92,7 @@ fn strip_body(response: &mut Response) {
 }
 
 async fn call(
-    front: &Front,
+    frontend: &Frontend,
     route: &Route,
     parts: &Parts,
     body: Body,
@@ -112,14 +112,14 @@ async fn call(
     let partition = function_name(&route.name)
         .and(crate::partition::parse(&route.partition))
         .map_err(|_| unknown())?;
-    front.admit_anonymous(parts)?;
-    *span = front.start_endpoint_span(parts, route, id);
-    let mut request = wrap(front, route, &partition, parts, body).await?;
+    frontend.admit_anonymous(parts)?;
+    *span = frontend.start_endpoint_span(parts, route, id);
+    let mut request = wrap(frontend, route, &partition, parts, body).await?;
     let path = format!("/v1/p/{partition}/a/{}", route.name);
     *request.uri_mut() = path.parse().map_err(|_| unknown())?;
     let headers = request.headers_mut();
     set_text(headers, names::REQUEST_ID, id);
-    front.sign_as_action(headers, None);
+    frontend.sign_as_action(headers, None);
     // HTTP/1.0 ends a body by closing the connection, so a truncated one would look complete.
     if parts.version > Version::HTTP_10 {
         headers.insert(STREAMS, HeaderValue::from_static("true"));
@@ -127,7 +127,7 @@ async fn call(
     if let Some(span) = span {
         headers.extend(otlp::headers(Some(span.context), span.state.as_ref()));
     }
-    let (head, body) = actions::action(State(front.clone()), request)
+    let (head, body) = actions::action(State(frontend.clone()), request)
         .await
         .into_parts();
     let reply = match head.status {
@@ -146,18 +146,18 @@ async fn call(
 
 /// The request with its envelope. That holds the body, unless the endpoint takes it as a stream.
 async fn wrap(
-    front: &Front,
+    frontend: &Frontend,
     route: &Route,
     partition: &Partition,
     parts: &Parts,
     body: Body,
 ) -> Result<Request> {
-    let url = url(front, parts)?;
+    let url = url(frontend, parts)?;
     let mut request = Request::default();
     *request.method_mut() = Method::POST;
     let rules = match body.is_end_stream() {
         true => None,
-        false => front.rules(partition)?,
+        false => frontend.rules(partition)?,
     };
     let body = match rules.and_then(|rules| rules.endpoints.get(&route.name)?.max_body_bytes) {
         Some(limit) if body.size_hint().lower() > limit => return Err(upload_too_large(limit)),
@@ -171,13 +171,13 @@ async fn wrap(
         None => {
             let bound = Bound {
                 what: "the request body",
-                bytes: front.node()?.group.options.app.body_bytes as u64,
+                bytes: frontend.node()?.group.options.app.body_bytes as u64,
                 setting: "FLOWER_LIMIT_ACTION_BODY",
             };
-            let read = front
+            let read = frontend
                 .0
                 .bodies
-                .read(&front.0.env, body, bound, front.deadline());
+                .read(&frontend.0.env, body, bound, frontend.deadline());
             WireBody::of(&read.await?.0)
         }
     };
@@ -185,7 +185,7 @@ async fn wrap(
         "method": parts.method.as_str(),
         "url": url.as_str(),
         "baseUrl": format!("{}{}", url.origin().ascii_serialization(), route.base),
-        "clientAddress": front.client_address(parts),
+        "clientAddress": frontend.client_address(parts),
         "headers": wire::to_wire(&parts.headers),
         "body": body,
     });
@@ -193,10 +193,10 @@ async fn wrap(
     Ok(request)
 }
 
-fn url(front: &Front, parts: &Parts) -> Result<Url> {
+fn url(frontend: &Frontend, parts: &Parts) -> Result<Url> {
     let text = |name: &str| parts.headers.get(name)?.to_str().ok();
     let encrypted =
-        front.0.env.net.tls().is_some() && parts.extensions.get::<Plaintext>().is_none();
+        frontend.0.env.net.tls().is_some() && parts.extensions.get::<Plaintext>().is_none();
     let scheme = if encrypted || text("x-forwarded-proto") == Some("https") {
         "https"
     } else {
@@ -205,9 +205,9 @@ fn url(front: &Front, parts: &Parts) -> Result<Url> {
     let host = parts.uri.authority().cloned();
     let host = host.or_else(|| text("host")?.parse().ok());
     // That of `flower dev` is only one of the names and nodes at which a browser reaches it.
-    let public = front.node()?.group.options.app.public_url.clone();
+    let public = frontend.node()?.group.options.app.public_url.clone();
     let public =
-        public.filter(|url| !(front.0.tokens.are_off() && url.host_str() == Some("127.0.0.1")));
+        public.filter(|url| !(frontend.0.tokens.are_off() && url.host_str() == Some("127.0.0.1")));
     let origin = (public.map(|url| url.origin().ascii_serialization()))
         .or_else(|| Some(format!("{scheme}://{}", host?)));
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());

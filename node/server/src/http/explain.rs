@@ -6,35 +6,45 @@ use axum::{
 };
 
 use super::{
-    Front,
+    Frontend,
     admin::{BODY, handle},
     body::{self, Bound},
     partitions::tenant,
 };
 
-pub(super) async fn cell(State(front): State<Front>, request: Request) -> Response {
+pub(super) async fn cell(State(frontend): State<Frontend>, request: Request) -> Response {
     let uri = request.uri().clone();
-    handle(front, request, BODY, |front, bytes, deadline| async move {
-        let ask = body::json(&bytes)?;
-        tenant(&*front.node()?, &uri)?
-            .explain_cell(ask, deadline)
-            .await
-    })
+    handle(
+        frontend,
+        request,
+        BODY,
+        |frontend, bytes, deadline| async move {
+            let ask = body::json(&bytes)?;
+            tenant(&*frontend.node()?, &uri)?
+                .explain_cell(ask, deadline)
+                .await
+        },
+    )
     .await
 }
 
-pub(super) async fn query(State(front): State<Front>, request: Request) -> Response {
+pub(super) async fn query(State(frontend): State<Frontend>, request: Request) -> Response {
     let bound = Bound {
         what: "the request body",
-        bytes: front.0.settings.limits.args_bytes + BODY.bytes,
+        bytes: frontend.0.settings.limits.args_bytes + BODY.bytes,
         setting: "FLOWER_LIMIT_ARGS",
     };
     let uri = request.uri().clone();
-    handle(front, request, bound, |front, bytes, deadline| async move {
-        let ask = body::json(&bytes)?;
-        tenant(&*front.node()?, &uri)?
-            .explain_query(ask, deadline)
-            .await
-    })
+    handle(
+        frontend,
+        request,
+        bound,
+        |frontend, bytes, deadline| async move {
+            let ask = body::json(&bytes)?;
+            tenant(&*frontend.node()?, &uri)?
+                .explain_query(ask, deadline)
+                .await
+        },
+    )
     .await
 }

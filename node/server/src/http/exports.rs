@@ -16,7 +16,7 @@ use http::{HeaderValue, Uri, header as standard};
 use serde::Deserialize;
 
 use super::{
-    Front,
+    Frontend,
     admin::{BODY, ESCAPED, LIMIT, handle_on_leader},
     body::{self, Bound},
     partitions,
@@ -35,16 +35,16 @@ struct ExportOptions {
     salvage: bool,
 }
 
-pub(super) async fn export(State(front): State<Front>, request: Request) -> Response {
+pub(super) async fn export(State(frontend): State<Frontend>, request: Request) -> Response {
     let (parts, _) = request.into_parts();
-    let id = front.request_id(&parts);
-    let deadline = front.0.env.clock.mono() + LIMIT;
+    let id = frontend.request_id(&parts);
+    let deadline = frontend.0.env.clock.mono() + LIMIT;
     let opened = async {
-        front.authenticate(Api::Admin, &parts.headers)?;
+        frontend.authenticate(Api::Admin, &parts.headers)?;
         let Query(wanted): Query<ExportOptions> =
             Query::try_from_uri(&parts.uri).map_err(|e| malformed(e.to_string()))?;
         let class = explain::class(wanted.read.as_deref()).map_err(malformed)?;
-        let node = front.node()?;
+        let node = frontend.node()?;
         require_scope(&node, &parts.uri).await?;
         let contents = Contents {
             cells: wanted.cells,
@@ -67,8 +67,8 @@ pub(super) async fn export(State(front): State<Front>, request: Request) -> Resp
     }
 }
 
-pub(super) async fn import(State(front): State<Front>, request: Request) -> Response {
-    let bundle = front.0.settings.bundle_bytes * ESCAPED;
+pub(super) async fn import(State(frontend): State<Frontend>, request: Request) -> Response {
+    let bundle = frontend.0.settings.bundle_bytes * ESCAPED;
     // A page exceeds its size by at most one line, and the bundle comes with its manifest.
     let page = PAGE_BYTES as u64 + ESCAPED * limits::RECORD_BYTES;
     let bound = Bound {
@@ -77,19 +77,24 @@ pub(super) async fn import(State(front): State<Front>, request: Request) -> Resp
         setting: "FLOWER_LIMIT_BUNDLE",
     };
     let uri = request.uri().clone();
-    handle_on_leader(front, request, bound, |node, bytes, deadline| async move {
-        let (call, lines) = split(&bytes)?;
-        if matches!(call.step, Step::Begin(_)) {
-            require_scope(&node, &uri).await?;
-        }
-        if !matches!(call.step, Step::Finish(_)) {
-            let partition = partitions::scope(&uri)?.unwrap_or_default();
-            node.cluster.admit_import(&partition).await?;
-        }
-        partitions::tenant(&node, &uri)?
-            .import(call, lines.into(), deadline)
-            .await
-    })
+    handle_on_leader(
+        frontend,
+        request,
+        bound,
+        |node, bytes, deadline| async move {
+            let (call, lines) = split(&bytes)?;
+            if matches!(call.step, Step::Begin(_)) {
+                require_scope(&node, &uri).await?;
+            }
+            if !matches!(call.step, Step::Finish(_)) {
+                let partition = partitions::scope(&uri)?.unwrap_or_default();
+                node.cluster.admit_import(&partition).await?;
+            }
+            partitions::tenant(&node, &uri)?
+                .import(call, lines.into(), deadline)
+                .await
+        },
+    )
     .await
 }
 

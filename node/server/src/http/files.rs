@@ -18,7 +18,7 @@ use futures::{StreamExt, TryStreamExt};
 use http::{HeaderName, HeaderValue, Method, StatusCode, Version, header, request::Parts};
 
 use super::{
-    Front,
+    Frontend,
     admin::{BODY, handle, handle_on_leader},
     body,
     callers::Identity,
@@ -35,9 +35,9 @@ use crate::{
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
 /// The routes of the client port.
-pub(super) fn routes() -> Router<Front> {
+pub(super) fn routes() -> Router<Frontend> {
     let route = |step: FileOperation| {
-        move |State(front): State<Front>, request: Request| serve(front, request, step)
+        move |State(frontend): State<Frontend>, request: Request| serve(frontend, request, step)
     };
     Router::new()
         .route(
@@ -73,7 +73,7 @@ impl FileOperation {
 
 /// One request for a file.
 struct FileCall<'a> {
-    front: &'a Front,
+    frontend: &'a Frontend,
     parts: &'a Parts,
     files: Arc<Files>,
     rows: Rows,
@@ -82,11 +82,11 @@ struct FileCall<'a> {
     parameters: BTreeMap<String, String>,
 }
 
-async fn serve(front: Front, request: Request, step: FileOperation) -> Response {
+async fn serve(frontend: Frontend, request: Request, step: FileOperation) -> Response {
     let (parts, body) = request.into_parts();
-    let (id, has_body) = (front.request_id(&parts), !body.is_end_stream());
+    let (id, has_body) = (frontend.request_id(&parts), !body.is_end_stream());
     let reply = async {
-        let call = FileCall::new(&front, &parts, &id, step)?;
+        let call = FileCall::new(&frontend, &parts, &id, step)?;
         match step {
             FileOperation::Upload => Box::pin(call.upload(body)).await,
             FileOperation::Download => Box::pin(call.download()).await,
@@ -128,17 +128,22 @@ fn parameters(parts: &Parts, known: &[&str]) -> Result<BTreeMap<String, String>>
 }
 
 impl<'a> FileCall<'a> {
-    fn new(front: &'a Front, parts: &'a Parts, id: &Arc<str>, step: FileOperation) -> Result<Self> {
-        let node = front.node()?;
+    fn new(
+        frontend: &'a Frontend,
+        parts: &'a Parts,
+        id: &Arc<str>,
+        step: FileOperation,
+    ) -> Result<Self> {
+        let node = frontend.node()?;
         node.group.takes_part()?;
         let segment = |at: usize| parts.uri.path().split('/').nth(at).unwrap_or_default();
         Ok(Self {
-            front,
+            frontend,
             parts,
             files: node.files.clone().ok_or_else(Files::disabled)?,
             rows: Rows {
-                gateway: front.file_gateway(),
-                env: front.0.env.clone(),
+                gateway: frontend.file_gateway(),
+                env: frontend.0.env.clone(),
                 partition: crate::partition::parse(segment(3))?,
                 request_id: Some(id.clone()),
             },
@@ -149,8 +154,8 @@ impl<'a> FileCall<'a> {
     }
 
     async fn identify(&self) -> Result<Identity> {
-        let identity = self.front.identify(self.parts).await?;
-        identity.check_partition(self.front, &self.rows.partition)?;
+        let identity = self.frontend.identify(self.parts).await?;
+        identity.check_partition(self.frontend, &self.rows.partition)?;
         Ok(identity)
     }
 
@@ -170,7 +175,7 @@ impl<'a> FileCall<'a> {
     }
 
     fn stall(&self) -> Duration {
-        Duration::from_millis(self.front.0.settings.watches.stall_ms)
+        Duration::from_millis(self.frontend.0.settings.watches.stall_ms)
     }
 
     fn path(&self) -> String {
@@ -236,8 +241,9 @@ impl<'a> FileCall<'a> {
         let who = FileCaller::of(&self.identify().await?.caller());
         let lifetime_ms = self.number("expiresInMs")?;
         let file = self.rows.open(&who, &self.kind, &self.id).await?;
-        let front = &self.front.0;
-        let is_open = file.public && (front.settings.users.anonymous || front.tokens.are_off());
+        let frontend = &self.frontend.0;
+        let is_open =
+            file.public && (frontend.settings.users.anonymous || frontend.tokens.are_off());
         let link = match (is_open, lifetime_ms) {
             (true, None) => grant::Link {
                 path: self.path(),
@@ -314,10 +320,10 @@ impl<'a> FileCall<'a> {
     }
 }
 
-impl Front {
+impl Frontend {
     fn file_gateway(&self) -> Gateway {
-        let front = self.clone();
-        Arc::new(move |request| actions::Gateway::call(&front, request))
+        let frontend = self.clone();
+        Arc::new(move |request| actions::Gateway::call(&frontend, request))
     }
 
     pub(super) fn start_sweeps(&self, node: &Components) {
@@ -329,22 +335,27 @@ impl Front {
 }
 
 /// The admin route that checks or sweeps the file store.
-pub(super) async fn maintain(State(front): State<Front>, request: Request) -> Response {
-    let gateway = front.file_gateway();
-    handle_on_leader(front, request, BODY, |node, bytes, _| async move {
+pub(super) async fn maintain(State(frontend): State<Frontend>, request: Request) -> Response {
+    let gateway = frontend.file_gateway();
+    handle_on_leader(frontend, request, BODY, |node, bytes, _| async move {
         let files = node.files.as_ref().ok_or_else(Files::disabled)?;
         files.maintain(gateway, body::json(&bytes)?)
     })
     .await
 }
 
-pub(super) async fn set_quota(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, deadline| async move {
-        let (node, call) = (front.node()?, body::json(&bytes)?);
-        node.cluster
-            .placements()
-            .set_file_quota(call, deadline)
-            .await
-    })
+pub(super) async fn set_quota(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(
+        frontend,
+        request,
+        BODY,
+        |frontend, bytes, deadline| async move {
+            let (node, call) = (frontend.node()?, body::json(&bytes)?);
+            node.cluster
+                .placements()
+                .set_file_quota(call, deadline)
+                .await
+        },
+    )
     .await
 }

@@ -12,29 +12,29 @@ use flower_api::{
 };
 
 use super::{
-    Front,
+    Frontend,
     admin::{BODY, handle},
     body,
 };
 use crate::consensus::Copied;
 
-impl Front {
+impl Frontend {
     /// Enables the fork route for a node that started on a copy.
     pub(crate) fn allow_fork(&self, copied: Arc<Copied>) {
         self.0.copied.get_or_init(|| copied);
     }
 }
 
-pub(super) async fn fork(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, _| async move {
+pub(super) async fn fork(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, bytes, _| async move {
         let call: Fork = body::json(&bytes)?;
-        if let Some(copied) = front.0.copied.get() {
-            copied.clone().fork(&front.0.env, call).await?;
+        if let Some(copied) = frontend.0.copied.get() {
+            copied.clone().fork(&frontend.0.env, call).await?;
             return Ok(Done {
                 configuration: None,
             });
         }
-        let node = front.node()?;
+        let node = frontend.node()?;
         let me = node.group.consensus.me();
         // A retry that arrives after the restart.
         if me.member == call.member && me.cluster() == Some(call.cluster) {

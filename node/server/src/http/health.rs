@@ -9,7 +9,7 @@ use flower_api::{
     report::{Lifecycle, Positions},
 };
 
-use super::{Front, Stage};
+use super::{Frontend, Stage};
 use crate::{
     consensus::ConsensusReport,
     env::{Fatal, Mono},
@@ -142,7 +142,7 @@ fn readiness(
     Readiness::Ready
 }
 
-impl Front {
+impl Frontend {
     /// Updates the verdict until the node stops.
     pub(super) async fn track_readiness(self) -> Result<(), Fatal> {
         let inner = &self.0;

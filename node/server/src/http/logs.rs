@@ -15,7 +15,7 @@ use futures::future::join_all;
 use http::{Method, header};
 
 use super::{
-    Front,
+    Frontend,
     admin::{BODY, handle},
     problem::malformed,
     relay::Relay,
@@ -27,15 +27,15 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Positions in a cursor, including those kept for nodes that did not respond.
 const MAX_POSITIONS: usize = 512;
 
-pub(super) async fn calls(State(front): State<Front>, request: Request) -> Response {
+pub(super) async fn calls(State(frontend): State<Frontend>, request: Request) -> Response {
     let (uri, authorization) = (
         request.uri().clone(),
         request.headers().get(header::AUTHORIZATION).cloned(),
     );
-    handle(front, request, BODY, |front, _, _| async move {
+    handle(frontend, request, BODY, |frontend, _, _| async move {
         let Query(filter): Query<Filter> =
             Query::try_from_uri(&uri).map_err(|why| malformed(why.body_text()))?;
-        let node = front.node()?;
+        let node = frontend.node()?;
         let mut page = node.group.workers.observer().read(&filter);
         if filter.local {
             return Ok(page);

@@ -23,7 +23,7 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::{
-    Front,
+    Frontend,
     access::{UserRequest, no_receipts},
     args, body,
     calls::{Call, HandlerResult, json, passed_on, serve},
@@ -42,16 +42,16 @@ use crate::{
 };
 
 pub(super) fn mutation(
-    State(front): State<Front>,
+    State(frontend): State<Frontend>,
     mut request: Request,
 ) -> impl Future<Output = Response> {
     let headers = request.headers_mut();
     if !headers.contains_key(names::IDEMPOTENCY_KEY) {
-        set(headers, names::IDEMPOTENCY_KEY, front.mint_id());
+        set(headers, names::IDEMPOTENCY_KEY, frontend.mint_id());
         set(headers, names::KEY_MINTED, true);
     }
     let key = headers.get(names::IDEMPOTENCY_KEY).cloned();
-    serve(front, Some(CallKind::Mutation), request, run_mutation).map(|mut response| {
+    serve(frontend, Some(CallKind::Mutation), request, run_mutation).map(|mut response| {
         // A retry needs the key, whatever the outcome.
         if let Some(key) = key {
             set_unique(response.headers_mut(), names::IDEMPOTENCY_KEY, key);
@@ -193,8 +193,8 @@ fn mutated(reply: Reply, id: &str) -> HandlerResult {
     Ok(response)
 }
 
-pub(super) async fn receipt(State(front): State<Front>, request: Request) -> Response {
-    serve(front, None, request, run_receipt).await
+pub(super) async fn receipt(State(frontend): State<Frontend>, request: Request) -> Response {
+    serve(frontend, None, request, run_receipt).await
 }
 
 async fn run_receipt(call: Call, _: Body) -> HandlerResult {

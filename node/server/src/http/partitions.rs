@@ -17,7 +17,7 @@ use flower_engine::partition::Partition;
 use http::Uri;
 
 use super::{
-    Front,
+    Frontend,
     admin::{BODY, ESCAPED, LIMIT, bundle_bound, handle, handle_on_leader, origin},
     body::{self, Bound},
     problem::respond,
@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// The routes that every node serves itself.
-pub(super) fn routes() -> Router<Front> {
+pub(super) fn routes() -> Router<Frontend> {
     Router::new()
         .route(path::PARTITIONS, get(list).post(create))
         .route(path::DELETE, post(delete))
@@ -67,7 +67,7 @@ pub(super) fn tenant<'a>(node: &'a Components, uri: &Uri) -> Result<Tenant<'a>, 
     Ok(Tenant::new(&node.group, scope(uri)?.unwrap_or_default()))
 }
 
-impl Front {
+impl Frontend {
     /// The limit of a body that may hold a bundle and a batch of records.
     fn largest_body(&self) -> Bound {
         Bound {
@@ -79,21 +79,25 @@ impl Front {
 }
 
 /// Middleware that proxies a request unless this group serves its partition.
-pub(super) async fn route(State(front): State<Front>, request: Request, next: Next) -> Response {
+pub(super) async fn route(
+    State(frontend): State<Frontend>,
+    request: Request,
+    next: Next,
+) -> Response {
     let (parts, mut body) = request.into_parts();
-    let id = front.request_id(&parts);
-    let deadline = front.0.env.clock.mono() + LIMIT;
+    let id = frontend.request_id(&parts);
+    let deadline = frontend.0.env.clock.mono() + LIMIT;
     let proxied = async {
-        front.authenticate(Api::Admin, &parts.headers)?;
-        let node = &*front.node()?;
+        frontend.authenticate(Api::Admin, &parts.headers)?;
+        let node = &*frontend.node()?;
         let partition = &scope(&parts.uri)?.unwrap_or_default();
-        if is_local(&front, node, partition, &parts.headers)? {
+        if is_local(&frontend, node, partition, &parts.headers)? {
             return Ok(None);
         }
         let bytes = body::read(
-            &front.0.env,
+            &frontend.0.env,
             std::mem::take(&mut body),
-            front.largest_body(),
+            frontend.largest_body(),
             deadline,
         )
         .await?;
@@ -117,84 +121,114 @@ pub(super) async fn route(State(front): State<Front>, request: Request, next: Ne
     }
 }
 
-async fn list(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, _, _| async move {
-        front.node()?.cluster.placements().list().await
+async fn list(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, _, _| async move {
+        frontend.node()?.cluster.placements().list().await
     })
     .await
 }
 
-async fn create(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, deadline| async move {
-        let call = body::json(&bytes)?;
-        let node = front.node()?;
-        node.cluster.placements().create(call, deadline).await
-    })
+async fn create(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(
+        frontend,
+        request,
+        BODY,
+        |frontend, bytes, deadline| async move {
+            let call = body::json(&bytes)?;
+            let node = frontend.node()?;
+            node.cluster.placements().create(call, deadline).await
+        },
+    )
     .await
 }
 
-async fn delete(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, deadline| async move {
-        let call = body::json(&bytes)?;
-        let node = front.node()?;
-        node.cluster.placements().delete(call, deadline).await
-    })
+async fn delete(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(
+        frontend,
+        request,
+        BODY,
+        |frontend, bytes, deadline| async move {
+            let call = body::json(&bytes)?;
+            let node = frontend.node()?;
+            node.cluster.placements().delete(call, deadline).await
+        },
+    )
     .await
 }
 
-async fn relocate(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, deadline| async move {
-        let call = body::json(&bytes)?;
-        let node = front.node()?;
-        node.cluster.placements().relocate(call, deadline).await
-    })
+async fn relocate(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(
+        frontend,
+        request,
+        BODY,
+        |frontend, bytes, deadline| async move {
+            let call = body::json(&bytes)?;
+            let node = frontend.node()?;
+            node.cluster.placements().relocate(call, deadline).await
+        },
+    )
     .await
 }
 
-async fn set_quota(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, deadline| async move {
-        let call = body::json(&bytes)?;
-        let node = front.node()?;
-        node.cluster.placements().set_quota(call, deadline).await
-    })
+async fn set_quota(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(
+        frontend,
+        request,
+        BODY,
+        |frontend, bytes, deadline| async move {
+            let call = body::json(&bytes)?;
+            let node = frontend.node()?;
+            node.cluster.placements().set_quota(call, deadline).await
+        },
+    )
     .await
 }
 
-async fn restore(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, deadline| async move {
-        let call: RestorePartition = body::json(&bytes)?;
-        let (node, name) = (front.node()?, call.name.clone());
-        node.cluster
-            .placements()
-            .restore(&name, RestoreAction::Run(call), deadline)
-            .await
-    })
+async fn restore(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(
+        frontend,
+        request,
+        BODY,
+        |frontend, bytes, deadline| async move {
+            let call: RestorePartition = body::json(&bytes)?;
+            let (node, name) = (frontend.node()?, call.name.clone());
+            node.cluster
+                .placements()
+                .restore(&name, RestoreAction::Run(call), deadline)
+                .await
+        },
+    )
     .await
 }
 
-async fn restore_from(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, deadline| async move {
-        let RestorePartitionFrom { restore, from } = body::json(&bytes)?;
-        from.check().map_err(malformed)?;
-        let (node, name) = (front.node()?, restore.name.clone());
-        let action = RestoreAction::RunFrom(restore, serde_json::json!(from).to_string());
-        node.cluster
-            .placements()
-            .restore(&name, action, deadline)
-            .await
-    })
+async fn restore_from(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(
+        frontend,
+        request,
+        BODY,
+        |frontend, bytes, deadline| async move {
+            let RestorePartitionFrom { restore, from } = body::json(&bytes)?;
+            from.check().map_err(malformed)?;
+            let (node, name) = (frontend.node()?, restore.name.clone());
+            let action = RestoreAction::RunFrom(restore, serde_json::json!(from).to_string());
+            node.cluster
+                .placements()
+                .restore(&name, action, deadline)
+                .await
+        },
+    )
     .await
 }
 
-fn of_restore(action: fn(Option<String>) -> RestoreAction) -> MethodRouter<Front> {
-    post(move |State(front): State<Front>, request: Request| {
+fn of_restore(action: fn(Option<String>) -> RestoreAction) -> MethodRouter<Frontend> {
+    post(move |State(frontend): State<Frontend>, request: Request| {
         handle(
-            front,
+            frontend,
             request,
             BODY,
-            move |front, bytes, deadline| async move {
+            move |frontend, bytes, deadline| async move {
                 let OfRestore { name, id } = body::json(&bytes)?;
-                let node = front.node()?;
+                let node = frontend.node()?;
                 node.cluster
                     .placements()
                     .restore(&name, action(id), deadline)
@@ -204,75 +238,95 @@ fn of_restore(action: fn(Option<String>) -> RestoreAction) -> MethodRouter<Front
     })
 }
 
-pub(super) async fn start_canaries(State(front): State<Front>, request: Request) -> Response {
-    let bound = bundle_bound(&front);
-    handle_on_leader(front, request, bound, |node, bytes, deadline| async move {
-        node.deployer
-            .start_canaries(body::json(&bytes)?, deadline)
-            .await
+pub(super) async fn start_canaries(State(frontend): State<Frontend>, request: Request) -> Response {
+    let bound = bundle_bound(&frontend);
+    handle_on_leader(
+        frontend,
+        request,
+        bound,
+        |node, bytes, deadline| async move {
+            node.deployer
+                .start_canaries(body::json(&bytes)?, deadline)
+                .await
+        },
+    )
+    .await
+}
+
+async fn inspect_canaries(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(
+        frontend,
+        request,
+        BODY,
+        |frontend, bytes, deadline| async move {
+            let InspectCanaries { partitions } = body::json(&bytes)?;
+            frontend
+                .node()?
+                .cluster
+                .inspect_canaries(&partitions, deadline)
+                .await
+        },
+    )
+    .await
+}
+
+async fn stop_canaries(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, _, deadline| async move {
+        frontend.node()?.cluster.stop_canaries(deadline).await
     })
     .await
 }
 
-async fn inspect_canaries(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, bytes, deadline| async move {
-        let InspectCanaries { partitions } = body::json(&bytes)?;
-        front
-            .node()?
-            .cluster
-            .inspect_canaries(&partitions, deadline)
-            .await
+pub(super) async fn shrink(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle_on_leader(
+        frontend,
+        request,
+        BODY,
+        |node, bytes, deadline| async move {
+            node.cluster
+                .registrar()
+                .shrink(body::json(&bytes)?, deadline)
+                .await
+        },
+    )
+    .await
+}
+
+async fn groups(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, _, _| async move {
+        frontend.node()?.cluster.groups.addresses()
     })
     .await
 }
 
-async fn stop_canaries(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, _, deadline| async move {
-        front.node()?.cluster.stop_canaries(deadline).await
-    })
-    .await
+pub(super) async fn set_groups(State(frontend): State<Frontend>, request: Request) -> Response {
+    register(frontend, request, Loss::Refused).await
 }
 
-pub(super) async fn shrink(State(front): State<Front>, request: Request) -> Response {
-    handle_on_leader(front, request, BODY, |node, bytes, deadline| async move {
-        node.cluster
-            .registrar()
-            .shrink(body::json(&bytes)?, deadline)
-            .await
-    })
-    .await
+pub(super) async fn accept_loss(State(frontend): State<Frontend>, request: Request) -> Response {
+    register(frontend, request, Loss::Accepted).await
 }
 
-async fn groups(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, _, _| async move {
-        front.node()?.cluster.groups.addresses()
-    })
-    .await
-}
-
-pub(super) async fn set_groups(State(front): State<Front>, request: Request) -> Response {
-    register(front, request, Loss::Refused).await
-}
-
-pub(super) async fn accept_loss(State(front): State<Front>, request: Request) -> Response {
-    register(front, request, Loss::Accepted).await
-}
-
-async fn register(front: Front, request: Request, loss: Loss) -> Response {
+async fn register(frontend: Frontend, request: Request, loss: Loss) -> Response {
     let bound = Bound { bytes: MIB, ..BODY };
-    handle_on_leader(front, request, bound, |node, bytes, deadline| async move {
-        node.cluster
-            .registrar()
-            .set_groups(body::json(&bytes)?, loss, deadline)
-            .await
-    })
+    handle_on_leader(
+        frontend,
+        request,
+        bound,
+        |node, bytes, deadline| async move {
+            node.cluster
+                .registrar()
+                .set_groups(body::json(&bytes)?, loss, deadline)
+                .await
+        },
+    )
     .await
 }
 
-async fn internal(State(front): State<Front>, request: Request) -> Response {
-    let ((origin, request), bound) = (origin(&front, request), front.largest_body());
-    handle(front, request, bound, |front, bytes, _| async move {
-        front.node()?.cluster.serve_peer(&bytes, &origin).await
+async fn internal(State(frontend): State<Frontend>, request: Request) -> Response {
+    let ((origin, request), bound) = (origin(&frontend, request), frontend.largest_body());
+    handle(frontend, request, bound, |frontend, bytes, _| async move {
+        frontend.node()?.cluster.serve_peer(&bytes, &origin).await
     })
     .await
 }

@@ -16,7 +16,7 @@ use http::{HeaderMap, HeaderName, Request, StatusCode, header as standard, reque
 use http_body_util::{BodyExt, Full, Limited};
 
 use super::{
-    Front, Readiness,
+    Frontend, Readiness,
     calls::kind_of_call,
     envelope::{self, STREAMS, UPLOAD_BYTES, Upload},
     names,
@@ -64,7 +64,7 @@ type Result<T> = std::result::Result<T, Box<Problem>>;
 
 /// Whether this node handles the request itself.
 pub(super) fn is_local(
-    front: &Front,
+    frontend: &Frontend,
     node: &Components,
     partition: &Partition,
     headers: &HeaderMap,
@@ -86,7 +86,7 @@ pub(super) fn is_local(
         ));
     }
     node.cluster.check_registered()?;
-    match &**front.0.verdict.load() {
+    match &**frontend.0.verdict.load() {
         // The Service would not have chosen this node either.
         Readiness::NotReady(why) => Err(not_ready(format!("the node is not ready: {why}"))),
         Readiness::Ready if serves => Ok(true),

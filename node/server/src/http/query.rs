@@ -12,7 +12,7 @@ use flower_api::{logs::Kind, wire::ReadClass};
 use http::{HeaderValue, StatusCode, header as standard};
 
 use super::{
-    Front, args,
+    Frontend, args,
     calls::{Call, HandlerResult, json, serve},
     names,
     problem::{malformed, set, set_text, set_unique},
@@ -29,10 +29,10 @@ const VARY: HeaderValue = HeaderValue::from_static("authorization, flower-read")
 const CACHE_CONTROL: HeaderValue = HeaderValue::from_static("private, no-cache");
 
 pub(super) fn query(
-    State(front): State<Front>,
+    State(frontend): State<Frontend>,
     request: Request,
 ) -> impl Future<Output = Response> {
-    serve(front, Some(CallKind::Query), request, run_query)
+    serve(frontend, Some(CallKind::Query), request, run_query)
 }
 
 async fn run_query(call: Call, body: Body) -> HandlerResult {

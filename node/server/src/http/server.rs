@@ -163,7 +163,7 @@ impl Connections {
         });
     }
 
-    /// See `Front::close`.
+    /// See `Frontend::close`.
     pub(super) async fn close(&self, env: &Env, limit: Duration) {
         self.closing.cancel();
         let graceful = self.graceful.lock().take();

@@ -10,42 +10,47 @@ use flower_api::{staging::path, wire::Problem};
 use http::Uri;
 
 use super::{
-    Front,
+    Frontend,
     admin::{BODY, bundle_bound, handle, handle_on_leader},
     body,
     problem::malformed,
 };
 use crate::cluster::DeployScope;
 
-pub(super) fn routes() -> Router<Front> {
+pub(super) fn routes() -> Router<Frontend> {
     Router::new()
         .route(path::DEPLOYMENTS, get(list))
         .route(path::STAGE, post(stage))
         .route(path::ACTIVATE, post(activate))
 }
 
-async fn list(State(front): State<Front>, request: Request) -> Response {
-    handle(front, request, BODY, |front, _, deadline| async move {
-        front.node()?.deployer.deployments(deadline).await
+async fn list(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle(frontend, request, BODY, |frontend, _, deadline| async move {
+        frontend.node()?.deployer.deployments(deadline).await
     })
     .await
 }
 
-async fn stage(State(front): State<Front>, request: Request) -> Response {
-    let bound = bundle_bound(&front);
-    handle_on_leader(front, request, bound, |node, bytes, deadline| async move {
+async fn stage(State(frontend): State<Frontend>, request: Request) -> Response {
+    let bound = bundle_bound(&frontend);
+    handle_on_leader(frontend, request, bound, |node, bytes, deadline| async move {
         node.deployer.stage(body::json(&bytes)?, deadline).await
     })
     .await
 }
 
-async fn activate(State(front): State<Front>, request: Request) -> Response {
+async fn activate(State(frontend): State<Frontend>, request: Request) -> Response {
     let reach = reach(request.uri());
-    handle_on_leader(front, request, BODY, |node, bytes, deadline| async move {
-        node.deployer
-            .activate(reach?, body::json(&bytes)?, deadline)
-            .await
-    })
+    handle_on_leader(
+        frontend,
+        request,
+        BODY,
+        |node, bytes, deadline| async move {
+            node.deployer
+                .activate(reach?, body::json(&bytes)?, deadline)
+                .await
+        },
+    )
     .await
 }
 

@@ -7,7 +7,7 @@ use flower_api::wire::Problem;
 use http::{Method, request::Parts};
 
 use super::{
-    Front,
+    Frontend,
     calls::{Call, kind_of_call},
     mounts::Route,
     names,
@@ -19,7 +19,7 @@ impl Call {
     /// Starts the span if the call is sampled. A call that Flower itself has sent is sampled only
     /// if its origin was.
     pub(super) fn start_span(&mut self) -> Option<Box<Span>> {
-        let (tracer, headers) = (self.front.0.tracer.get()?, &self.parts.headers);
+        let (tracer, headers) = (self.frontend.0.tracer.get()?, &self.parts.headers);
         let by_action = self.identity.is_action();
         let passed_on =
             headers.contains_key(PROXIED_BY) || headers.contains_key(names::FORWARDED_BY);
@@ -62,7 +62,7 @@ fn describe(span: &mut Span, name: String, partition: &str, request_id: &str, me
     span.set_method(method.as_str());
 }
 
-impl Front {
+impl Frontend {
     /// Starts the span of a request to an endpoint, if it is sampled.
     pub(super) fn start_endpoint_span(
         &self,

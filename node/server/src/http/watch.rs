@@ -19,7 +19,7 @@ use flower_engine::partition::Partition;
 use http::{HeaderValue, Method, StatusCode, header as standard};
 
 use super::{
-    Front, access, args, body,
+    Frontend, access, args, body,
     calls::{Call, HandlerResult, json, passed_on, serve},
     problem::{malformed, respond, set},
 };
@@ -34,12 +34,12 @@ const ID_CHARS: usize = 128;
 /// Longer ETags are ignored.
 const ETAG_CHARS: usize = 128;
 
-pub(super) async fn open(State(front): State<Front>, request: Request) -> Response {
-    serve(front, None, request, run_open).await
+pub(super) async fn open(State(frontend): State<Frontend>, request: Request) -> Response {
+    serve(frontend, None, request, run_open).await
 }
 
-pub(super) async fn change(State(front): State<Front>, request: Request) -> Response {
-    serve(front, None, request, run_change).await
+pub(super) async fn change(State(frontend): State<Frontend>, request: Request) -> Response {
+    serve(frontend, None, request, run_change).await
 }
 
 async fn run_open(call: Call, body: Body) -> HandlerResult {
@@ -48,7 +48,7 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
     if node.watches.is_closing() {
         return Err(Box::new(watch::stopping()));
     }
-    let allowed = call.identity.admit_watch(&call.front, &call.parts)?;
+    let allowed = call.identity.admit_watch(&call.frontend, &call.parts)?;
     let from = call.session_floor(&node, last_event(&call)?);
     let (bytes, _permit) = call.body(body).await?;
     let wanted: Open = body::json(&bytes)?;

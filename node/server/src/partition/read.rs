@@ -180,7 +180,7 @@ impl Reader {
         };
         let view = self.recovered.borrow().then(|| self.consensus.view());
         let view = view.filter(|view| view.revision() >= min)?;
-        Self::answer(self.queries.cached(partition, key, &view)?).ok()
+        Self::query_result(self.queries.cached(partition, key, &view)?).ok()
     }
 
     pub(crate) async fn query_key(
@@ -194,10 +194,10 @@ impl Reader {
         if matches!(class, ReadClass::Bounded { .. } | ReadClass::Fresh) {
             self.queries.check_successor(&view)?;
         }
-        Self::answer(self.queries.answer(key, permit, view, deadline).await?)
+        Self::query_result(self.queries.outcome(key, permit, view, deadline).await?)
     }
 
-    fn answer(versioned: query::VersionedOutcome) -> Result<QueryResult, Box<Problem>> {
+    fn query_result(versioned: query::VersionedOutcome) -> Result<QueryResult, Box<Problem>> {
         let revision = versioned.revision;
         match &versioned.outcome.result {
             Ok(result) => Ok(QueryResult {

@@ -12,7 +12,7 @@ use crate::{
     env::{Env, Fatal},
     group::Group,
     host::{Host, footprint::Meter},
-    http::Front,
+    http::Frontend,
     metrics::Metrics,
     service::{Components, Service},
     users::tokens::{Api, Tokens},
@@ -51,7 +51,7 @@ pub struct Parts {
 /// A running node.
 pub struct Running {
     env: Env,
-    front: Front,
+    frontend: Frontend,
     node: Node,
     service: Option<Service>,
     client: SocketAddr,
@@ -72,14 +72,14 @@ impl Running {
     pub async fn start_with(mut parts: Parts, options: Options) -> Result<Self, Fatal> {
         parts.env.probe = parts.metrics.clone();
         let env = &parts.env.clone();
-        let front = Front::new(
+        let frontend = Frontend::new(
             env,
             parts.tokens,
             parts.metrics.clone(),
             parts.serve.clone(),
         );
-        let admin = front.listen(Api::Admin, parts.admin).await?;
-        let client = front.listen(Api::Client, parts.client).await?;
+        let admin = frontend.listen(Api::Admin, parts.admin).await?;
+        let client = frontend.listen(Api::Client, parts.client).await?;
         let name = parts.node.name.clone();
         if parts.node.client_address.is_empty() {
             parts.node.client_address = client.to_string();
@@ -90,16 +90,16 @@ impl Running {
             Service::new(Components::start(group, parts.meter, parts.plan))
         });
         if let Some(copied) = node.copied() {
-            front.allow_fork(copied.clone());
+            frontend.allow_fork(copied.clone());
         }
         match &service {
-            Some(service) => front.run(service.clone()),
-            None => front.set_broken(node.identity()),
+            Some(service) => frontend.run(service.clone()),
+            None => frontend.set_broken(node.identity()),
         }
         info!(%client, %admin, name, "listening");
         Ok(Self {
             env: parts.env,
-            front,
+            frontend,
             node,
             service,
             client,
@@ -108,8 +108,13 @@ impl Running {
     }
 
     /// The node's HTTP front end.
-    pub fn front(&self) -> &Front {
-        &self.front
+    pub fn frontend(&self) -> &Frontend {
+        &self.frontend
+    }
+
+    #[doc(hidden)]
+    pub fn front(&self) -> &Frontend {
+        self.frontend()
     }
 
     /// The node.
@@ -135,7 +140,7 @@ impl Running {
     /// Keeps the caches within the memory limit. Returns when that takes a restart.
     pub async fn follow_limits(&self, host: &Host, policy: Policy) {
         if policy.exempts_watch_connections() {
-            self.front.exempt_watch_connections();
+            self.frontend.exempt_watch_connections();
         }
         match &self.service {
             Some(service) => limits::follow(&service.components.capacity, host, policy).await,
@@ -149,12 +154,15 @@ impl Running {
     /// # Errors
     /// When the node had failed, or the disk fails at the end.
     pub async fn stop(self) -> Result<(), Fatal> {
-        self.front.prepare_stop().await;
-        let front = &self.front;
+        self.frontend.prepare_stop().await;
+        let frontend = &self.frontend;
         let limit =
-            ACTIONS_LIMIT.saturating_sub(front.stop_grace().min(COUNTED_GRACE) + CLOSE_LIMIT);
-        front.drain_actions(limit).await;
-        tokio::join!(front.close(CLOSE_LIMIT), front.drain_actions(CLOSE_LIMIT));
+            ACTIONS_LIMIT.saturating_sub(frontend.stop_grace().min(COUNTED_GRACE) + CLOSE_LIMIT);
+        frontend.drain_actions(limit).await;
+        tokio::join!(
+            frontend.close(CLOSE_LIMIT),
+            frontend.drain_actions(CLOSE_LIMIT)
+        );
         if let Some(service) = &self.service {
             service.components.backups.flush().await;
         }

@@ -100,7 +100,7 @@ impl LogReader {
     }
 }
 
-/// The contiguous records of `range` in the file, up to `room` bytes but at least one.
+/// The contiguous records of `range` in the file, up to `max_bytes` bytes but at least one.
 fn read_records(
     txn: &ReadTransaction,
     range: Range<u64>,

@@ -14,7 +14,7 @@ const COOLDOWN_SECONDS: i64 = 3_600;
 /// a compacted copy. Otherwise its successor could qualify too, and so on forever.
 const REPLACEMENT_GAIN: f64 = 2.5;
 
-fn has_room(facts: Facts<'_>, ordinal: Ordinal) -> bool {
+fn has_space(facts: Facts<'_>, ordinal: Ordinal) -> bool {
     facts
         .disk(ordinal)
         .zip(facts.capacity(ordinal))
@@ -37,7 +37,7 @@ fn bloated(facts: Facts<'_>, ordinal: Ordinal) -> Option<bool> {
                 .last
                 .as_ref()
                 .is_none_or(|last| worth_repeating(facts, last, used))
-            && (has_room(facts, ordinal)
+            && (has_space(facts, ordinal)
                 || file > REPLACEMENT_GAIN * capacity.compaction_needs_bytes as f64),
     )
 }
@@ -91,7 +91,7 @@ pub(super) fn candidate(facts: Facts<'_>, view: &RaftView) -> Option<Ordinal> {
                 .all(|other| other == *at || replacement::healthy(facts, view, other))
         })
         // A replacement may be blocked, and must not hold up members that have room.
-        .min_by_key(|at| (!has_room(facts, *at), *at == view.leader_ordinal))
+        .min_by_key(|at| (!has_space(facts, *at), *at == view.leader_ordinal))
 }
 
 pub(super) fn task(facts: Facts<'_>, view: &RaftView) -> Option<Task> {
@@ -105,7 +105,7 @@ pub(super) fn task(facts: Facts<'_>, view: &RaftView) -> Option<Task> {
             why: "the pod's version does not support it; upgrade spec.image",
         });
     }
-    let ordinal = candidate(facts, view).filter(|ordinal| has_room(facts, *ordinal))?;
+    let ordinal = candidate(facts, view).filter(|ordinal| has_space(facts, *ordinal))?;
     Some(Task::Compact {
         ordinal,
         member: facts.observed.member(ordinal)?,
@@ -126,7 +126,7 @@ pub(super) fn next(facts: Facts<'_>, view: &RaftView) -> Verdict {
         return Verdict::Pass;
     };
     let pod = facts.pod(ordinal);
-    if has_room(facts, ordinal) {
+    if has_space(facts, ordinal) {
         return Verdict::Wait(Hold::new(
             Reason::CompactionDue,
             format!("pod {pod} is compacted next"),

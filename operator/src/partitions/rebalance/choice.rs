@@ -54,10 +54,10 @@ pub(super) struct Choice {
 }
 
 /// Whether the volumes of a group have room for the item with this index.
-pub(super) type HasRoom<'a> = &'a dyn Fn(usize, usize) -> bool;
+pub(super) type SpaceCheck<'a> = &'a dyn Fn(usize, usize) -> bool;
 
 /// The best move out of the most overloaded group that moves can relieve.
-pub(super) fn choose(items: &[Item], bounds: Bounds, has_room: HasRoom<'_>) -> Option<Choice> {
+pub(super) fn choose(items: &[Item], bounds: Bounds, has_space: SpaceCheck<'_>) -> Option<Choice> {
     let groups = Groups::of(items, bounds);
     let mut overloads = Vec::new();
     for (group, total) in groups.totals.iter().enumerate() {
@@ -71,7 +71,7 @@ pub(super) fn choose(items: &[Item], bounds: Bounds, has_room: HasRoom<'_>) -> O
     overloads.sort_by(|a, b| b.0.total_cmp(&a.0));
     overloads
         .into_iter()
-        .find_map(|(_, group, resource)| groups.relieve(items, group, resource, has_room))
+        .find_map(|(_, group, resource)| groups.relieve(items, group, resource, has_space))
 }
 
 /// The usage of each group.
@@ -116,7 +116,7 @@ impl Groups {
         items: &[Item],
         group: usize,
         resource: usize,
-        has_room: HasRoom<'_>,
+        has_space: SpaceCheck<'_>,
     ) -> Option<Choice> {
         let mut moves = Vec::new();
         let mut relief = 0.0;
@@ -127,7 +127,7 @@ impl Groups {
             }
             let gains = (0..self.bounds.groups)
                 .filter_map(|to| Some((self.gain(item, to, resource)?, index, to)))
-                .filter(|(_, _, to)| has_room(*to, index));
+                .filter(|(_, _, to)| has_space(*to, index));
             if let Some(best) = gains.max_by(|a, b| a.0.total_cmp(&b.0)) {
                 relief += item.usage[resource] / self.unit[resource];
                 moves.push(best);

@@ -13,7 +13,7 @@ use crate::js::meter::Meter;
 /// The largest object in a slab.
 const MAX_BYTES: usize = 504;
 /// Enough for two more slabs of each class.
-const ROOM_BYTES: usize = 512 << 10;
+const HEADROOM_BYTES: usize = 512 << 10;
 
 /// Gives each size class a nearly empty slab that is used first. The other free slots stay usable.
 ///
@@ -33,7 +33,7 @@ pub(in crate::js) unsafe fn add_empty_slabs(runtime: *mut qjs::JSRuntime, meter:
         slots
     };
     let mut size = 1;
-    while size <= MAX_BYTES && meter.fits(ROOM_BYTES) {
+    while size <= MAX_BYTES && meter.fits(HEADROOM_BYTES) {
         let mut gaps = fill(size);
         // It stays allocated, because QuickJS frees an empty slab.
         let Some(anchor) = gaps.pop().filter(|anchor| !anchor.is_null()) else {

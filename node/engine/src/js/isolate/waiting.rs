@@ -54,12 +54,12 @@ impl Actions {
 
 impl Isolate {
     /// Delivers an action's new events, after whichever action ran last. The states of those that
-    /// wait meanwhile take at most `room` bytes.
-    pub fn take_turn(&mut self, run: &mut Run, room: u64, deadline: &Deadline) -> ActionStep {
+    /// wait meanwhile take at most `capacity` bytes.
+    pub fn take_turn(&mut self, run: &mut Run, capacity: u64, deadline: &Deadline) -> ActionStep {
         let previous = self.waiting.current.take();
         let resumes = match previous {
             Some(previous) if previous.is_of(run) => true,
-            previous => self.switch_action(previous, run, room),
+            previous => self.switch_action(previous, run, capacity),
         };
         let step = self.act(run, resumes, deadline);
         self.waiting.current = step.outcome.is_none().then(|| Position::of(run));
@@ -99,24 +99,24 @@ impl Isolate {
         }
     }
 
-    /// Sets the heap's action aside. If it might not fit in `room`, its garbage is collected first,
+    /// Sets the heap's action aside. If it might not fit in `capacity`, its garbage is collected first,
     /// which costs less than a replay.
-    fn suspend(&mut self, room: u64) -> Option<Suspended> {
+    fn suspend(&mut self, capacity: u64) -> Option<Suspended> {
         let allocated = self.heap_bytes().saturating_sub(self.engine.loaded_bytes());
-        if allocated >= COLLECT_FROM && self.waiting.bytes() + 2 * allocated > room / 8 * 7 {
+        if allocated >= COLLECT_FROM && self.waiting.bytes() + 2 * allocated > capacity / 8 * 7 {
             self.engine.collect_garbage();
         }
         self.engine.suspend()
     }
 
     /// Returns whether the heap now holds the state of `run`.
-    fn switch_action(&mut self, previous: Option<Position>, run: &Run, room: u64) -> bool {
+    fn switch_action(&mut self, previous: Option<Position>, run: &Run, capacity: u64) -> bool {
         let next = self.waiting.suspended.remove(&Arc::as_ptr(&run.identity));
         self.waiting.suspended.retain(|_, (at, _)| at.is_live());
         // Those that fit stay. Evicting the oldest would replay every action when they take turns.
         if let Some(previous) = previous.filter(Position::is_live)
-            && let Some(state) = self.suspend(room)
-            && self.waiting.bytes() + state.bytes() <= room
+            && let Some(state) = self.suspend(capacity)
+            && self.waiting.bytes() + state.bytes() <= capacity
         {
             let action = previous.0.as_ptr();
             self.waiting.suspended.insert(action, (previous, state));

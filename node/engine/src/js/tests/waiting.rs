@@ -61,8 +61,8 @@ impl Walker {
         }
     }
 
-    fn step(&mut self, db: &mut TestDb, room: u64) {
-        let step = (db.isolate).take_turn(&mut self.run, room, &db.deadline);
+    fn step(&mut self, db: &mut TestDb, capacity: u64) {
+        let step = (db.isolate).take_turn(&mut self.run, capacity, &db.deadline);
         for request in &step.requests {
             (self.run).settle(request["id"].as_u64().unwrap(), Ok(Value::Null), 2);
         }
@@ -75,15 +75,15 @@ impl Walker {
 
 #[test]
 fn a_waiting_action_is_not_replayed_if_there_is_room() {
-    for (room, replays) in [(u64::MAX, false), (0, true)] {
+    for (capacity, replays) in [(u64::MAX, false), (0, true)] {
         let mut db = database(APP);
         let [mut first, mut second] = [1, 2].map(|number| Walker::new(&db, number, 1));
-        first.step(&mut db, room);
-        second.step(&mut db, room);
+        first.step(&mut db, capacity);
+        second.step(&mut db, capacity);
         assert_eq!(db.isolate.waiting_bytes() == 0, replays);
         // Only a replay checks this hash.
         first.run.effects ^= 1;
-        let step = (db.isolate).take_turn(&mut first.run, room, &db.deadline);
+        let step = (db.isolate).take_turn(&mut first.run, capacity, &db.deadline);
         assert_eq!(step.outcome.unwrap().is_err(), replays);
     }
 }
@@ -124,13 +124,13 @@ fn garbage_does_not_keep_a_waiting_action_from_fitting() {
         "for (let i = 0; i < 10; i++) { const cycle = [new Uint8Array(100_000)]; cycle.push(cycle); }
          await new Promise((resolve) => setTimeout(resolve, 1));",
     );
-    let [roomy, tight] = [u64::MAX, 500_000].map(|room| {
+    let [ample, tight] = [u64::MAX, 500_000].map(|capacity| {
         let mut db = database(&source);
         let mut walkers = [1, 2].map(|number| Walker::new(&db, number, 1));
-        (walkers.iter_mut()).for_each(|walker| walker.step(&mut db, room));
+        (walkers.iter_mut()).for_each(|walker| walker.step(&mut db, capacity));
         db.isolate.waiting_bytes()
     });
-    assert!(roomy > 1_000_000 && tight > 0, "{roomy} {tight}");
+    assert!(ample > 1_000_000 && tight > 0, "{ample} {tight}");
 }
 
 #[test]
@@ -185,7 +185,7 @@ proptest! {
     #[test]
     fn interleaved_actions_give_the_results_of_separate_ones(
         turns in prop::collection::vec(0..4_usize, 40),
-        room in prop_oneof![Just(u64::MAX), 0..2_000_000_u64],
+        capacity in prop_oneof![Just(u64::MAX), 0..2_000_000_u64],
         untracked: bool,
     ) {
         UNTRACKED.set(untracked);
@@ -193,8 +193,8 @@ proptest! {
         let mut walkers = [0, 1, 2, 3].map(|number| Walker::new(&shared, number, 6));
         for turn in turns.into_iter().chain((0..28).map(|turn| turn % 4)) {
             if !walkers[turn].ended {
-                walkers[turn].step(&mut shared, room);
-                prop_assert!(shared.isolate.waiting_bytes() <= room);
+                walkers[turn].step(&mut shared, capacity);
+                prop_assert!(shared.isolate.waiting_bytes() <= capacity);
             }
         }
         for (number, walker) in (0..).zip(walkers) {

@@ -17,7 +17,7 @@ use crate::{
         range::KeyRange,
         view::Direction,
     },
-    deploy::is_planted,
+    deploy::is_injected,
     error::{CallError, ViewError},
     problem,
     txn::transaction::{DbError, Result, Transaction},
@@ -343,7 +343,7 @@ impl Transaction {
     /// Removes the cells that are no longer roots and have no reader, transitively.
     pub(super) fn collect(&mut self) -> Result<()> {
         while let Some(id) = self.graph.gc_candidates.pop_first() {
-            if !is_planted!(self.deployment, KeptCell) && !self.is_needed(&id)? {
+            if !is_injected!(self.deployment, KeptCell) && !self.is_needed(&id)? {
                 self.remove(&id)?;
             }
         }
@@ -383,7 +383,7 @@ impl Transaction {
                 self.graph.gc_candidates.insert(cell);
             }
         }
-        let unwritten = is_planted!(self.deployment, UnwrittenReader);
+        let unwritten = is_injected!(self.deployment, UnwrittenReader);
         for target in after.difference(&before) {
             if unwritten && target::as_cell(target).is_some() {
                 continue;

@@ -7,7 +7,7 @@ use flower_api::limits;
 
 use crate::{
     data::cell::{CellId, target},
-    deploy::is_planted,
+    deploy::is_injected,
     problem,
     txn::transaction::{Result, Transaction},
 };
@@ -64,7 +64,7 @@ impl Transaction {
     /// height once evaluated. Meanwhile every clean cell stays higher than the records of its
     /// dependencies, which `dirty_below` relies on.
     pub(super) fn raise_readers(&mut self, id: &CellId, old: u8) -> Result<()> {
-        if is_planted!(self.deployment, StaleHeight) {
+        if is_injected!(self.deployment, StaleHeight) {
             return Ok(());
         }
         let mut waiting = BTreeSet::from([(self.height(id), old, id.clone())]);

@@ -12,7 +12,7 @@ use crate::{
         range::KeyRange,
         view::Direction,
     },
-    deploy::is_planted,
+    deploy::is_injected,
     txn::{
         indexes::IndexChange,
         transaction::{Result, Transaction},
@@ -60,7 +60,7 @@ impl Transaction {
                 entries.insert(key[left_out..].to_vec());
             }
         }
-        if is_planted!(self.deployment, IgnoredWindow) {
+        if is_injected!(self.deployment, IgnoredWindow) {
             spanning.clear();
         }
         for (prefix, entries) in spanning {

@@ -255,13 +255,13 @@ fn decoded(chunks: ResponseBody, coding: Coding) -> ResponseBody {
 
 /// The decompressed body. The decoder's window counts against `memory` as it fills.
 pub(in crate::actions) fn decode(source: Source, coding: Coding, memory: Arc<Account>) -> Source {
-    let (mut window, mut room) = (Vec::<Reservation>::new(), coding.window_bytes());
+    let (mut window, mut remaining) = (Vec::<Reservation>::new(), coding.window_bytes());
     let chunks = decoded(source.chunks, coding).map(move |chunk| {
         let chunk = chunk?;
-        let bytes = chunk.len().min(room);
+        let bytes = chunk.len().min(remaining);
         if bytes > 0 {
             window.push(memory.reserve_now(bytes).map_err(|why| why.detail)?);
-            room -= bytes;
+            remaining -= bytes;
         }
         Ok(chunk)
     });

@@ -68,7 +68,7 @@ impl Writer {
         let size = bytes.len() + CHUNK_OVERHEAD;
         let _memory = memory.reserve_now(size).map_err(|why| why.detail)?;
         self.queued.send_modify(|queued| *queued += size);
-        // If the reader is gone, `room` says so.
+        // If the reader is gone, `writable` says so.
         drop(
             self.sender
                 .send(Bytes::from_owner(Chunk { bytes, _memory })),
@@ -77,13 +77,13 @@ impl Writer {
     }
 
     /// Waits until the reader has taken most chunks; false if it is gone.
-    pub fn room(&self) -> impl Future<Output = bool> + use<> {
+    pub fn writable(&self) -> impl Future<Output = bool> + use<> {
         let (mut queued, closed) = (self.queued.subscribe(), self.closed());
         async move {
             tokio::select! {
                 biased;
                 () = closed => false,
-                room = queued.wait_for(|bytes| *bytes < CAPACITY_BYTES) => room.is_ok(),
+                writable = queued.wait_for(|bytes| *bytes < CAPACITY_BYTES) => writable.is_ok(),
             }
         }
     }

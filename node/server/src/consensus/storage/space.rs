@@ -222,7 +222,7 @@ fn fitting(disk: &Disk, costs: &[u64]) -> usize {
 }
 
 /// The members whose lack of space blocks mutations: the leader, or a majority of the voters.
-pub(crate) fn without_room(
+pub(crate) fn without_space(
     leader: MemberId,
     voters: &BTreeSet<MemberId>,
     low: &BTreeSet<MemberId>,
@@ -392,7 +392,7 @@ mod tests {
             (&[1, 2, 3, 4, 5], &[2, 3], &[]),
             (&[1], &[1], &[1]),
         ] {
-            let got = without_room(MemberId(1), &set(voters), &set(low));
+            let got = without_space(MemberId(1), &set(voters), &set(low));
             assert_eq!(got, set(expected), "{voters:?} {low:?}");
         }
     }

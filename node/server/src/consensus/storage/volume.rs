@@ -46,7 +46,7 @@ impl LocalVolume {
         }
         let metrics = self.local.metrics();
         let voters = metrics.membership_config.voter_ids().map(MemberId);
-        space::without_room(me, &voters.collect(), &low)
+        space::without_space(me, &voters.collect(), &low)
     }
 
     /// On a leader, the reason to abort a backfill for lack of disk space, if any. Measures the

@@ -5,7 +5,7 @@ use http::{HeaderValue, StatusCode, header as standard};
 
 use crate::{
     group,
-    http::{Front, Readiness},
+    http::{Frontend, Readiness},
 };
 
 /// A one-line plain text response.
@@ -17,29 +17,29 @@ fn text(status: StatusCode, line: impl Into<String>) -> Response {
     response
 }
 
-pub(super) async fn livez(State(front): State<Front>) -> Response {
-    match front.is_alive().await {
+pub(super) async fn livez(State(frontend): State<Frontend>) -> Response {
+    match frontend.is_alive().await {
         Ok(()) => text(StatusCode::OK, "alive"),
         Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
     }
 }
 
-pub(super) async fn readyz(State(front): State<Front>) -> Response {
-    match front.verdict() {
+pub(super) async fn readyz(State(frontend): State<Frontend>) -> Response {
+    match frontend.verdict() {
         Readiness::Ready => text(StatusCode::OK, "ready"),
         Readiness::NotReady(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
     }
 }
 
-pub(super) async fn metrics(State(front): State<Front>) -> Response {
-    let Some(node) = front.running() else {
+pub(super) async fn metrics(State(frontend): State<Frontend>) -> Response {
+    let Some(node) = frontend.running() else {
         return text(
             StatusCode::SERVICE_UNAVAILABLE,
             "the node is still starting",
         );
     };
     let view = node.group.consensus.counted_view().await;
-    match node.status.report_at(&view, front.verdict().reason()) {
+    match node.status.report_at(&view, frontend.verdict().reason()) {
         Err(fatal) => text(StatusCode::INTERNAL_SERVER_ERROR, fatal.to_string()),
         Ok(report) => {
             let mut observed = node.status.observed_at(&view);
@@ -53,9 +53,9 @@ pub(super) async fn metrics(State(front): State<Front>) -> Response {
                 Err(_) if report.damage().is_some() => Default::default(),
                 Err(problem) => return text(StatusCode::INTERNAL_SERVER_ERROR, problem.detail),
             };
-            observed.apply_lag_seconds = *front.0.lag_seconds.lock();
+            observed.apply_lag_seconds = *frontend.0.lag_seconds.lock();
             let mut response = text(StatusCode::OK, "");
-            let exposition = front
+            let exposition = frontend
                 .0
                 .metrics
                 .exposition_with(&report, &observed, clocks, &tenants);

@@ -137,7 +137,7 @@ impl Queries {
     ///
     /// # Errors
     /// `no-application`, and worker errors.
-    pub async fn answer(
+    pub async fn outcome(
         &self,
         key: &Key,
         permit: &MemoryPermit,
@@ -147,14 +147,25 @@ impl Queries {
         let account = account(key);
         if let Some(shared) = self.shared_key(key) {
             let versioned = self
-                .answer_exact(&shared, account, permit, view.clone(), deadline)
+                .exact_outcome(&shared, account, permit, view.clone(), deadline)
                 .await?;
             if !versioned.outcome.needs_identity() {
                 return Ok(versioned);
             }
         }
-        self.answer_exact(key, account, permit, view, deadline)
+        self.exact_outcome(key, account, permit, view, deadline)
             .await
+    }
+
+    #[doc(hidden)]
+    pub async fn answer(
+        &self,
+        key: &Key,
+        permit: &MemoryPermit,
+        view: Arc<StateView>,
+        deadline: Mono,
+    ) -> Result<VersionedOutcome, Box<Problem>> {
+        self.outcome(key, permit, view, deadline).await
     }
 
     /// The key that all end users share, unless the function is expected to read its caller.
@@ -164,7 +175,7 @@ impl Queries {
         key.shared().filter(|_| !self.0.personal.contains(function))
     }
 
-    async fn answer_exact(
+    async fn exact_outcome(
         &self,
         key: &Key,
         account: Account,

@@ -126,7 +126,7 @@ impl Scheduler {
                 .lead(command.within(partition), self.env.clock.mono() + RUN_LIMIT)
         };
         let is_expiry = expiry::table_of(&due.name).is_some();
-        if !self.has_room(is_expiry) {
+        if !self.has_space(is_expiry) {
             return self.pause().await;
         }
         let problem = match submit(sequencer::Command::Fire(due.clone())).await {
@@ -158,7 +158,7 @@ impl Scheduler {
 
     /// Whether the disks have room for a run. Expiry frees pages, so it may use a quarter of the
     /// leader's reserve. Only that limits what it sends to the others, so they alone must not be full.
-    fn has_room(&self, is_expiry: bool) -> bool {
+    fn has_space(&self, is_expiry: bool) -> bool {
         let full = self.consensus.volume().members_out_of_space();
         full.is_empty()
             || is_expiry && full.contains(&self.consensus.me().member) && {

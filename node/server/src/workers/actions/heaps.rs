@@ -72,8 +72,8 @@ impl Isolates {
             Ok(isolate) => isolate,
             Err(error) => return not_loaded(error),
         };
-        let room = budget.saturating_sub(self.actions.bytes());
-        let step = isolate.take_turn(run, room, deadline);
+        let capacity = budget.saturating_sub(self.actions.bytes());
+        let step = isolate.take_turn(run, capacity, deadline);
         let heap_bytes = isolate.heap_bytes();
         if isolate.holds_action() || !isolate.must_recycle() {
             self.actions.shared.push(isolate);

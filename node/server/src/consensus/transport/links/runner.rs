@@ -130,7 +130,10 @@ impl Runner {
         let waiting = Arc::new(Waiting::default());
         let peer = (self.links.clone(), self.member);
         let responses = read_responses(read, waiting.clone(), peer);
-        self.links.env.tasks.spawn_brief("link answers", responses);
+        self.links
+            .env
+            .tasks
+            .spawn_brief("link responses", responses);
         Open {
             protocol,
             write,

@@ -172,16 +172,16 @@ impl Agenda {
                     break;
                 }
                 let declared = manifest.actions.get(name).and_then(|one| one.concurrency);
-                let room = declared.map_or(capacity, |limit| {
+                let free_slots = declared.map_or(capacity, |limit| {
                     let claims = self.running.iter();
                     let claims = claims.filter(|run| run.0 == *partition && run.1.name == *name);
                     let jobs = self.jobs.get(&(partition.clone(), name.clone()));
                     (limit as usize).saturating_sub(claims.count() + jobs.unwrap_or(&0))
                 });
-                if room == 0 {
+                if free_slots == 0 {
                     continue;
                 }
-                let limit = found.len() + room.min(capacity);
+                let limit = found.len() + free_slots.min(capacity);
                 jobs::upcoming(view, deployment, name, |due| {
                     if due.at > now {
                         later.push(due.at);

@@ -8,7 +8,7 @@ const MARKER: &str = "flower-planted-bugs";
 /// An injected bug.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Planted {
+pub enum InjectedBug {
     /// The dependency of one cell on another is not recorded.
     UnwrittenReader,
     /// A change in a cell's height is not propagated to its readers.
@@ -23,7 +23,7 @@ pub enum Planted {
 
 impl Deployment {
     /// Whether a test has injected this bug.
-    pub(crate) fn has(&self, bug: Planted) -> bool {
+    pub(crate) fn has(&self, bug: InjectedBug) -> bool {
         std::hint::black_box(MARKER);
         self.planted == Some(bug)
     }
