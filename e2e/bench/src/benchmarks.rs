@@ -21,7 +21,7 @@ mod traceparent;
 mod upkeep;
 mod watches;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -134,6 +134,7 @@ impl Name {
 
 /// Runs one benchmark.
 pub async fn run(name: Name, options: &Options) -> Result<Report> {
+    let build = build(options)?;
     let mut samples = Samples::default();
     let mut garden = None;
     match name {
@@ -176,7 +177,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         command: options.command(name),
         date: jiff::Timestamp::now().strftime("%F").to_string(),
         machine: crate::host::describe(),
-        build: build(options)?,
+        build,
         versions,
         checks: name.checks(&measurements)?,
         measurements,
@@ -189,12 +190,9 @@ fn build(options: &Options) -> Result<String> {
     if !options.target.url.is_empty() {
         return Ok(String::new());
     }
-    let hash = Sha256::digest(std::fs::read(options.flower()?)?);
-    Ok(hash[..6]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect::<Vec<_>>()
-        .concat())
+    let path = options.flower()?;
+    let binary = std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
+    Ok(format!("{:.12x}", Sha256::digest(binary)))
 }
 
 /// The current and the highest resident memory of a server.

@@ -1,5 +1,6 @@
 //! Closed-loop load: each client sends its next call when the previous one returns.
 
+use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -42,10 +43,49 @@ impl Latencies {
     }
 }
 
+/// Counts failed calls, and prints the first error of each kind.
 #[derive(Default)]
-struct Tally {
-    latencies: Latencies,
-    failed: u32,
+pub struct Failures {
+    /// The number of failed calls.
+    pub count: u32,
+    kinds: HashSet<String>,
+}
+
+impl Failures {
+    const PRINTED_KINDS: usize = 20;
+
+    /// Adds a failure. Errors that differ only in numbers or ids are of one kind.
+    pub fn add(&mut self, error: &anyhow::Error) {
+        self.count += 1;
+        let text = format!("{error:#}");
+        let words = text.split(|c: char| !c.is_alphanumeric());
+        let kind = words.filter(|word| !word.chars().all(|c| c.is_ascii_hexdigit()));
+        let kind = kind.filter(|word| !word.contains(char::is_numeric));
+        if self.kinds.len() < Self::PRINTED_KINDS && self.kinds.insert(kind.collect()) {
+            let now = jiff::Timestamp::now();
+            eprintln!("warning: a call failed at {now:.3}: {text}");
+        }
+    }
+}
+
+/// The outcomes of calls.
+#[derive(Default)]
+pub struct Tally {
+    /// The successful ones.
+    pub latencies: Latencies,
+    /// The others.
+    pub failed: Failures,
+}
+
+impl Tally {
+    /// The rate, latency and failures of calls that were made during `elapsed`.
+    pub fn values(&self, elapsed: Duration) -> Values {
+        let mut values = self.latencies.values();
+        let rate = self.latencies.0.len() as f64 / elapsed.as_secs_f64();
+        values.insert(Metric::CallsPerSecond, rate);
+        values.insert(Metric::Failed, self.failed.count.into());
+        values
+    }
 }
 
 /// A workload.
@@ -106,8 +146,8 @@ impl Load {
         let counters = group.counters(executor, &mut clients).await?;
         let before = Usage::now(&group.processes, group.directory.path())?;
         let start = Instant::now();
-        let tally = self.drive(&mut clients, duration).await?;
-        let seconds = start.elapsed().as_secs_f64();
+        let mut tally = self.drive(&mut clients, duration).await?;
+        let elapsed = start.elapsed();
         let after = Usage::now(&group.processes, group.directory.path())?;
 
         group.processes.iter().try_for_each(Process::check)?;
@@ -115,13 +155,12 @@ impl Load {
         ensure!(calls > 0.0, "every call to {} failed", group.system.name());
         let (server, driver) = (after.server - before.server, after.driver - before.driver);
         let other = (after.machine - before.machine - server - driver).max(0.0);
-        let mut values = tally.latencies.values();
+        tally.failed.count += warm_up.failed.count;
+        let mut values = tally.values(elapsed);
         values.extend([
-            (Metric::CallsPerSecond, calls / seconds),
-            (Metric::Failed, f64::from(warm_up.failed + tally.failed)),
             (Metric::ServerMicrosPerCall, server * 1e6 / calls),
             (Metric::DriverMicrosPerCall, driver * 1e6 / calls),
-            (Metric::OtherCores, other / seconds),
+            (Metric::OtherCores, other / elapsed.as_secs_f64()),
             (
                 Metric::ResidentMib,
                 usage::resident_mib(&group.processes[executor])?,
@@ -196,12 +235,7 @@ impl Load {
             let mut tally = tally.lock().expect("no client panicked");
             match result {
                 Ok(()) => tally.latencies.record(now - start),
-                Err(error) => {
-                    tally.failed += 1;
-                    if tally.failed == 1 {
-                        eprintln!("warning: a call failed: {error:#}");
-                    }
-                }
+                Err(error) => tally.failed.add(&error),
             }
             start = now;
         }
@@ -224,6 +258,16 @@ pub fn disk_values(before: &Usage, after: &Usage, calls: f64) -> Values {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_frequent_error_does_not_hide_another() {
+        let mut failures = Failures::default();
+        for n in 0..100 {
+            failures.add(&anyhow::anyhow!("/v1/p/tenant-{n}/files/{n:x}: Not Found"));
+        }
+        failures.add(&anyhow::anyhow!("a watch ended"));
+        assert_eq!((failures.count, failures.kinds.len()), (101, 2));
+    }
 
     #[test]
     fn reads_must_use_the_query_cache_as_intended() {

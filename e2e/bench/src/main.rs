@@ -68,6 +68,9 @@ async fn run(options: &Options) -> Result<()> {
         options.rows.is_empty() || names.contains(&Name::Table),
         "--rows applies only to the table benchmark"
     );
+    if options.publish {
+        page::check(page::DIRECTORY.as_ref())?;
+    }
     let mut results = Results::new();
     let mut failures = Vec::new();
     for (index, name) in names.iter().copied().enumerate() {
@@ -81,6 +84,12 @@ async fn run(options: &Options) -> Result<()> {
                 continue;
             }
         };
+        if options.publish && name.is_published() {
+            match page::publish(page::DIRECTORY.as_ref(), &options.data_dir, name, &report) {
+                Ok(()) => eprintln!("  updated docs/benchmarks"),
+                Err(error) => failures.push(format!("{}: {error:#}", spelling(&name))),
+            }
+        }
         if let Some(garden) = &report.garden {
             failures.extend(garden.errors());
             let written = garden::report::write(&report, garden, &options.target);
@@ -96,15 +105,8 @@ async fn run(options: &Options) -> Result<()> {
         results.insert(name, report);
     }
     if options.output == Output::Json {
-        writeln!(
-            std::io::stdout(),
-            "{}",
-            serde_json::to_string_pretty(&results)?
-        )?;
-    }
-    if options.publish && !results.is_empty() {
-        page::publish(page::DIRECTORY.as_ref(), results)?;
-        eprintln!("updated docs/benchmarks");
+        let json = serde_json::to_string_pretty(&results)?;
+        writeln!(std::io::stdout(), "{json}")?;
     }
     ensure!(
         failures.is_empty(),

@@ -119,8 +119,9 @@ impl Samples {
     pub fn add(&mut self, case: &str, system: &str, values: Values) {
         let figures = values
             .iter()
-            .take(4)
-            .map(|(metric, value)| format!("{} {}", metric.label(), number(*value)));
+            .enumerate()
+            .filter(|&(at, (metric, value))| at < 4 || (*metric == Metric::Failed && *value > 0.0))
+            .map(|(_, (metric, value))| format!("{} {}", metric.label(), number(*value)));
         let figures = figures.collect::<Vec<_>>().join("; ");
         let known = |entry: &(String, String, _)| entry.0 == case && entry.1 == system;
         let at = self.0.iter().position(known).unwrap_or_else(|| {
@@ -132,14 +133,24 @@ impl Samples {
         eprintln!("  {case:<16} {system:<18} #{} {figures}", rounds.len());
     }
 
-    /// Reduces the rounds to one measurement each.
-    pub fn summarize(self) -> Vec<Measurement> {
+    /// Reduces the rounds to one measurement each, and removes them.
+    pub fn summarize(&mut self) -> Vec<Measurement> {
         let measurement = |(case, system, rounds)| Measurement {
             case,
             system,
             values: summarize(rounds),
         };
-        self.0.into_iter().map(measurement).collect()
+        self.0.drain(..).map(measurement).collect()
+    }
+}
+
+/// Prints the figures of a benchmark that failed or was interrupted.
+impl Drop for Samples {
+    fn drop(&mut self) {
+        if !self.0.is_empty() {
+            let figures = tables::details(&self.summarize());
+            eprint!("\nThe benchmark did not finish. Its figures so far:\n\n{figures}");
+        }
     }
 }
 
@@ -172,12 +183,21 @@ fn summarize(rounds: Vec<Values>) -> Values {
         };
         values.insert(metric, (value * 1e4).round() / 1e4);
     }
+    // JSON has no form for an undefined quotient.
+    values.retain(|_, value| value.is_finite());
     values
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn undefined_figures_are_left_out() {
+        let round = Values::from([(Metric::Seconds, 0.0), (Metric::CpuRatio, f64::INFINITY)]);
+        let values = summarize(vec![round.clone(), round]);
+        assert!(values == [(Metric::Seconds, 0.0)].into());
+    }
 
     #[test]
     fn a_median_does_not_hide_failed_calls() {

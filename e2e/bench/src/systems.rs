@@ -131,6 +131,14 @@ impl Group {
         })
     }
 
+    /// Leaves the data and logs behind if `--keep-data` is set.
+    pub fn keep_data(&mut self, options: &Options) {
+        if options.target.keep_data {
+            self.directory.disable_cleanup(true);
+            eprintln!("  keeping {}", self.directory.path().display());
+        }
+    }
+
     /// Starts a node and waits until it accepts connections on `port`.
     async fn add(&mut self, mut command: std::process::Command, port: u16) -> Result<()> {
         if let Some(cores) = self.cpu_quota {

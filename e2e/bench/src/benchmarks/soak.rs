@@ -5,19 +5,19 @@ mod visits;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use http::Method;
+use serde_json::json;
 
 use super::backup::{archive, archived};
-use crate::host::{cgroup::Cgroup, usage};
-use crate::http::once;
+use crate::host::{cgroup::Cgroup, process::Process, usage};
 use crate::options::Options;
 use crate::report::{Measurement, Metric, Samples, Values, find, targets::Check};
 use crate::systems::notes::{self, Issuer, Variant};
-use crate::systems::{Group, System};
+use crate::systems::{Group, System, flower::Session};
 use visits::Visits;
 
 const APPLICATION: &str = include_str!("../../apps/soak.js");
 const LIMIT_MIB: u64 = 512;
+const POLL: Duration = Duration::from_millis(500);
 
 const STEADY: &str = "minutes 10 to 20";
 const RECOVERED: &str = "minutes 21 to 30";
@@ -34,8 +34,17 @@ const PHASES: [(&str, u32, u32); 6] = [
     (IDLE, 1, 0),
 ];
 
-/// Runs the phases on one group of three nodes.
+/// Runs the phases on one group of three nodes. An OOM kill is an error.
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
+    let cgroups: Vec<_> = (0..3)
+        .map(|_| Cgroup::create(LIMIT_MIB))
+        .collect::<Result<_>>()?;
+    let result = measure(options, &cgroups, samples).await;
+    cgroups.iter().try_for_each(Cgroup::check)?;
+    result
+}
+
+async fn measure(options: &Options, cgroups: &[Cgroup], samples: &mut Samples) -> Result<()> {
     let minute = options.duration() * options.size(20, 1);
     let keys = options.size(100_000, 2_000);
     let (_backups, backup_url) = archive(options)?;
@@ -48,28 +57,29 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
         ("FLOWER_FILES_URL", files_url.as_str()),
         ("FLOWER_RECEIPT_RETENTION_MS", "120000"),
     ];
-    let cgroups: Vec<_> = (0..3)
-        .map(|_| Cgroup::create(LIMIT_MIB))
-        .collect::<Result<_>>()?;
     let variant = Variant {
         application: APPLICATION,
         settings: &settings,
-        cgroups: &cgroups,
+        cgroups,
     };
     let issuer = Issuer::new()?;
-    let group = notes::start_flower(options, &variant, &issuer, keys).await?;
+    let mut group = notes::start_flower(options, &variant, &issuer, keys).await?;
+    group.keep_data(options);
     let visits = Visits::new(&group.ports, &issuer, keys, minute);
     for (case, minutes, users) in PHASES {
         let duration = minute * minutes;
         let users = users / options.size(1, 10);
-        let (calls, resources) = tokio::join!(visits.run(users, duration), peaks(&group, duration));
-        let mut values = resources?;
+        let calls = async { Ok(visits.run(users, duration).await) };
+        let (calls, mut values) = tokio::try_join!(calls, peaks(&group, duration))?;
         values.extend(calls);
         samples.add(case, System::Flower.name(), values);
     }
     let finished = async || {
         let (ran, scheduled) = (finished_jobs(&group).await?, visits.scheduled_jobs());
-        ensure!(ran == scheduled, "{ran} of {scheduled} jobs have run");
+        ensure!(
+            scheduled.contains(&ran),
+            "{ran} jobs have run; expected {scheduled:?}"
+        );
         Ok(())
     };
     group.wait("the last jobs", finished).await?;
@@ -79,7 +89,10 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
 /// The highest use of any node during the second half of `duration`. Fails if a node has exited.
 async fn peaks(group: &Group, duration: Duration) -> Result<Values> {
     let end = Instant::now() + duration;
-    tokio::time::sleep(duration / 2).await;
+    while Instant::now() + duration / 2 < end {
+        group.processes.iter().try_for_each(Process::check)?;
+        tokio::time::sleep(POLL).await;
+    }
     let mut peaks = Values::new();
     loop {
         for (node, process) in group.processes.iter().enumerate() {
@@ -95,16 +108,15 @@ async fn peaks(group: &Group, duration: Duration) -> Result<Values> {
         if Instant::now() >= end {
             return Ok(peaks);
         }
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        tokio::time::sleep(POLL).await;
     }
 }
 
 async fn finished_jobs(group: &Group) -> Result<u64> {
     let mut total = 0;
     for index in 0..notes::TENANTS {
-        let path = format!("/v1/p/{}/q/sent", notes::tenant(index));
-        let count = once(group.ports[0], Method::POST, &path, "{}".into()).await?;
-        total += serde_json::from_slice::<u64>(&count)?;
+        let mut session = Session::open_in(group, &notes::tenant(index)).await?;
+        total += serde_json::from_value::<u64>(session.query("sent", json!({})).await?)?;
     }
     Ok(total)
 }

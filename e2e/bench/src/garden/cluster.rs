@@ -81,12 +81,7 @@ impl Cluster {
         let mut setup = Setup::new(options, application)?;
         setup.nodes = settings.nodes;
         let mut groups = setup.start_groups(settings.groups).await?;
-        if options.target.keep_data {
-            for group in &mut groups {
-                group.directory.disable_cleanup(true);
-                eprintln!("  keeping {}", group.directory.path().display());
-            }
-        }
+        groups.iter_mut().for_each(|group| group.keep_data(options));
         let admin = Admin::new(Endpoint::loopback(groups[0].admin_ports[0]), None, settings);
         let ports = groups.iter().flat_map(|group| group.ports.clone());
         let connections = settings.concurrency.div_ceil(CUSTOMERS_PER_CONNECTION);

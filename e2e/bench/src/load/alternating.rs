@@ -26,21 +26,19 @@ impl Load {
             counters.push(group.counters(0, clients).await?);
         }
         let before = cpu_seconds(&sides)?;
-        let measured = self.take_turns(&mut sides, duration).await?;
+        let mut measured = self.take_turns(&mut sides, duration).await?;
         let after = cpu_seconds(&sides)?;
 
         let mut all = Vec::new();
         for (at, (group, clients)) in sides.iter_mut().enumerate() {
-            let (tally, elapsed) = &measured[at];
+            let (tally, elapsed) = &mut measured[at];
             let calls = tally.latencies.0.len() as f64;
             ensure!(calls > 0.0, "every call to {} failed", group.system.name());
             self.counted(&counters[at], &group.counters(0, clients).await?, calls)?;
-            let failed = warm_up[at].0.failed + tally.failed;
+            tally.failed.count += warm_up[at].0.failed.count;
             let resident = usage::resident_mib(&group.processes[0])?;
-            let mut values = tally.latencies.values();
+            let mut values = tally.values(*elapsed);
             values.extend([
-                (Metric::CallsPerSecond, calls / elapsed.as_secs_f64()),
-                (Metric::Failed, f64::from(failed)),
                 (
                     Metric::ServerMicrosPerCall,
                     (after[at] - before[at]) * 1e6 / calls,
@@ -65,7 +63,7 @@ impl Load {
                 let turn = self.drive(clients, TURN).await?;
                 *elapsed += start.elapsed();
                 total.latencies.0.add(&turn.latencies.0)?;
-                total.failed += turn.failed;
+                total.failed.count += turn.failed.count;
             }
         }
         Ok(totals)

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::Latencies;
+use super::{Failures, Latencies};
 use crate::host::usage::Usage;
 use crate::host::{TIMEOUT, process::Process};
 use crate::http::Protocol;
@@ -31,7 +31,7 @@ pub struct Arrivals {
 struct Tally {
     writes: Latencies,
     reads: Latencies,
-    failed: u32,
+    failed: Failures,
 }
 
 impl Arrivals {
@@ -66,11 +66,12 @@ impl Arrivals {
         ensure!(writes > 0, "every write to {} failed", group.system.name());
         let cpu = (after.server - before.server) * 1e6 / (writes + reads) as f64;
         let [written, read] = [&tally.writes, &tally.reads].map(Latencies::values);
+        let failed = warm_up.failed.count + tally.failed.count;
         let mut values = Values::from([
             (Metric::AcknowledgedMs, written[&Metric::P50Ms]),
             (Metric::WriteP99Ms, written[&Metric::P99Ms]),
             (Metric::ServerMicrosPerCall, cpu),
-            (Metric::Failed, f64::from(warm_up.failed + tally.failed)),
+            (Metric::Failed, failed.into()),
         ]);
         if reads > 0 {
             values.insert(Metric::ReadP50Ms, read[&Metric::P50Ms]);
@@ -150,12 +151,7 @@ impl Tally {
         match result {
             Ok(latency) if operation == Operation::Write => self.writes.record(latency),
             Ok(latency) => self.reads.record(latency),
-            Err(error) => {
-                self.failed += 1;
-                if self.failed == 1 {
-                    eprintln!("warning: a call failed: {error:#}");
-                }
-            }
+            Err(error) => self.failed.add(&error),
         }
     }
 }

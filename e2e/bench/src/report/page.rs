@@ -1,13 +1,13 @@
 //! Writes the results of one build into the marked sections of `performance.md`, and draws its chart.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
 use super::tables::{self, Table};
 use super::targets::{Check, LINES, PEERS};
-use super::{Measurement, Results, chart};
+use super::{Measurement, Report, Results, chart};
 use crate::benchmarks::{Name, density, latency, notes};
 use crate::options::spelling;
 use crate::systems::System;
@@ -23,16 +23,28 @@ const CHART: &str = "performance.svg";
 /// A peer must be better by this factor to count, because results vary between rounds.
 const LOSS_FACTOR: f64 = 1.1;
 
-/// Records `new`, and rewrites the page. Earlier results stay if their build and machine are the same.
-pub fn publish(directory: &Path, new: Results) -> Result<()> {
-    let mut results = recorded(directory)?;
-    results.retain(|_, old| {
-        let mut reports = new.values();
-        reports.all(|report| (&report.build, &report.machine) == (&old.build, &old.machine))
-    });
-    results.extend(new);
+/// Fails if results could not be published, so that this is known before they are measured.
+pub fn check(directory: &Path) -> Result<()> {
+    filled(directory, &recorded(directory)?).map(drop)
+}
+
+/// Records a report, and rewrites the page. The results of another build or machine are moved to
+/// a file in `archive`.
+pub fn publish(directory: &Path, archive: &Path, name: Name, new: &Report) -> Result<()> {
+    let recorded = recorded(directory)?;
+    let mut results = BTreeMap::from_iter(recorded.iter().map(|(name, old)| (*name, old)));
+    let differs = |old: &&Report| (&old.build, &old.machine) != (&new.build, &new.machine);
+    if let Some(old) = recorded.values().find(differs) {
+        let now = jiff::Timestamp::now().as_second();
+        let file = format!("flower-performance-{}-{now}.json", old.build);
+        write(archive, &file, &read(directory, JSON)?)?;
+        let path = archive.join(file).display().to_string();
+        eprintln!("warning: moved the results of another build or machine to {path}");
+        results.clear();
+    }
+    results.insert(name, new);
     write(directory, JSON, &serde_json::to_string_pretty(&results)?)?;
-    update(directory, &results)
+    render(directory)
 }
 
 /// Rewrites the page from the recorded results.
@@ -42,7 +54,10 @@ pub fn render(directory: &Path) -> Result<()> {
         !results.is_empty(),
         "no results are recorded in this checkout; run a benchmark with --publish"
     );
-    update(directory, &results)
+    let page = filled(directory, &results)?;
+    let chart = chart::render(figures(&results, Name::Table));
+    write(directory, CHART, &chart)?;
+    write(directory, PAGE, &page)
 }
 
 fn recorded(directory: &Path) -> Result<Results> {
@@ -53,12 +68,14 @@ fn recorded(directory: &Path) -> Result<Results> {
     }
 }
 
-fn update(directory: &Path, results: &Results) -> Result<()> {
-    let figures = |name| {
-        results
-            .get(&name)
-            .map_or(&[][..], |report| &report.measurements)
-    };
+fn figures(results: &Results, name: Name) -> &[Measurement] {
+    let report = results.get(&name);
+    report.map_or(&[], |report| &report.measurements)
+}
+
+/// The page with these results.
+fn filled(directory: &Path, results: &Results) -> Result<String> {
+    let figures = |name| figures(results, name);
     let (mut others, mut losses) = (Vec::new(), Vec::new());
     for (&name, report) in results.iter().filter(|(name, _)| name.is_published()) {
         let is_headline = matches!(name, Name::Notes | Name::Latency | Name::Table);
@@ -91,8 +108,7 @@ fn update(directory: &Path, results: &Results) -> Result<()> {
         };
         replace(&mut page, name, text)?;
     }
-    write(directory, CHART, &chart::render(figures(Name::Table)))?;
-    write(directory, PAGE, &page)
+    Ok(page)
 }
 
 /// The ratios to each peer, for the benchmarks whose targets leave some out.
@@ -162,8 +178,11 @@ fn read(directory: &Path, file: &str) -> Result<String> {
         .with_context(|| format!("cannot read {file} in {}", directory.display()))
 }
 
+/// Replaces a file, which keeps its contents if the disk is full.
 fn write(directory: &Path, file: &str, contents: &str) -> Result<()> {
-    std::fs::write(directory.join(file), contents)
+    let temporary = directory.join(format!("{file}.new"));
+    std::fs::write(&temporary, contents)
+        .and_then(|()| std::fs::rename(&temporary, directory.join(file)))
         .with_context(|| format!("cannot write {file} in {}", directory.display()))
 }
 
@@ -181,9 +200,9 @@ fn replace(page: &mut String, name: &str, text: &str) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{Metric, Report};
+    use crate::report::Metric;
 
-    fn table(build: &str) -> Results {
+    fn table(build: &str) -> (Name, Report) {
         let rate =
             |system, value| Measurement::single("write", system, Metric::CallsPerSecond, value);
         let report = Report {
@@ -195,10 +214,10 @@ mod tests {
             ],
             ..Report::default()
         };
-        [(Name::Table, report)].into()
+        (Name::Table, report)
     }
 
-    fn search(build: &str) -> Results {
+    fn search(build: &str) -> (Name, Report) {
         let time =
             |title, value| Check::at_most(title, Some(value), 1.0).times("PostgreSQL", Some(1.0));
         let report = Report {
@@ -206,22 +225,32 @@ mod tests {
             checks: vec![time("Rare word", 0.5), time("Two words", 4.0)],
             ..Report::default()
         };
-        [(Name::Search, report)].into()
+        (Name::Search, report)
     }
 
-    fn published(runs: [Results; 2]) -> Result<String> {
-        let directory = tempfile::tempdir()?;
+    /// The page and the archived results.
+    fn published(runs: [(Name, Report); 2]) -> Result<(String, Vec<Results>)> {
+        let (directory, archive) = (tempfile::tempdir()?, tempfile::tempdir()?);
         let path = directory.path();
+        assert!(check(path).is_err(), "there is no page yet");
         std::fs::copy(Path::new(DIRECTORY).join(PAGE), path.join(PAGE))?;
+        check(path)?;
         assert!(render(path).is_err(), "nothing is recorded yet");
-        runs.into_iter()
-            .try_for_each(|results| publish(path, results))?;
-        Ok(Vec::from_iter(read(path, PAGE)?.split_whitespace()).join(" "))
+        for (name, report) in runs {
+            publish(path, archive.path(), name, &report)?;
+        }
+        let mut archived = Vec::new();
+        for file in archive.path().read_dir()? {
+            archived.push(serde_json::from_slice(&std::fs::read(file?.path())?)?);
+        }
+        let page = Vec::from_iter(read(path, PAGE)?.split_whitespace()).join(" ");
+        Ok((page, archived))
     }
 
     #[test]
     fn losses_are_listed_once_and_by_size() -> Result<()> {
-        let page = published([table("a"), search("a")])?;
+        let (page, archived) = published([table("a"), search("a")])?;
+        assert!(archived.is_empty());
         let losses = "| search | Two words | 4 × PostgreSQL | \
                       | table | Writes/s, h2c | 0.75 × PostgreSQL | <!-- end losses";
         assert!(page.contains(losses), "{page}");
@@ -230,8 +259,9 @@ mod tests {
     }
 
     #[test]
-    fn the_page_never_mixes_builds() -> Result<()> {
-        let page = published([table("a"), search("b")])?;
+    fn the_results_of_another_build_are_archived() -> Result<()> {
+        let (page, archived) = published([table("a"), search("b")])?;
+        assert_eq!(archived[0][&Name::Table].measurements.len(), 3);
         assert!(page.contains("Two words") && !page.contains("| 4,000 |"));
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -11,8 +12,8 @@ use serde_json::{Value, json};
 
 use crate::host::TIMEOUT;
 use crate::http::{Http, http2};
-use crate::load::Latencies;
-use crate::report::{Metric, Values};
+use crate::load::Tally;
+use crate::report::Values;
 use crate::systems::flower::{self, Partition};
 use crate::systems::notes::{self, Editor, Issuer, TENANTS};
 use crate::workload::{Call, Operation};
@@ -30,14 +31,8 @@ pub struct Visits<'a> {
     /// The longest visit.
     minute: Duration,
     started: Cell<u32>,
-    scheduled_jobs: Cell<u64>,
-}
-
-#[derive(Default)]
-struct Tally {
-    latencies: Latencies,
-    calls: u32,
-    failed: u32,
+    requested_jobs: Cell<u64>,
+    acknowledged_jobs: Cell<u64>,
 }
 
 struct Visitor {
@@ -59,13 +54,14 @@ impl<'a> Visits<'a> {
             keys,
             minute,
             started: Cell::new(0),
-            scheduled_jobs: Cell::new(0),
+            requested_jobs: Cell::new(0),
+            acknowledged_jobs: Cell::new(0),
         }
     }
 
-    /// The jobs that all visits have scheduled.
-    pub fn scheduled_jobs(&self) -> u64 {
-        self.scheduled_jobs.get()
+    /// The number of jobs that the visits have scheduled. A failed call may have scheduled one.
+    pub fn scheduled_jobs(&self) -> RangeInclusive<u64> {
+        self.acknowledged_jobs.get()..=self.requested_jobs.get()
     }
 
     /// Keeps `users` visits going for `duration`, and returns the figures of their calls.
@@ -80,18 +76,13 @@ impl<'a> Visits<'a> {
                 let until = end.min(Instant::now() + self.minute.mul_f64(rand::random()));
                 let visit = tokio::time::timeout(self.minute + TIMEOUT, self.visit(until, &tally));
                 if let Err(error) = visit.await.context("a call did not return").flatten() {
-                    tally.borrow_mut().fail(&error);
+                    tally.borrow_mut().failed.add(&error);
                     tokio::time::sleep(THINK_TIME).await;
                 }
             }
         };
         futures::future::join_all((0..users).map(|_| user())).await;
-        let tally = tally.into_inner();
-        let mut values = tally.latencies.values();
-        let rate = f64::from(tally.calls) / duration.as_secs_f64();
-        values.insert(Metric::CallsPerSecond, rate);
-        values.insert(Metric::Failed, tally.failed.into());
-        values
+        tally.into_inner().values(duration)
     }
 
     async fn visit(&self, until: Instant, tally: &RefCell<Tally>) -> Result<()> {
@@ -117,12 +108,12 @@ impl<'a> Visits<'a> {
                     return Ok(());
                 }
                 self.call(&mut visitor).await?;
-                tally.borrow_mut().add(next.elapsed());
+                tally.borrow_mut().latencies.record(next.elapsed());
             }
         };
         tokio::select! {
             result = calls => result,
-            Err(error) = follow(updates) => Err(error),
+            Err(error) = follow(updates) => Err(error.context("watch")),
         }
     }
 
@@ -141,8 +132,9 @@ impl<'a> Visits<'a> {
                 visitor.editor.call(&write).await
             }
             96..99 => {
+                self.requested_jobs.update(|count| count + 1);
                 visitor.post("m/remind", "{}".into()).await?;
-                self.scheduled_jobs.update(|count| count + 1);
+                self.acknowledged_jobs.update(|count| count + 1);
                 Ok(())
             }
             _ => visitor.upload().await,
@@ -186,21 +178,8 @@ impl Visitor {
 async fn follow(mut updates: h2::RecvStream) -> Result<Infallible> {
     while let Some(chunk) = http2::chunk(&mut updates).await? {
         let text = String::from_utf8_lossy(&chunk);
-        ensure!(!text.contains("event: error"), "a watch failed: {text}");
+        let is_last = text.contains("event: error") || text.contains("event: moved");
+        ensure!(!is_last, "{}", text.escape_debug());
     }
-    bail!("a watch ended")
-}
-
-impl Tally {
-    fn add(&mut self, latency: Duration) {
-        self.calls += 1;
-        self.latencies.record(latency);
-    }
-
-    fn fail(&mut self, error: &anyhow::Error) {
-        self.failed += 1;
-        if self.failed == 1 {
-            eprintln!("warning: a visit failed: {error:#}");
-        }
-    }
+    bail!("the stream ended")
 }
