@@ -4068,11 +4068,15 @@ spec:
                     nullable: true
                     type: string
                   warnings:
-                    description: Reasons to suspect that the store holds newer data than the cluster started with.
+                    description: Reasons to suspect that the cluster started with other data than was intended.
                     items:
                       type: string
                     type: array
                 type: object
+              restoreRequest:
+                description: The archive and target that `spec.restore` named when the restore began.
+                nullable: true
+                type: string
               restoredGroups:
                 description: Number of groups that come from a backup. Groups added later start empty.
                 format: int32

@@ -119,6 +119,11 @@ fn summary(cluster: &Cluster) -> impl Iterator<Item = [String; 2]> {
         .map(|ends| join(&ends.map(text), " to "));
     let windows = Vec::from_iter(windows).join("\n");
     let plan = plan(cluster.status());
+    let restore = &cluster.status()["restore"];
+    let restored_times = items(&restore["groups"])
+        .iter()
+        .map(|group| text(&group["time"]));
+    let restore_warnings = Vec::from_iter(items(&restore["warnings"]).iter().map(text)).join("\n");
     let rows = [
         ["Namespace:", field("/metadata/namespace")],
         ["Being deleted since:", field("/metadata/deletionTimestamp")],
@@ -131,6 +136,8 @@ fn summary(cluster: &Cluster) -> impl Iterator<Item = [String; 2]> {
         ["TLS:", field("/status/tls/mode")],
         ["Recoverable:", &windows],
         ["Restored from:", field("/status/restore/source")],
+        ["Restored to:", restored_times.max().unwrap_or_default()],
+        ["Restore warnings:", &restore_warnings],
         ["Plan:", &plan],
     ];
     rows.map(|row| row.map(String::from))

@@ -103,6 +103,7 @@ pub fn observed_cluster(
             if let Some(old) = &old {
                 settings(old, new, wanted, &mut effects);
                 protection(old, new, &mut effects);
+                late_restore(old, new, wanted, &mut effects);
             }
         }
     }
@@ -366,6 +367,26 @@ fn files(live: &FlowerCluster, wanted: &FlowerCluster, effects: &mut Effects) {
             effects.add(DataAtRisk, "deletes the bytes of deleted files sooner");
         }
         _ => {}
+    }
+}
+
+fn late_restore(
+    old: &ValidatedCluster,
+    new: &ValidatedCluster,
+    wanted: &FlowerCluster,
+    effects: &mut Effects,
+) {
+    let request = |cluster: &ValidatedCluster| cluster.restore.as_ref()?.request();
+    let Some(status) = &wanted.status else {
+        return;
+    };
+    let has_data = status.groups.iter().any(|group| group.bootstrapped);
+    let carried_out = [request(old), status.restore_request.clone(), None];
+    if has_data && !carried_out.contains(&request(new)) {
+        effects.add(
+            Refused,
+            "the cluster already has data, so spec.restore has no effect; to restore, delete the FlowerCluster and its claims first",
+        );
     }
 }
 

@@ -146,7 +146,7 @@ pub struct RestoreStatus {
     /// The state that each group reached.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<RestoredGroup>,
-    /// Reasons to suspect that the store holds newer data than the cluster started with.
+    /// Reasons to suspect that the cluster started with other data than was intended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

@@ -110,6 +110,9 @@ pub struct FlowerClusterStatus {
     /// Number of groups that come from a backup. Groups added later start empty.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub restored_groups: i32,
+    /// The archive and target that `spec.restore` named when the restore began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_request: Option<String>,
     /// The operator's next step, or the reason it is waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<PlanStatus>,

@@ -1,10 +1,13 @@
 //! `spec.backup.autoRestore`, warnings about other archives, and the restore of one lost group.
 
 use flower_api::{
-    backup::{Archive, Phase, Source, Window},
+    backup::{Archive, Job, Phase, Source, Window},
     ids::{ClusterId, Revision},
 };
-use flower_operator::controller::validate::validate;
+use flower_operator::controller::{
+    preview::{self, EffectKind},
+    validate::validate,
+};
 use serde_json::{Value, json};
 
 use super::support::{
@@ -179,6 +182,80 @@ async fn without_it_ignored_and_superseded_archives_cause_warnings() {
         if let Some(text) = warning {
             assert!(warnings[0].contains(text) && events(&env, "RestoreWarning").contains(text));
         }
+    }
+}
+
+fn warnings(env: &TestEnv) -> String {
+    env.status().restore.unwrap_or_default().warnings.concat()
+}
+
+fn restore_to(time: &str) -> Value {
+    json!({ "restore": { "store": store(), "clusterId": "first", "time": time } })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_target_that_changes_too_late_causes_a_warning() {
+    let [first, second] = ["2026-01-01T00:00:00Z", "2026-01-01T01:00:00Z"];
+    let mut env = setup(restore_to(first), None);
+    env.settle().await;
+    assert_eq!(warnings(&env), "");
+    for (field, value) in [
+        ("time", "2025-12-31T00:00:00Z"),
+        ("time", second),
+        ("clusterId", "second"),
+    ] {
+        let live = env.object();
+        env.edit(|spec| spec["restore"][field] = json!(value));
+        let effects = preview::cluster(Some(&live), &env.object());
+        assert_eq!(effects[0].kind, EffectKind::Refused, "{effects:?}");
+        env.settle().await;
+        let cause = "changed after the restore of the state at 2026-01-01T00:00:00Z of cluster first in s3://bucket/shop began";
+        assert!(warnings(&env).contains(cause), "{}", warnings(&env));
+        assert!(events(&env, "RestoreWarning").contains(cause));
+
+        // The same time in another zone.
+        let live = env.object();
+        env.edit(|spec| {
+            spec["restore"] = restore_to("2026-01-01T01:00:00+01:00")["restore"].take()
+        });
+        assert_eq!(preview::cluster(Some(&live), &env.object()), []);
+        env.settle().await;
+        assert_eq!(warnings(&env), "");
+    }
+
+    for (phase, is_too_late) in [(Phase::Failed, false), (Phase::Running, true)] {
+        let mut env = setup(restore_to(first), None);
+        let job = Job {
+            phase,
+            ..Job::default()
+        };
+        env.nodes.0.lock().job = job.clone();
+        env.run(10).await;
+        env.nodes.0.lock().backup.restore = Some(job);
+        env.edit(|spec| spec["restore"]["time"] = json!(second));
+        env.run(2).await;
+        env.nodes.0.lock().job.phase = Phase::Completed;
+        env.settle().await;
+        assert_eq!(warnings(&env).contains("no effect"), is_too_late);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_onto_retained_volumes_causes_a_warning() {
+    for earlier in [json!({}), restore_to("2026-01-01T00:00:00Z")] {
+        let mut env = setup(earlier, None);
+        env.settle().await;
+        env.edit_all(|object| {
+            object["status"] = Value::Null;
+            object["spec"]["restore"] = restore_to("2026-01-01T01:00:00Z")["restore"].take();
+        });
+        env.settle().await;
+        assert!(warnings(&env).contains("the volumes already held data"));
+        assert!(events(&env, "RestoreWarning").contains("the volumes already held data"));
+
+        env.edit(|spec| spec["restore"] = Value::Null);
+        env.settle().await;
+        assert_eq!(warnings(&env), "");
     }
 }
 

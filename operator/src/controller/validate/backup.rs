@@ -93,6 +93,28 @@ pub struct Restore {
     pub(crate) standby: Option<crate::crd::standby::StandbyMode>,
 }
 
+impl Restore {
+    /// The archive and target, in words. Absent for a standby and for `autoRestore`, where the user
+    /// names no target.
+    pub(crate) fn request(&self) -> Option<String> {
+        if self.automatic || self.standby.is_some() {
+            return None;
+        }
+        let target = match (&self.kept_snapshot, self.target) {
+            (Some(name), _) => format!("the kept snapshot {name}"),
+            (None, Target::Latest) => "the latest state".to_owned(),
+            (None, Target::Revision(revision)) => format!("revision {}", revision.0),
+            (None, Target::TimeMs(ms)) => {
+                let time = Timestamp::from_millisecond(i64::try_from(ms).ok()?).ok()?;
+                format!("the state at {time}")
+            }
+        };
+        let source = self.source.as_ref().map(|id| format!(" of cluster {id}"));
+        let url = &self.location.store.url;
+        Some(format!("{target}{} in {url}", source.unwrap_or_default()))
+    }
+}
+
 pub(super) fn backup(spec: &spec::Backup) -> Result<Backup, Refusal> {
     Ok(Backup {
         location: location("backup", &spec.store)?.with_keys("backup", spec.encryption.as_ref()),
