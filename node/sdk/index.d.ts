@@ -68,6 +68,7 @@ export type InputOf<F extends Fields> = {
   [K in Omittable<F>]?: InputValue<F[K]> | undefined;
 };
 
+/** The types of fields, arguments and results. */
 export const t: {
   /** The id of a row in the given table. Whether the row exists is not checked. */
   id<Name extends string>(
@@ -184,7 +185,7 @@ export interface Range<R = any> extends Iterable<R> {
   /** The rows that pass a test. Rejected rows still count toward the read limits. */
   filter<S extends R>(predicate: (row: R) => row is S): Range<S>;
   filter(predicate: (row: R) => unknown): Range<R>;
-  /** At most `n` rows. */
+  /** At most `n` rows. The limit applies after the ordering, and `filter` must come before it. */
   take(n: number): Range<R>;
   /** Leaves out the first `n` rows. It does not read them, unless the range has a filter. */
   skip(n: number): Range<R>;
@@ -707,6 +708,7 @@ export interface Fault extends Error {
   readonly code: string;
   readonly data?: unknown;
 }
+/** Creates an application error for a function to throw. Its code must be listed in `errors`. */
 export const fault: {
   (code: string, options?: string | { data?: unknown; message?: string }): Fault;
   /** Creates and throws a fault, for use in expressions. */

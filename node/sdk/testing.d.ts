@@ -51,7 +51,7 @@ export interface TestApp<C = Client> {
 
 /** Starts a temporary node and deploys the application with this entry module. */
 export function start(entry: string | URL, options?: StartOptions): Promise<TestApp>;
-/** The same, with clients typed by the application's module. */
+/** With the application's module as the type argument, the clients are typed. */
 export function start<App extends object>(
   entry: string | URL,
   options?: StartOptions,

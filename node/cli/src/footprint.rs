@@ -91,7 +91,8 @@ fn outlook(report: &Report) -> String {
         .forecast
         .map(|forecast| match forecast.seconds_until_full {
             Some(seconds) => format!(
-                "\nThe volume is forecast to be full in {:.1} days.",
+                "\nAt the rate of the last {} min, the volume would be full in {:.1} days.",
+                forecast.measured_seconds.div_ceil(60),
                 seconds as f64 / 86_400.0
             ),
             None => "\nThe volume is not filling up.".to_owned(),

@@ -305,7 +305,7 @@ export interface TypedClient<App> extends Omit<Client, "query" | "mutate" | "act
 /** Creates a client for one or more node URLs, such as `http://127.0.0.1:7700`. */
 export function connect(url: string | string[], options?: Options): Client;
 /**
- * Creates a client typed with an application's module:
+ * With the application's module as the type argument, the client is typed:
  * `import type * as app from "./app.ts"; const db = connect<typeof app>(url);`
  */
 export function connect<App extends object>(

@@ -296,6 +296,10 @@ fn bad_targets_and_credentials_give_a_reason_and_no_database() {
         &fixture.with_store(&["restore", "--data", &fixture.path("s3")], &[]),
         "already holds",
     );
+    let data = fixture.path("failed");
+    let mut mistyped = fixture.with_store(&["restore", "--data", &data], &[]);
+    *mistyped.iter_mut().find(|arg| **arg == URL).unwrap() = "s3://missing/shop";
+    fails(&mistyped, "the bucket does not exist");
     fs::write(fixture.path("AWS_SECRET_ACCESS_KEY"), "wrong").unwrap();
     fixture.restore_fails(&[], "check the credentials");
 

@@ -306,6 +306,9 @@ impl Folder {
                  '{bucket}.'"
             } else if why.contains("403 Forbidden") || why.contains("401 Unauthorized") {
                 "access denied; check the credentials and their permissions"
+            } else if why.contains("<Code>NoSuchBucket</Code>") {
+                let hint = "the bucket does not exist; create it, or correct the URL";
+                return Unavailable(format!("{what}: {hint}: {why:.700}")).into();
             } else if remote {
                 return Unavailable(format!("{what}: {why:.700}")).into();
             } else {
