@@ -96,6 +96,13 @@ test("every page loads with its images, and its links and anchors exist", async 
   assert.deepEqual(errors, []);
 });
 
+test("the table of FlowerCluster fields fits the page", async () => {
+  const { page } = await openPage(browser, { viewport: { width: 1300, height: 900 } });
+  await page.goto(`${site}reference/flowercluster.html`);
+  await screenshot(page, "site-table");
+  assert.equal(await page.locator(".table-wrapper").first().evaluate((table) => table.scrollWidth - table.clientWidth), 0);
+});
+
 test("the diagrams follow the light and the dark theme", async () => {
   for (const [name, path] of [["cluster", "architecture"], ["write", "architecture"], ["backup", "backup"]]) {
     const papers = [];

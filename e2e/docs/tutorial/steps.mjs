@@ -1,7 +1,7 @@
 // Reads the steps of a tutorial page. Every code block must be one of these:
 //
 //   A `sh` block runs in the first terminal. A comment on the line before it changes that:
-//     <!-- test: skip -->              It is not run: it installs Flower, or has the reader's own values.
+//     <!-- test: skip -->              It is not run: it installs Flower, has the reader's own values, or is optional.
 //     <!-- test: second terminal -->   It replaces the program in the second terminal, and keeps running.
 //     <!-- test: repeat -->            It is repeated until it prints the expected output.
 //   A `text` block has lines that the `sh` block before it must print. `…` matches any text.
