@@ -41,7 +41,12 @@ enum Outcome<'a> {
 /// Runs a body, which must end as expected. Only `Time` involves a clock, and such a body never ends
 /// by itself. For the others, the deadline only keeps a broken limit from hanging the test.
 fn check(gas: u64, body: &str, expected: Outcome) {
-    let mut db = function_with(body, Limits { gas, ..tight() });
+    let mut limits = Limits { gas, ..tight() };
+    // The inputs need more memory under AddressSanitizer, where each small object is its own block.
+    if expected != Heap {
+        limits.heap_bytes *= 2;
+    }
+    let mut db = function_with(body, limits);
     let flag = Arc::new(AtomicBool::new(false));
     db.deadline = Deadline::new(Arc::clone(&flag));
     let time = match expected {
