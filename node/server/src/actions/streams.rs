@@ -42,6 +42,7 @@ pub(super) enum Operation {
         stream: u64,
     },
     /// Waits for room in a pipe, and returns false if its reader is gone.
+    #[serde(rename = "room")]
     Writable {
         pipe: u64,
     },
