@@ -10,7 +10,8 @@ use serde_json::json;
 use super::Test;
 use crate::cluster::{Fixture, ensure_condition};
 use crate::flower::Flower;
-use crate::kube::{apiserver, controllers, coredns, etcd, proxy};
+use crate::kube::{apiserver, controllers, coredns, etcd, kubelet, proxy};
+use crate::net::Node;
 use crate::paths::Paths;
 use crate::process::stop;
 use crate::progress::wait_for;
@@ -92,8 +93,16 @@ async fn copied(paths: &Paths) -> Result<()> {
 /// Replaces etcd's data with the copy.
 async fn restored(paths: &Paths) -> Result<()> {
     down(paths).await?;
+    // A running kubelet would miss every pod that is created before the revisions have caught up.
+    for node in Node::ALL {
+        stop(paths, &format!("kubelet-{}", node.name())).await?;
+    }
     let result = replace(&paths.state().join(COPY), &paths.dir("etcd")?).await;
     up(paths).await?;
+    for node in Node::ALL {
+        kubelet::up(paths, node).await?;
+    }
+    kubelet::ready(paths).await?;
     result
 }
 
