@@ -382,7 +382,12 @@ fn late_restore(
     };
     let has_data = status.groups.iter().any(|group| group.bootstrapped);
     let carried_out = [request(old), status.restore_request.clone(), None];
-    if has_data && !carried_out.contains(&request(new)) {
+    // A promoted standby was restored, although it made no request.
+    let was_standby = old
+        .restore
+        .as_ref()
+        .is_some_and(|one| one.standby.is_some());
+    if has_data && !was_standby && !carried_out.contains(&request(new)) {
         effects.add(
             Refused,
             "the cluster already has data, so spec.restore has no effect; to restore, delete the FlowerCluster and its claims first",

@@ -259,6 +259,17 @@ async fn a_restore_onto_retained_volumes_causes_a_warning() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_plan_accepts_the_removal_of_standby_from_a_cluster_with_data() {
+    let env = TestEnv::formed(json!({})).await;
+    env.edit(|spec| spec["restore"] = json!({ "store": store(), "standby": "Promote" }));
+    let live = env.object();
+    env.edit(|spec| spec["restore"] = json!({ "store": store() }));
+    let effects = preview::cluster(Some(&live), &env.object());
+    let is_refused = effects.iter().any(|one| one.kind == EffectKind::Refused);
+    assert!(!is_refused, "{effects:?}");
+}
+
 #[test]
 fn it_excludes_an_explicit_restore() {
     let mut spec = automatic();
