@@ -376,18 +376,18 @@ fn late_restore(
     wanted: &FlowerCluster,
     effects: &mut Effects,
 ) {
-    let request = |cluster: &ValidatedCluster| cluster.restore.as_ref()?.request();
     let Some(status) = &wanted.status else {
         return;
     };
     let has_data = status.groups.iter().any(|group| group.bootstrapped);
-    let carried_out = [request(old), status.restore_request.clone(), None];
-    // A promoted standby was restored, although it made no request.
-    let was_standby = old
-        .restore
-        .as_ref()
-        .is_some_and(|one| one.standby.is_some());
-    if has_data && !was_standby && !carried_out.contains(&request(new)) {
+    // A standby restores the latest state of its archive, although it makes no request.
+    let previous = old.restore.clone().and_then(|mut restore| {
+        restore.standby = None;
+        restore.request()
+    });
+    let requested = new.restore.as_ref().and_then(|restore| restore.request());
+    let carried_out = [previous, status.restore_request.clone(), None];
+    if has_data && !carried_out.contains(&requested) {
         effects.add(
             Refused,
             "the cluster already has data, so spec.restore has no effect; to restore, delete the FlowerCluster and its claims first",

@@ -260,14 +260,23 @@ async fn a_restore_onto_retained_volumes_causes_a_warning() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_plan_accepts_the_removal_of_standby_from_a_cluster_with_data() {
+async fn the_plan_accepts_the_removal_of_standby_but_no_new_restore() {
     let env = TestEnv::formed(json!({})).await;
     env.edit(|spec| spec["restore"] = json!({ "store": store(), "standby": "Promote" }));
     let live = env.object();
-    env.edit(|spec| spec["restore"] = json!({ "store": store() }));
-    let effects = preview::cluster(Some(&live), &env.object());
-    let is_refused = effects.iter().any(|one| one.kind == EffectKind::Refused);
-    assert!(!is_refused, "{effects:?}");
+    let is_refused = |restore: Value| {
+        env.edit(|spec| spec["restore"] = restore);
+        let effects = preview::cluster(Some(&live), &env.object());
+        (effects.iter()).any(|one| one.message.contains("spec.restore has no effect"))
+    };
+    assert!(!is_refused(json!({ "store": store() })));
+    assert!(is_refused(
+        json!({ "store": store(), "time": "2026-01-01T00:00:00Z" })
+    ));
+    assert!(is_refused(json!({ "store": store(), "revision": 7 })));
+    assert!(is_refused(
+        json!({ "store": store(), "keptSnapshot": "monthly" })
+    ));
 }
 
 #[test]
