@@ -264,19 +264,20 @@ async fn the_plan_accepts_the_removal_of_standby_but_no_new_restore() {
     let env = TestEnv::formed(json!({})).await;
     env.edit(|spec| spec["restore"] = json!({ "store": store(), "standby": "Promote" }));
     let live = env.object();
-    let is_refused = |restore: Value| {
+    let refusal = |restore: Value| {
         env.edit(|spec| spec["restore"] = restore);
-        let effects = preview::cluster(Some(&live), &env.object());
-        (effects.iter()).any(|one| one.message.contains("spec.restore has no effect"))
+        let mut effects = preview::cluster(Some(&live), &env.object()).into_iter();
+        effects.find_map(|one| (one.kind == EffectKind::Refused).then_some(one.message))
     };
-    assert!(!is_refused(json!({ "store": store() })));
-    assert!(is_refused(
-        json!({ "store": store(), "time": "2026-01-01T00:00:00Z" })
-    ));
-    assert!(is_refused(json!({ "store": store(), "revision": 7 })));
-    assert!(is_refused(
-        json!({ "store": store(), "keptSnapshot": "monthly" })
-    ));
+    assert_eq!(refusal(json!({ "store": store() })), None);
+    for restore in [
+        json!({ "store": store(), "time": "2026-01-01T00:00:00Z" }),
+        json!({ "store": store(), "revision": 7 }),
+        json!({ "store": store(), "keptSnapshot": "monthly" }),
+    ] {
+        let message = refusal(restore).unwrap();
+        assert!(message.contains("spec.restore has no effect"), "{message}");
+    }
 }
 
 #[test]
