@@ -1,7 +1,5 @@
 //! Test fixtures: the Kubernetes API and a namespace for each test.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use kube::api::{
     Api, ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams,
@@ -97,14 +95,10 @@ impl Fixture {
             .create(&kube::api::PostParams::default(), &object)
             .await?;
         // Pods need the namespace's service account, which a controller creates.
-        wait_for(
-            "the namespace is usable",
-            Duration::from_secs(180),
-            || async {
-                fixture.api("ServiceAccount").get("default").await?;
-                Ok(())
-            },
-        )
+        wait_for("the namespace is usable", || async {
+            fixture.api("ServiceAccount").get("default").await?;
+            Ok(())
+        })
         .await?;
         Ok(fixture)
     }
@@ -126,20 +120,16 @@ impl Fixture {
                 }
                 self.delete("FlowerCluster", &cluster.name_any()).await?;
             }
-            wait_for(
-                "FlowerClusters are gone",
-                Duration::from_secs(180),
-                || async {
-                    let left = self
-                        .api("FlowerCluster")
-                        .list(&ListParams::default())
-                        .await?
-                        .items
-                        .len();
-                    ensure!(left == 0, "{left} are left");
-                    Ok(())
-                },
-            )
+            wait_for("FlowerClusters are gone", || async {
+                let left = self
+                    .api("FlowerCluster")
+                    .list(&ListParams::default())
+                    .await?
+                    .items
+                    .len();
+                ensure!(left == 0, "{left} are left");
+                Ok(())
+            })
             .await?;
         }
         // A test's leftover pods need no graceful shutdown.
@@ -150,26 +140,22 @@ impl Fixture {
         namespaces
             .delete(&self.namespace, &DeleteParams::default())
             .await?;
-        wait_for(
-            &format!("namespace {} is gone", self.namespace),
-            Duration::from_secs(180),
-            || async {
-                ensure!(
-                    namespaces.get_opt(&self.namespace).await?.is_none(),
-                    "it is still there"
-                );
-                let volumes = self
-                    .cluster
-                    .all("PersistentVolume")
-                    .list(&ListParams::default())
-                    .await?;
-                let left = volumes.iter().filter(|volume| {
-                    volume.data["spec"]["claimRef"]["namespace"] == self.namespace
-                });
-                ensure!(left.count() == 0, "its volumes are still there");
-                Ok(())
-            },
-        )
+        wait_for(&format!("namespace {} is gone", self.namespace), || async {
+            ensure!(
+                namespaces.get_opt(&self.namespace).await?.is_none(),
+                "it is still there"
+            );
+            let volumes = self
+                .cluster
+                .all("PersistentVolume")
+                .list(&ListParams::default())
+                .await?;
+            let left = volumes
+                .iter()
+                .filter(|volume| volume.data["spec"]["claimRef"]["namespace"] == self.namespace);
+            ensure!(left.count() == 0, "its volumes are still there");
+            Ok(())
+        })
         .await
     }
 

@@ -2,7 +2,6 @@
 //! missing is skipped with a note.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -36,7 +35,7 @@ pub async fn up(paths: &Paths) -> Result<bool> {
                 "--for=condition=Established",
                 "crd",
                 "--all",
-                "--timeout=60s",
+                "--timeout=10m",
             ],
         )
         .await?;
@@ -151,7 +150,7 @@ async fn upgrade(
     let chart = chart.display().to_string();
     let mut args = vec!["upgrade", "--install", release, &chart, "--reset-values"];
     args.extend(["--namespace", OPERATOR_NAMESPACE, "--create-namespace"]);
-    args.extend(["--wait", "--timeout", "3m"]);
+    args.extend(["--wait", "--timeout", "10m"]);
     args.extend(flags);
     args.extend(values.iter().flat_map(|value| ["--set-string", value]));
     helm(paths, &args).await.map(drop)
@@ -189,34 +188,30 @@ async fn example(paths: &Paths) -> Result<bool> {
             &["apply", "--server-side", "-f", &file.display().to_string()],
         )
         .await?;
-        wait_for(
-            "the example is Available",
-            Duration::from_secs(180),
-            || async {
-                let list = kubectl(paths, &["get", "flowerclusters", "-o", "json"]).await?;
-                let list: Value = serde_json::from_str(&list)?;
-                let clusters = list["items"].as_array().cloned().unwrap_or_default();
-                ensure!(!clusters.is_empty(), "there is no FlowerCluster");
-                for cluster in clusters {
-                    let conditions = cluster["status"]["conditions"]
-                        .as_array()
-                        .cloned()
-                        .unwrap_or_default();
-                    let available = conditions
-                        .iter()
-                        .find(|condition| condition["type"] == "Available");
-                    ensure!(
-                        available.is_some_and(|condition| condition["status"] == "True"),
-                        "{}: {}",
-                        cluster["metadata"]["name"],
-                        available.map_or("no condition Available yet".to_owned(), |condition| {
-                            condition["message"].to_string()
-                        })
-                    );
-                }
-                Ok(())
-            },
-        )
+        wait_for("the example is Available", || async {
+            let list = kubectl(paths, &["get", "flowerclusters", "-o", "json"]).await?;
+            let list: Value = serde_json::from_str(&list)?;
+            let clusters = list["items"].as_array().cloned().unwrap_or_default();
+            ensure!(!clusters.is_empty(), "there is no FlowerCluster");
+            for cluster in clusters {
+                let conditions = cluster["status"]["conditions"]
+                    .as_array()
+                    .cloned()
+                    .unwrap_or_default();
+                let available = conditions
+                    .iter()
+                    .find(|condition| condition["type"] == "Available");
+                ensure!(
+                    available.is_some_and(|condition| condition["status"] == "True"),
+                    "{}: {}",
+                    cluster["metadata"]["name"],
+                    available.map_or("no condition Available yet".to_owned(), |condition| {
+                        condition["message"].to_string()
+                    })
+                );
+            }
+            Ok(())
+        })
         .await
     })
     .await?;

@@ -15,7 +15,7 @@ use crate::kube::network;
 use crate::net::Node;
 use crate::paths::Paths;
 use crate::process::{all_pids, kill_all, marked, start_time, stop};
-use crate::progress::{note, step, wait_for};
+use crate::progress::{note, step, wait_within};
 use crate::run::run;
 
 /// Stops and removes everything.
@@ -164,7 +164,7 @@ fn mounts_under(folder: &Path) -> Result<Vec<PathBuf>> {
 
 /// Unmounts everything under the state folder.
 async fn unmount(paths: &Paths) -> Result<()> {
-    wait_for("unmounting", Duration::from_secs(30), || async {
+    wait_within("unmounting", Duration::from_secs(30), || async {
         let mut why = None;
         for point in mounts_under(paths.state())?.iter().rev() {
             if let Err(error) = umount2(point, MntFlags::empty()) {
@@ -198,7 +198,7 @@ async fn detach_loops(paths: &Paths) -> Result<()> {
     for device in ours().await? {
         run("losetup", &["-d", &device]).await?;
     }
-    wait_for(
+    wait_within(
         "loop devices are detached",
         Duration::from_secs(15),
         || async {
@@ -249,7 +249,7 @@ fn walk(folder: &Path) -> Vec<PathBuf> {
 
 /// Removes our cgroups, which must be empty by now.
 async fn remove_cgroups() -> Result<()> {
-    wait_for("removing the cgroups", Duration::from_secs(20), || async {
+    wait_within("removing the cgroups", Duration::from_secs(20), || async {
         let mut why = None;
         for folder in cgroup_folders("/flower-e2e") {
             for group in walk(&folder).iter().rev() {

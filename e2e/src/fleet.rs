@@ -85,7 +85,7 @@ async fn measure(paths: &Paths, options: &Options) -> Result<Results> {
     .await?;
     let running = Flower::new(&Fixture::open(&cluster, "running").await?, "db");
     running.apply(json!({"storage": {"size": "1Gi"}})).await?;
-    running.ready(SETUP_LIMIT).await?;
+    running.ready_within(SETUP_LIMIT).await?;
     let reaction_alone_ms = step("changes alone", reaction(&running)).await?;
 
     let stopped = Fixture::open(&cluster, "stopped").await?;

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Fixture, ensure_condition};
 use crate::http::{http1, send};
-use crate::progress::wait_for;
+use crate::progress::{WAIT_LIMIT, wait_for, wait_within};
 
 /// The application that the tests deploy.
 pub const LEDGER: &str = include_str!("../apps/ledger.js");
@@ -100,8 +100,13 @@ impl Flower {
     }
 
     /// Waits until it is Ready at its latest generation and runs the application in its spec.
-    pub async fn ready(&self, limit: Duration) -> Result<Value> {
-        wait_for(&format!("{} is Ready", self.name), limit, || async {
+    pub async fn ready(&self) -> Result<Value> {
+        self.ready_within(WAIT_LIMIT).await
+    }
+
+    /// Like [`Self::ready`], with another limit.
+    pub async fn ready_within(&self, limit: Duration) -> Result<Value> {
+        wait_within(&format!("{} is Ready", self.name), limit, || async {
             let object = self.object().await?;
             ensure!(
                 object["status"]["observedGeneration"] == object["metadata"]["generation"],
@@ -119,17 +124,13 @@ impl Flower {
 
     /// Waits until the status has a value at a JSON pointer that contains `text`, and returns it.
     pub async fn shows(&self, pointer: &str, text: &str) -> Result<String> {
-        wait_for(
-            &format!("status{pointer} contains '{text}'"),
-            Duration::from_secs(240),
-            || async {
-                let object = self.object().await?;
-                let found = object["status"].pointer(pointer).context("it is absent")?;
-                let found = found.as_str().map_or_else(|| found.to_string(), Into::into);
-                ensure!(found.contains(text), "it is {found}");
-                Ok(found)
-            },
-        )
+        wait_for(&format!("status{pointer} contains '{text}'"), || async {
+            let object = self.object().await?;
+            let found = object["status"].pointer(pointer).context("it is absent")?;
+            let found = found.as_str().map_or_else(|| found.to_string(), Into::into);
+            ensure!(found.contains(text), "it is {found}");
+            Ok(found)
+        })
         .await
     }
 
@@ -271,10 +272,7 @@ impl Flower {
 
     /// Waits for a leader.
     pub async fn wait_leader(&self) -> Result<(String, Report)> {
-        wait_for("there is a leader", Duration::from_secs(180), || {
-            self.leader()
-        })
-        .await
+        wait_for("there is a leader", || self.leader()).await
     }
 
     /// A follower's pod, in a group of three.
@@ -313,8 +311,8 @@ impl Flower {
     }
 
     /// Waits until a new member has replaced the lost one as a pod's voter, and returns its report.
-    pub async fn replaced(&self, pod: &str, lost: MemberId, limit: Duration) -> Result<Report> {
-        wait_for(&format!("a new member votes in {pod}"), limit, || async {
+    pub async fn replaced(&self, pod: &str, lost: MemberId) -> Result<Report> {
+        wait_for(&format!("a new member votes in {pod}"), || async {
             let (_, leads) = self.leader().await?;
             let configuration = leads
                 .configuration

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::paths::Paths;
-use crate::progress::{Ended, wait_for};
+use crate::progress::{Ended, wait_within};
 use crate::run::last_lines;
 
 /// Every program of the harness carries this variable; its value is the state folder.
@@ -181,9 +181,12 @@ async fn end(running: Running, name: &str) -> Result<()> {
         }
     };
     let _ = kill(pid, Signal::SIGTERM);
-    if wait_for(name, Duration::from_secs(5), gone).await.is_err() {
+    if wait_within(name, Duration::from_secs(5), gone)
+        .await
+        .is_err()
+    {
         let _ = kill(pid, Signal::SIGKILL);
-        wait_for(
+        wait_within(
             &format!("ending {name} (pid {pid})"),
             Duration::from_secs(10),
             gone,
@@ -208,7 +211,7 @@ pub async fn kill_all(pids: &[i32], what: &str) -> Result<()> {
     for one in &alive {
         let _ = kill(Pid::from_raw(one.pid), Signal::SIGKILL);
     }
-    wait_for(&format!("ending {what}"), Duration::from_secs(20), || {
+    wait_within(&format!("ending {what}"), Duration::from_secs(20), || {
         let left: Vec<_> = alive
             .iter()
             .filter(|one| one.alive())

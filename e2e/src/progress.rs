@@ -96,16 +96,33 @@ impl std::fmt::Display for Ended {
 
 impl std::error::Error for Ended {}
 
-/// Polls until `probe` succeeds, up to a limit.
+/// How long a test waits for a condition. Only a hang may reach it: on a busy machine with two
+/// cores, one rollout takes over three minutes.
+pub const WAIT_LIMIT: Duration = Duration::from_secs(600);
+
+/// Polls until `probe` succeeds, for up to [`WAIT_LIMIT`].
 ///
 /// `probe` returns `Ok(value)` when it is ready, or `Err` with the reason it is not. A timeout error
 /// includes the last reason.
-pub async fn wait_for<T, F>(what: &str, limit: Duration, mut probe: impl FnMut() -> F) -> Result<T>
+pub async fn wait_for<T, F>(what: &str, probe: impl FnMut() -> F) -> Result<T>
+where
+    F: Future<Output = Result<T>>,
+{
+    wait_within(what, WAIT_LIMIT, probe).await
+}
+
+/// Like [`wait_for`], with another limit.
+pub async fn wait_within<T, F>(
+    what: &str,
+    limit: Duration,
+    mut probe: impl FnMut() -> F,
+) -> Result<T>
 where
     F: Future<Output = Result<T>>,
 {
     let start = Instant::now();
     let mut pause = Duration::from_millis(50);
+    let mut why = anyhow::anyhow!("no response");
     loop {
         let attempt = tokio::time::timeout(
             limit
@@ -113,11 +130,12 @@ where
                 .max(Duration::from_secs(1)),
             probe(),
         );
-        let why = match attempt.await {
-            Ok(Ok(value)) => return Ok(value),
-            Ok(Err(why)) => why,
-            Err(_) => anyhow::anyhow!("no response"),
-        };
+        if let Ok(result) = attempt.await {
+            match result {
+                Ok(value) => return Ok(value),
+                Err(reason) => why = reason,
+            }
+        }
         if why.is::<Ended>() {
             return Err(why.context(what.to_owned()));
         }
@@ -126,5 +144,28 @@ where
         }
         tokio::time::sleep(pause).await;
         pause = (pause * 3 / 2).min(Duration::from_secs(1));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_probe_that_the_limit_interrupts_does_not_hide_the_last_reason() {
+        let mut reasons = ["true of 2 members"].into_iter();
+        let wait = wait_within::<(), _>("three members", Duration::from_secs(1), || {
+            let reason = reasons.next();
+            async move {
+                match reason {
+                    Some(reason) => bail!(reason),
+                    None => std::future::pending().await,
+                }
+            }
+        });
+        assert_eq!(
+            wait.await.unwrap_err().to_string(),
+            "three members: not within 1.0 s: true of 2 members"
+        );
     }
 }

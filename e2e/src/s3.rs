@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use hyper::{
@@ -87,14 +86,10 @@ impl S3 {
             Some(weed) => self.process = Some(self.spawn(weed)?),
             None => self.serve().await?,
         }
-        wait_for(
-            "the S3 server listens",
-            Duration::from_secs(120),
-            || async {
-                TcpStream::connect((GATEWAY, self.port)).await?;
-                Ok(())
-            },
-        )
+        wait_for("the S3 server listens", || async {
+            TcpStream::connect((GATEWAY, self.port)).await?;
+            Ok(())
+        })
         .await
     }
 
@@ -114,7 +109,7 @@ impl S3 {
 
     /// Waits until an upload is being held, where that is possible.
     pub async fn stalled(&self) -> Result<()> {
-        wait_for("an upload is held", Duration::from_secs(120), || async {
+        wait_for("an upload is held", || async {
             ensure!(
                 self.weed.is_some() || self.stall.receiver_count() > 0,
                 "none has arrived"

@@ -90,7 +90,7 @@ impl Steady {
     /// Waits until a new call of each kind has succeeded. Call it after each disruption.
     pub async fn wait_for_calls(&self) -> Result<()> {
         let now = Instant::now();
-        wait_for("calls succeed", Duration::from_secs(180), || async {
+        wait_for("calls succeed", || async {
             let seen = self.seen.lock().await;
             for (kind, ..) in KINDS {
                 let advanced = seen.latest.get(kind).is_some_and(|at| *at > now);

@@ -13,10 +13,8 @@ use serde_json::json;
 
 use crate::flower::Flower;
 use crate::http::{http1, send};
-use crate::progress::wait_for;
+use crate::progress::{WAIT_LIMIT, wait_for};
 use crate::workload::{Caller, Workload};
-
-const LIMIT: Duration = Duration::from_secs(120);
 
 /// Creates a partition in `group`.
 pub async fn create(flower: &Flower, name: &str, group: u32) -> Result<()> {
@@ -31,7 +29,7 @@ pub async fn start(flower: &Flower, name: &str, group: u32) -> Result<Workload> 
         2,
         Duration::from_millis(50),
     );
-    work.wait_for_writes(LIMIT).await?;
+    work.wait_for_writes().await?;
     Ok(work)
 }
 
@@ -51,24 +49,20 @@ pub async fn admin_url(flower: &Flower) -> Result<String> {
 
 async fn place(flower: &Flower, path: &str, name: &str, group: u32) -> Result<()> {
     let token = flower.token("admin").await?;
-    wait_for(
-        &format!("partition {name} is in group {group}"),
-        LIMIT,
-        || async {
-            let request = http::Request::post(admin_url(flower).await? + path)
-                .header("authorization", format!("Bearer {token}"))
-                .header("content-type", "application/json")
-                .body(Full::from(
-                    json!({"name": name, "group": group}).to_string(),
-                ))?;
-            let (status, body) = send(&http1(), request, LIMIT).await?;
-            ensure!(
-                status.is_success()
-                    && serde_json::from_str::<Placement>(&body)?.group == GroupId(group),
-                "{status}: {body}"
-            );
-            Ok(())
-        },
-    )
+    wait_for(&format!("partition {name} is in group {group}"), || async {
+        let request = http::Request::post(admin_url(flower).await? + path)
+            .header("authorization", format!("Bearer {token}"))
+            .header("content-type", "application/json")
+            .body(Full::from(
+                json!({"name": name, "group": group}).to_string(),
+            ))?;
+        let (status, body) = send(&http1(), request, WAIT_LIMIT).await?;
+        ensure!(
+            status.is_success()
+                && serde_json::from_str::<Placement>(&body)?.group == GroupId(group),
+            "{status}: {body}"
+        );
+        Ok(())
+    })
     .await
 }

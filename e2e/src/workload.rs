@@ -16,10 +16,10 @@ use tokio::task::JoinSet;
 
 use crate::flower::Flower;
 use crate::http::{HttpClient, http1};
+use crate::progress::{WAIT_LIMIT, wait_for};
 
-/// Timeout for one attempt, and the total time for retries with the same key.
+/// Timeout for one attempt. Retries use the same key.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
-const RETRY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// One mutation and its outcome.
 #[derive(Debug, Clone)]
@@ -182,7 +182,7 @@ impl Caller {
 
     /// Retries one query until it succeeds.
     pub async fn query_with_retries(&self, name: &str, class: &str, args: &Value) -> Result<Value> {
-        crate::progress::wait_for(name, RETRY_TIMEOUT, || self.query(name, class, args)).await
+        wait_for(name, || self.query(name, class, args)).await
     }
 }
 
@@ -267,9 +267,9 @@ impl Workload {
     }
 
     /// Waits until new writes are acknowledged.
-    pub async fn wait_for_writes(&self, limit: Duration) -> Result<()> {
+    pub async fn wait_for_writes(&self) -> Result<()> {
         let now = Instant::now();
-        crate::progress::wait_for("writes are acknowledged again", limit, || async {
+        wait_for("writes are acknowledged again", || async {
             let shared = self.shared.lock().await;
             let since = shared
                 .calls
@@ -319,7 +319,7 @@ async fn write(caller: &Caller, client: usize, seq: usize) -> (Call, String) {
         tries: 0,
         refusal: String::new(),
     };
-    while start.elapsed() < RETRY_TIMEOUT {
+    while start.elapsed() < WAIT_LIMIT {
         call.tries += 1;
         match caller.mutate("add", &key, &args).await {
             Ok(response) if response.status == 200 => {
@@ -338,7 +338,7 @@ async fn write(caller: &Caller, client: usize, seq: usize) -> (Call, String) {
 /// Sends an acknowledged mutation again; the stored outcome must come back.
 async fn replay(caller: &Caller, call: &Call, key: &str) -> Result<()> {
     let args = json!({"client": call.client, "seq": call.seq, "note": format!("{}/{}", call.client, call.seq)});
-    let response = crate::progress::wait_for("the replay", RETRY_TIMEOUT, || async {
+    let response = wait_for("the replay", || async {
         let response = caller.mutate("add", key, &args).await?;
         ensure!(
             response.status == 200,

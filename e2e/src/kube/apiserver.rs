@@ -1,7 +1,5 @@
 //! kube-apiserver, with an audit log of service account requests.
 
-use std::time::Duration;
-
 use anyhow::Result;
 
 use crate::net::{API_PORT, ETCD_PORT, GATEWAY, SERVICES};
@@ -72,19 +70,15 @@ pub async fn up(paths: &Paths) -> Result<()> {
 pub async fn ready(paths: &Paths) -> Result<()> {
     let kubectl = programs::path("kubectl")?;
     let config = format!("--kubeconfig={}", paths.kubeconfig("admin").display());
-    wait_for(
-        "the API server responds",
-        Duration::from_secs(180),
-        || async {
-            check(paths, "etcd")?;
-            check(paths, "kube-apiserver")?;
-            run(
-                &kubectl,
-                &[&*config, "get", "--raw", "/readyz", "--request-timeout=2s"],
-            )
-            .await
-            .map(drop)
-        },
-    )
+    wait_for("the API server responds", || async {
+        check(paths, "etcd")?;
+        check(paths, "kube-apiserver")?;
+        run(
+            &kubectl,
+            &[&*config, "get", "--raw", "/readyz", "--request-timeout=2s"],
+        )
+        .await
+        .map(drop)
+    })
     .await
 }

@@ -1,7 +1,6 @@
 //! One containerd per node, with its own root, state, socket and pod network.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use serde_json::json;
@@ -124,7 +123,6 @@ fn network(folder: &Path, node: Node) -> serde_json::Value {
 pub async fn ready(paths: &Paths, node: Node) -> Result<()> {
     wait_for(
         &format!("containerd of {} responds", node.name()),
-        Duration::from_secs(180),
         || async {
             check(paths, &format!("containerd-{}", node.name()))?;
             ctr(paths, node, &["version"]).await.map(drop)

@@ -1,7 +1,5 @@
 //! CoreDNS on the bridge's address. It resolves only Services and pods.
 
-use std::time::Duration;
-
 use anyhow::Result;
 
 use crate::net::{DNS_READY_PORT, GATEWAY};
@@ -32,7 +30,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
 
 /// Waits until it has synced the Services and pods.
 pub async fn ready(paths: &Paths) -> Result<()> {
-    wait_for("DNS responds", Duration::from_secs(180), || async {
+    wait_for("DNS responds", || async {
         check(paths, "coredns")?;
         crate::http::get(&format!("http://127.0.0.1:{DNS_READY_PORT}/ready"))
             .await

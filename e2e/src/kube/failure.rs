@@ -1,7 +1,5 @@
 //! Simulates a machine failure: everything on a node is killed at once, and restarted on request.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 
 use super::{containerd, kubectl, kubelet};
@@ -47,14 +45,10 @@ pub async fn wait_until_not_ready(paths: &Paths, node: Node) -> Result<()> {
 async fn is_ready(paths: &Paths, node: Node, wanted: &str) -> Result<()> {
     let name = node.name();
     let path = r#"jsonpath={.status.conditions[?(@.type=="Ready")].status}"#;
-    wait_for(
-        &format!("{name} is {wanted} ready"),
-        Duration::from_secs(120),
-        || async {
-            let seen = kubectl(paths, &["get", "node", &name, "-o", path]).await?;
-            ensure!(seen.trim() == wanted, "it is {}", seen.trim());
-            Ok(())
-        },
-    )
+    wait_for(&format!("{name} is {wanted} ready"), || async {
+        let seen = kubectl(paths, &["get", "node", &name, "-o", path]).await?;
+        ensure!(seen.trim() == wanted, "it is {}", seen.trim());
+        Ok(())
+    })
     .await
 }

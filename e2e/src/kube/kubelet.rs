@@ -1,7 +1,5 @@
 //! One kubelet per node, each with its own ports on the bridge's address.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
@@ -128,7 +126,7 @@ pub async fn ready(paths: &Paths) -> Result<()> {
     let kubectl = programs::path("kubectl")?;
     let config = format!("--kubeconfig={}", paths.kubeconfig("admin").display());
     let path = r#"jsonpath={range .items[*]}{.metadata.name}={.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}"#;
-    wait_for("three nodes Ready", Duration::from_secs(120), || async {
+    wait_for("three nodes Ready", || async {
         for node in Node::ALL {
             match check(paths, &format!("kubelet-{}", node.name())) {
                 // Every kubelet unlinks and binds the same fixed socket path. If two do so at

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 
 use crate::net::{BRIDGE, GATEWAY, SERVICES};
 use crate::paths::Paths;
-use crate::progress::wait_for;
+use crate::progress::wait_within;
 use crate::run::{run, run_with_input};
 
 /// The kernel settings to raise, with their minimum values.
@@ -108,7 +108,7 @@ pub async fn down(paths: &Paths) -> Result<()> {
         run("ip", &["link", "delete", BRIDGE]).await?;
     }
     // The kernel removes the pods' links shortly after their namespaces.
-    wait_for(
+    wait_within(
         "removing the pods' links",
         Duration::from_secs(15),
         || async {

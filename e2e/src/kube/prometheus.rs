@@ -1,7 +1,5 @@
 //! Debian's Prometheus on loopback. The agent maintains its configuration.
 
-use std::time::Duration;
-
 use anyhow::Result;
 
 use crate::net::PROMETHEUS_PORT;
@@ -36,7 +34,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
         env: Vec::new(),
     };
     start(paths, &daemon).await?;
-    wait_for("Prometheus responds", Duration::from_secs(180), || async {
+    wait_for("Prometheus responds", || async {
         check(paths, "prometheus")?;
         crate::http::get(&format!("http://127.0.0.1:{PROMETHEUS_PORT}/-/ready"))
             .await

@@ -1,7 +1,5 @@
 //! Application rollouts with endpoints, actions and secrets.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::json;
 
@@ -18,8 +16,6 @@ pub const TEST: Test = Test {
     description: "a canary whose endpoints and actions fail is rolled back, and a secret that it retired stays mounted; a revert needs no canary; a removed key is named in a condition",
     run: |fixture| Box::pin(run(fixture)),
 };
-
-const LIMIT: Duration = Duration::from_secs(300);
 
 const IMPORTS: &str = r#"import { action, endpoint, secret } from "@flower/sdk";"#;
 const GOOD: &str = r#"
@@ -44,7 +40,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let sources = json!({"envFrom": [{"secretRef": {"name": "hooks"}}]});
     let spec = json!({"replicas": 1, "rollout": rollout, "app": sources});
     flower.apply_app(&bundle(GOOD), spec).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let good = flower.shows("/app/hash", "").await?;
     for name in ["canary", "other"] {
         tenant::start(&flower, name, 0).await?.finish().await?;
@@ -54,7 +50,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower.bundle(&bundle(BAD)).await?;
     flower.change(json!({"app": {"envFrom": null}})).await?;
     flower.shows("/app/retainedSources", "Secret hooks").await?;
-    let rolled_back = wait_for("the bundle is rolled back", LIMIT, || async {
+    let rolled_back = wait_for("the bundle is rolled back", || async {
         status(&caller, "canary/http/hook").await?;
         status(&caller, "canary/a/notify").await?;
         let phase = flower.object().await?["status"]["appRollout"]["phase"].take();
@@ -103,7 +99,6 @@ async fn status(caller: &Caller, route: &str) -> Result<u16> {
 async fn responds(caller: &Caller, expected: u16) -> Result<()> {
     wait_for(
         &format!("the endpoint responds with {expected}"),
-        LIMIT,
         || async {
             let found = status(caller, "other/http/hook").await?;
             ensure!(found == expected, "it responds with {found}");

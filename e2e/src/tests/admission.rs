@@ -1,7 +1,5 @@
 //! Pods that admission rejects, and evictions that the API server must refuse.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use flower_operator::controller::act::evict_pod;
 use kube::Api;
@@ -14,8 +12,6 @@ use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::kube::kubectl_apply;
 use crate::progress::wait_for;
-
-const LIMIT: Duration = Duration::from_secs(180);
 
 /// A pod survives a stale eviction, a respelled quantity and a change above the quota.
 pub const QUOTA: Test = Test {
@@ -46,11 +42,11 @@ async fn quota(fixture: Fixture) -> Result<String> {
     flower
         .apply(json!({"replicas": 1, "resources": resources}))
         .await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let before = pod_restarts(&flower).await?;
 
     flower.change(memory("512Mi")).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     flower.change(memory("1Gi")).await?;
     reported(
         &flower,
@@ -68,7 +64,7 @@ async fn quota(fixture: Fixture) -> Result<String> {
     let mut change = memory("448Mi");
     change["pod"] = json!({"env": [{"name": "FLOWER_LIMIT_QUEUE", "value": "512"}]});
     flower.change(change).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     ensure!(
         pod_restarts(&flower).await? != before,
         "the pod was not restarted"
@@ -77,7 +73,7 @@ async fn quota(fixture: Fixture) -> Result<String> {
     // Last, because even a refused eviction uses up the disruption budget for two minutes.
     let pods = Api::namespaced(fixture.cluster.client.clone(), &fixture.namespace);
     let (name, old_uid, _) = &before[0];
-    let evicted = wait_for("the budget allows an eviction", LIMIT, || async {
+    let evicted = wait_for("the budget allows an eviction", || async {
         match evict_pod(&pods, name, old_uid.as_str().unwrap_or_default()).await {
             Err(kube::Error::Api(status)) if status.code == 429 => {
                 anyhow::bail!("{}", status.message)
@@ -113,7 +109,7 @@ async fn under_policy(fixture: &Fixture) -> Result<String> {
     let flower = Flower::new(fixture, "db");
     flower.apply(json!({"replicas": 1})).await?;
     // The API server loads a new policy asynchronously, so the first pod may get through.
-    wait_for("the policy rejects the pod", LIMIT, || async {
+    wait_for("the policy rejects the pod", || async {
         fixture.delete("Pod", &flower.pod(0)).await?;
         let object = flower.object().await?;
         ensure!(
@@ -130,7 +126,7 @@ async fn under_policy(fixture: &Fixture) -> Result<String> {
         flower
             .change(json!({"pod": {"securityContext": ids}}))
             .await?;
-        flower.ready(LIMIT).await?;
+        flower.ready().await?;
         let pod = fixture.get("Pod", &flower.pod(0)).await?;
         let context = &pod["spec"]["securityContext"];
         ensure!(context["runAsUser"] == user, "the pod has {context}");

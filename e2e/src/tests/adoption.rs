@@ -26,9 +26,9 @@ async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     let spec = json!({"replicas": 3, "volumeClaims": {"whenDeleted": "Retain"}});
     flower.apply(spec.clone()).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
     let before = pod_restarts(&flower).await?;
 
     helm(
@@ -43,9 +43,9 @@ async fn run(fixture: Fixture) -> Result<String> {
     )
     .await?;
     flower.object().await?;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
     deploy::charts(&fixture.cluster.paths).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let after = pod_restarts(&flower).await?;
     ensure!(
         before == after,
@@ -56,7 +56,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let members = member_ids(&flower).await?;
     let volumes = claims(&fixture).await?;
     fixture.delete("FlowerCluster", &flower.name).await?;
-    wait_for("the pods are gone", Duration::from_secs(180), || async {
+    wait_for("the pods are gone", || async {
         let left = flower.pods().await?.len();
         ensure!(left == 0, "{left} are left");
         Ok(())
@@ -67,7 +67,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         "the claims did not stay"
     );
     flower.apply(spec).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     ensure!(claims(&fixture).await? == volumes, "the claims are others");
     let again = member_ids(&flower).await?;
     ensure!(
@@ -90,18 +90,14 @@ async fn run(fixture: Fixture) -> Result<String> {
 }
 
 async fn member_ids(flower: &Flower) -> Result<Vec<String>> {
-    wait_for(
-        "three members respond",
-        Duration::from_secs(180),
-        || async {
-            let reports = flower.reports().await?;
-            let ids: Vec<_> = reports
-                .values()
-                .filter_map(|report| report.identity.member.map(|id| id.to_string()))
-                .collect();
-            ensure!(ids.len() == 3, "{ids:?}");
-            Ok(ids)
-        },
-    )
+    wait_for("three members respond", || async {
+        let reports = flower.reports().await?;
+        let ids: Vec<_> = reports
+            .values()
+            .filter_map(|report| report.identity.member.map(|id| id.to_string()))
+            .collect();
+        ensure!(ids.len() == 3, "{ids:?}");
+        Ok(ids)
+    })
     .await
 }

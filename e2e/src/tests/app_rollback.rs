@@ -12,7 +12,7 @@ use super::{
 };
 use crate::cluster::Fixture;
 use crate::flower::Flower;
-use crate::progress::{step, wait_for};
+use crate::progress::{WAIT_LIMIT, step, wait_for};
 use crate::tenant;
 use crate::workload::Caller;
 
@@ -22,8 +22,6 @@ pub const TEST: Test = Test {
     description: "a bundle whose query throws is rolled back from its canary and reaches no other tenant; its successor reaches all, under load and across an operator kill",
     run: |fixture| Box::pin(run(fixture)),
 };
-
-const LIMIT: Duration = Duration::from_secs(420);
 
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
@@ -41,7 +39,10 @@ async fn run(fixture: Fixture) -> Result<String> {
     let rolled_back = async {
         let started = std::time::Instant::now();
         while flower.object().await?["status"]["appRollout"]["phase"] != "RolledBack" {
-            ensure!(started.elapsed() < LIMIT, "the bundle was not rolled back");
+            ensure!(
+                started.elapsed() < WAIT_LIMIT,
+                "the bundle was not rolled back"
+            );
             for _ in 0..20 {
                 ping(&caller, "canary").await;
             }
@@ -71,7 +72,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         "another tenant got the bundle early"
     );
     step("all tenants", responds(&caller, "other", json!(2))).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let mut writes = 0;
     for work in tenants {
         writes += work.finish().await?.acknowledged();
@@ -92,14 +93,10 @@ async fn ping(caller: &Caller, partition: &str) -> Value {
 }
 
 async fn responds(caller: &Caller, partition: &str, expected: Value) -> Result<()> {
-    wait_for(
-        &format!("{partition} responds with {expected}"),
-        LIMIT,
-        || async {
-            let found = ping(caller, partition).await;
-            ensure!(found == expected, "it responds with {found}");
-            Ok(())
-        },
-    )
+    wait_for(&format!("{partition} responds with {expected}"), || async {
+        let found = ping(caller, partition).await;
+        ensure!(found == expected, "it responds with {found}");
+        Ok(())
+    })
     .await
 }

@@ -1,6 +1,6 @@
 //! One manifest installs a cluster and recovers it from two total losses.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -24,7 +24,6 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(420);
 const ROWS: u64 = 20;
 
 async fn run(mut fixture: Fixture) -> Result<String> {
@@ -40,7 +39,7 @@ async fn run(mut fixture: Fixture) -> Result<String> {
             reported(&flower, "Progressing", "SourceUnknown", "cannot be listed").await?;
             server.start().await?;
         }
-        let object = step("installing", flower.ready(LIMIT)).await?;
+        let object = step("installing", flower.ready()).await?;
         let restore = &object["status"]["restore"];
         ensure!(
             restore["source"].as_str() == previous.as_deref(),

@@ -32,8 +32,6 @@ pub const SEAWEEDFS: Test = Test {
     run: |fixture| Box::pin(async { run(fixture, S3::seaweedfs().await?).await }),
 };
 
-const LIMIT: Duration = Duration::from_secs(300);
-
 /// A client number that no workload uses.
 const MISTAKE: u32 = 99;
 
@@ -67,7 +65,7 @@ async fn run(fixture: Fixture, mut server: S3) -> Result<String> {
     let store = server.store(&fixture).await?;
     let spec = json!({"groups": 2, "restore": {"store": store}, "backup": backup});
     flower.apply_app(&loaded::app(&source).await?, spec).await?;
-    step("restore", flower.ready(LIMIT)).await?;
+    step("restore", flower.ready()).await?;
     ensure!(
         flower.shows("/clusterId", "").await? != id,
         "the cluster id was reused"
@@ -125,20 +123,16 @@ pub async fn request(flower: &Flower, name: &str) -> Result<Value> {
 
 /// Waits until a FlowerBackup is in one of `phases`.
 pub async fn reaches(fixture: &Fixture, name: &str, phases: &[&str]) -> Result<()> {
-    wait_for(
-        &format!("FlowerBackup {name} is {phases:?}"),
-        LIMIT,
-        || async {
-            let status = fixture.get("FlowerBackup", name).await?["status"].take();
-            let reached = phases.iter().any(|phase| status["phase"] == *phase);
-            ensure!(
-                reached || status["completedAt"].is_null(),
-                Ended(status.to_string())
-            );
-            ensure!(reached, "{status}");
-            Ok(())
-        },
-    )
+    wait_for(&format!("FlowerBackup {name} is {phases:?}"), || async {
+        let status = fixture.get("FlowerBackup", name).await?["status"].take();
+        let reached = phases.iter().any(|phase| status["phase"] == *phase);
+        ensure!(
+            reached || status["completedAt"].is_null(),
+            Ended(status.to_string())
+        );
+        ensure!(reached, "{status}");
+        Ok(())
+    })
     .await
 }
 
@@ -161,7 +155,7 @@ async fn outage(flower: &Flower, load: &Load, server: &mut S3) -> Result<()> {
         r#"ALERTS{{alertname="FlowerBackupFailing", namespace="{}"}}"#,
         flower.fixture.namespace
     );
-    wait_for("the alert is active", LIMIT, || async {
+    wait_for("the alert is active", || async {
         let found = metrics::query("query", &[("query", &alert)]).await?;
         ensure!(found["result"][0].is_object(), "it is not");
         Ok(())
@@ -172,7 +166,7 @@ async fn outage(flower: &Flower, load: &Load, server: &mut S3) -> Result<()> {
 }
 
 async fn archived(flower: &Flower, time: Timestamp) -> Result<()> {
-    wait_for("the window includes the last write", LIMIT, || async {
+    wait_for("the window includes the last write", || async {
         let end: Timestamp = flower.shows("/backup/recoverableTo", "").await?.parse()?;
         ensure!(end >= time, "it ends at {end}");
         Ok(())
@@ -203,5 +197,5 @@ async fn restore_to(flower: &Flower, server: &S3, source: &str, time: Timestamp)
         );
         flower.change(json!({"restore": correction})).await?;
     }
-    flower.ready(LIMIT).await.map(drop)
+    flower.ready().await.map(drop)
 }

@@ -22,13 +22,12 @@ pub const TEST: Test = Test {
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(50)).await?;
     flower
         .change(json!({"image": "flowerdb.dev/flower:there-is-none"}))
         .await?;
-    let limit = Duration::from_secs(180);
-    let stuck = wait_for("a pod that waits for its image", limit, || async {
+    let stuck = wait_for("a pod that waits for its image", || async {
         let waiting = waiting(&flower).await?;
         waiting.first().cloned().context("none waits")
     })
@@ -41,14 +40,14 @@ async fn run(fixture: Fixture) -> Result<String> {
         "the rollout went on: {waiting:?} wait for their image"
     );
     flower.change(json!({"image": null})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let history = work.finish().await?;
 
     fixture.get("PodMonitor", &flower.name).await?;
     flower
         .change(json!({"monitoring": {"podMonitor": false}}))
         .await?;
-    wait_for("the PodMonitor to go", Duration::from_secs(180), || async {
+    wait_for("the PodMonitor to go", || async {
         let there = fixture.get("PodMonitor", &flower.name).await.is_ok();
         ensure!(!there, "it is still there");
         Ok(())

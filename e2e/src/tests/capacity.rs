@@ -1,7 +1,5 @@
 //! Memory, catch-up and disk management, each under `flower-load`.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use flower_api::report::Report;
 use serde_json::{Value, json};
@@ -18,8 +16,6 @@ pub mod forecast;
 pub mod resize;
 pub mod returning;
 pub mod volumes;
-
-const LIMIT: Duration = Duration::from_secs(180);
 
 /// Appended to the load generator's application. A batch holds about 300 kB; `add` and `ping`
 /// are the functions that [`crate::steady::Steady`] calls.
@@ -51,7 +47,7 @@ async fn batches(flower: &Flower, name: &str, count: u32) -> Result<()> {
     let caller = Caller::of_leader(flower).await?;
     for n in 0..count {
         let key = uuid::Uuid::now_v7().to_string();
-        wait_for("a batch is written", LIMIT, || async {
+        wait_for("a batch is written", || async {
             let response = caller.mutate(name, &key, &json!({"n": n})).await?;
             ensure!(response.status == 200, "{}", response.body);
             Ok(())
@@ -68,7 +64,7 @@ async fn members(
     count: usize,
     check: impl Fn(&Report) -> bool,
 ) -> Result<Vec<Report>> {
-    wait_for(what, LIMIT, || async {
+    wait_for(what, || async {
         let mut reports: Vec<Report> = flower.reports().await?.into_values().collect();
         reports.retain(|report| report.ready && check(report));
         ensure!(reports.len() == count, "true of {} members", reports.len());
@@ -78,7 +74,7 @@ async fn members(
 }
 
 async fn event(flower: &Flower, reason: &str) -> Result<()> {
-    wait_for(&format!("the event {reason}"), LIMIT, || async {
+    wait_for(&format!("the event {reason}"), || async {
         let events = flower.fixture.list("Event", "").await?;
         ensure!(
             events.iter().any(|event| event["reason"] == reason),
@@ -91,7 +87,7 @@ async fn event(flower: &Flower, reason: &str) -> Result<()> {
 
 /// Waits until the status has a field, and returns it.
 async fn status(flower: &Flower, pointer: &str) -> Result<Value> {
-    wait_for(&format!("status field {pointer}"), LIMIT, || async {
+    wait_for(&format!("status field {pointer}"), || async {
         let found = flower.object().await?["status"].pointer(pointer).cloned();
         found.ok_or_else(|| anyhow::anyhow!("it is absent"))
     })

@@ -91,14 +91,10 @@ async fn rejection(fixture: &Fixture, case: &Value) -> Result<Option<String>> {
 
 /// Waits until an object is gone. The operator removes its own finalizer.
 async fn gone(fixture: &Fixture, name: &str) -> Result<()> {
-    crate::progress::wait_for(
-        "the object is gone",
-        std::time::Duration::from_secs(180),
-        || async {
-            let left = fixture.find("FlowerCluster", name).await?;
-            ensure!(left.is_none(), "it is still there");
-            Ok(())
-        },
-    )
+    crate::progress::wait_for("the object is gone", || async {
+        let left = fixture.find("FlowerCluster", name).await?;
+        ensure!(left.is_none(), "it is still there");
+        Ok(())
+    })
     .await
 }

@@ -1,7 +1,5 @@
 //! A volume, its Secret and its FlowerCluster are copied to another namespace.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -14,8 +12,6 @@ use crate::flower::Flower;
 use crate::progress::wait_for;
 use crate::workload::Caller;
 
-const LIMIT: Duration = Duration::from_secs(180);
-
 /// Copied volumes stay offline until forked, and never affect their source.
 pub const TEST: Test = Test {
     name: "copied",
@@ -26,7 +22,7 @@ pub const TEST: Test = Test {
 async fn run(fixture: Fixture) -> Result<String> {
     let source = Flower::new(&fixture, "db");
     source.apply(json!({"replicas": 1})).await?;
-    let source_id = source.ready(LIMIT).await?["status"]["clusterId"].clone();
+    let source_id = source.ready().await?["status"]["clusterId"].clone();
     add(&source, 1).await?;
     let before = pod_restarts(&source).await?;
 
@@ -48,7 +44,7 @@ async fn run(fixture: Fixture) -> Result<String> {
             &other.namespace,
         ])
         .await?;
-    let forked = copy.ready(2 * LIMIT).await?;
+    let forked = copy.ready().await?;
     ensure!(
         forked["status"]["clusterId"] != source_id,
         "the fork kept its source's id"
@@ -92,7 +88,7 @@ async fn restore(source: &Flower, copy: &Flower) -> Result<()> {
     let original = source.pod(0);
     let from = source.volume_folder(&original).await?.join(".");
     for pod in [copy.pod(0), copy.pod(1)] {
-        let to = wait_for("the volume is bound", LIMIT, || copy.volume_folder(&pod)).await?;
+        let to = wait_for("the volume is bound", || copy.volume_folder(&pod)).await?;
         source.signal(&original, Signal::SIGSTOP).await?;
         let copied = crate::run::run("cp", &["-a".into(), from.clone(), to]).await;
         source.signal(&original, Signal::SIGCONT).await?;
@@ -106,7 +102,7 @@ async fn add(flower: &Flower, seq: u32) -> Result<()> {
         uuid::Uuid::now_v7().to_string(),
         json!({"client": 0, "seq": seq, "note": "row"}),
     );
-    wait_for("the row is written", LIMIT, || async {
+    wait_for("the row is written", || async {
         let response = Caller::of(flower).await?.mutate("add", &key, &row).await?;
         ensure!(
             response.status == 200,

@@ -1,7 +1,5 @@
 //! Leadership leaves a cordoned node before any pod is evicted.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 
 use super::{Test, drained::node_of, loaded::Load};
@@ -22,15 +20,11 @@ async fn run(fixture: Fixture) -> Result<String> {
     let pods = flower.incarnations().await?;
     let node = node_of(&fixture, &flower.wait_leader().await?.0).await?;
     fixture.cluster.kubectl(&["cordon", &node]).await?;
-    let moved = wait_for(
-        "a leader on another node",
-        Duration::from_secs(180),
-        || async {
-            let now = node_of(&fixture, &flower.leader().await?.0).await?;
-            ensure!(now != node, "it is still on {node}");
-            Ok(now)
-        },
-    )
+    let moved = wait_for("a leader on another node", || async {
+        let now = node_of(&fixture, &flower.leader().await?.0).await?;
+        ensure!(now != node, "it is still on {node}");
+        Ok(now)
+    })
     .await;
     fixture.cluster.kubectl(&["uncordon", &node]).await?;
     let moved = moved?;

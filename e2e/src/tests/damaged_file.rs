@@ -1,7 +1,7 @@
 //! A bit flips in the leader's state file. It hands over, and the operator replaces it once the
 //! others have passed a scrub.
 
-use std::{os::unix::fs::FileExt, path::Path, time::Duration};
+use std::{os::unix::fs::FileExt, path::Path};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -20,7 +20,6 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(240);
 /// Ends the bundle, whose page no write replaces.
 const MARKER: &str = "a text that occurs once";
 
@@ -35,10 +34,10 @@ async fn run(fixture: Fixture) -> Result<String> {
     let lost = flower.member(&victim).await?;
     flip(&flower.volume_folder(&victim).await?)?;
     flower.kill(&victim).await?;
-    let newcomer = flower.replaced(&victim, lost, LIMIT).await?;
-    flower.ready(LIMIT).await?;
+    let newcomer = flower.replaced(&victim, lost).await?;
+    flower.ready().await?;
     ensure!(newcomer.damage().is_none(), "the new member is damaged");
-    wait_for("an event names the damage", LIMIT, || async {
+    wait_for("an event names the damage", || async {
         let events = fixture.list("Event", "").await?;
         let mut texts = events
             .iter()

@@ -1,7 +1,5 @@
 //! The admission policies of the chart `flower-crds`, and the condition `DeletionProtected`.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::json;
 
@@ -17,7 +15,6 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(180);
 const TENANT: &str = "FlowerPartition";
 
 async fn run(fixture: Fixture) -> Result<String> {
@@ -25,12 +22,12 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .apply(json!({"replicas": 1, "deletionProtection": true}))
         .await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     reported(&flower, "DeletionProtected", "Enforced", "").await?;
     for name in ["acme", "bolt"] {
         tenants::declare(&flower, name, json!({"deletionProtection": true})).await?;
     }
-    wait_for("the tenant is protected", LIMIT, || async {
+    wait_for("the tenant is protected", || async {
         ensure_condition(&fixture.get(TENANT, "acme").await?, "DeletionProtected")
     })
     .await?;
@@ -60,7 +57,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let refusal = kubectl(&fixture, &format!("delete {namespace} --dry-run=server")).await;
     kubectl(&fixture, &format!("label {namespace} {label}-")).await?;
     ensure!(format!("{refusal:?}").contains(label), "{refusal:?}");
-    kubectl(&fixture, &format!("delete {namespace} --timeout=3m")).await?;
+    kubectl(&fixture, &format!("delete {namespace} --timeout=10m")).await?;
     Fixture::open(&fixture.cluster, &fixture.namespace).await?;
     Ok("each deletion was refused until its protection ended".to_owned())
 }

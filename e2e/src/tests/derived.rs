@@ -41,10 +41,8 @@ async fn replaced(fixture: Fixture) -> Result<String> {
     let mut pods = (0..3).map(|ordinal| flower.pod(ordinal));
     let victim = pods.find(|pod| *pod != leader).context("no follower")?;
     let lost = flower.lose_volume(&victim).await?;
-    let newcomer = flower
-        .replaced(&victim, lost, Duration::from_secs(240))
-        .await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    let newcomer = flower.replaced(&victim, lost).await?;
+    flower.ready().await?;
     ensure!(
         newcomer.images_received == 1,
         "{} images were received",
@@ -68,13 +66,13 @@ const STEPS: u64 = 40_000;
 async fn built(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply_app(BOARD, json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let caller = Caller::of(&flower).await?;
     for from in (1..=ROWS).step_by(250) {
         for client in CLIENTS {
             let args = json!({"client": client, "from": from, "count": 250});
             let key = format!("fill-{client}-{from}");
-            wait_for("rows to build over", Duration::from_secs(180), || async {
+            wait_for("rows to build over", || async {
                 let response = caller.mutate("fill", &key, &args).await?;
                 ensure!(
                     response.status == 200,
@@ -88,7 +86,7 @@ async fn built(fixture: Fixture) -> Result<String> {
         }
     }
     let work = Workload::start(&flower, 3, Duration::from_millis(20)).await?;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
     flower
         .bundle(
             &BOARD
@@ -103,18 +101,14 @@ async fn built(fixture: Fixture) -> Result<String> {
     let second = building(&flower, Some(first.done)).await?;
     let (successor, _) = flower.wait_leader().await?;
     flower.kill(&successor).await?;
-    wait_for(
-        "the new code is active",
-        Duration::from_secs(240),
-        || async {
-            let object = flower.object().await?;
-            ensure_condition(&object, "AppDeployed")?;
-            let board = caller.query("board", "fresh", &json!({})).await?;
-            doubled(&board)
-        },
-    )
+    wait_for("the new code is active", || async {
+        let object = flower.object().await?;
+        ensure_condition(&object, "AppDeployed")?;
+        let board = caller.query("board", "fresh", &json!({})).await?;
+        doubled(&board)
+    })
     .await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let history = work.finish().await?;
     let agreed = agreed(&flower).await?;
     Ok(format!(
@@ -126,7 +120,7 @@ async fn built(fixture: Fixture) -> Result<String> {
 
 /// Waits until all three replicas respond and the leader reports a backfill beyond `done`.
 async fn building(flower: &Flower, done: Option<u64>) -> Result<BuildInfo> {
-    wait_for("a build under way", Duration::from_secs(180), || async {
+    wait_for("a build under way", || async {
         let reports = flower.reports().await?;
         ensure!(reports.len() == 3, "{} pods respond", reports.len());
         let (_, report) = flower.leader().await?;
@@ -154,7 +148,7 @@ fn doubled(board: &Value) -> Result<()> {
 /// Checks that all replicas have equal checksums, and that the reference evaluator agrees with an
 /// export.
 pub(super) async fn agreed(flower: &Flower) -> Result<String> {
-    let checksum = wait_for("equal states", Duration::from_secs(180), || async {
+    let checksum = wait_for("equal states", || async {
         let reports = flower.reports().await?;
         ensure!(reports.len() == 3, "{} pods respond", reports.len());
         let states: BTreeSet<_> = reports

@@ -1,7 +1,5 @@
 //! A group elects a leader and forwards writes while DNS is unresponsive.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -37,7 +35,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let outage = Outage(Pid::from_raw(dns.pid));
     kill(outage.0, Signal::SIGSTOP)?;
     flower.kill(&leader).await?;
-    wait_for("a new leader", Duration::from_secs(180), || async {
+    wait_for("a new leader", || async {
         let (_, now) = flower.leader().await?;
         ensure!(now.term > before.term, "the term is still {}", now.term);
         Ok(())
@@ -45,6 +43,6 @@ async fn run(fixture: Fixture) -> Result<String> {
     .await?;
     load.wait_for_writes().await?;
     drop(outage);
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     load.finish().await
 }

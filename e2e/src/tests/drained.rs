@@ -22,7 +22,7 @@ pub const TEST: Test = Test {
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let work = Workload::start(&flower, 4, Duration::from_millis(20)).await?;
     let victim = flower.pod(1);
     let member = flower.member(&victim).await?;
@@ -34,7 +34,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         fixture.cluster.kubectl(&["uncordon", node]).await?;
     }
     result?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let back = flower.member(&victim).await?;
     ensure!(back == member, "{victim} was {member} and is {back}");
     let history = work.finish().await?;
@@ -53,22 +53,18 @@ async fn drains(
     other: &str,
 ) -> Result<()> {
     // Only this test's pods: the example and the operator stay where they are.
-    drain(fixture, node, "60s").await?;
-    wait_for(
-        &format!("{victim} waits for its node"),
-        Duration::from_secs(180),
-        || async {
-            let pod = fixture.get("Pod", victim).await?;
-            ensure!(
-                pod["status"]["phase"] == "Pending" && pod["spec"]["nodeName"].is_null(),
-                "it is {}",
-                pod["status"]["phase"]
-            );
-            Ok(())
-        },
-    )
+    drain(fixture, node, "10m").await?;
+    wait_for(&format!("{victim} waits for its node"), || async {
+        let pod = fixture.get("Pod", victim).await?;
+        ensure!(
+            pod["status"]["phase"] == "Pending" && pod["spec"]["nodeName"].is_null(),
+            "it is {}",
+            pod["status"]["phase"]
+        );
+        Ok(())
+    })
     .await?;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
     let Err(error) = drain(fixture, other, "10s").await else {
         bail!("a second drain went through")
     };
@@ -77,7 +73,7 @@ async fn drains(
         message.contains("disruption budget"),
         "the second drain failed otherwise: {message}"
     );
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
     let (_, report) = flower.leader().await?;
     let members = report
         .configuration

@@ -29,7 +29,6 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(240);
 const SECRET: &str = "backup-keys";
 const NEEDED: &str = "/backup/encryption/neededKeys";
 
@@ -145,7 +144,7 @@ async fn delete_keys(flower: &Flower, load: &Load) -> Result<()> {
     let follower = flower.follower().await?;
     let uid = fixture.get("Pod", &follower).await?["metadata"]["uid"].take();
     fixture.delete("Pod", &follower).await?;
-    wait_for("a new pod is ready", LIMIT, || async {
+    wait_for("a new pod is ready", || async {
         let pod = fixture.get("Pod", &follower).await?;
         ensure!(pod["metadata"]["uid"] != uid, "the old one is stopping");
         ensure_condition(&pod, "Ready")
@@ -156,7 +155,7 @@ async fn delete_keys(flower: &Flower, load: &Load) -> Result<()> {
         r#"ALERTS{{alertname="FlowerBackupKeyMissing", namespace="{}"}}"#,
         fixture.namespace
     );
-    wait_for("the alert is active", LIMIT, || async {
+    wait_for("the alert is active", || async {
         let found = metrics::query("query", &[("query", &alert)]).await?;
         ensure!(found["result"][0].is_object(), "it is not");
         Ok(())
@@ -173,13 +172,13 @@ async fn recover(flower: &Flower, backup: &Value, old: &str, new: &str) -> Resul
         .await?;
     flower.shows("/plan/message", &id(new)?).await?;
     set_keys(&flower.fixture, &[new, old]).await?;
-    flower.ready(LIMIT).await.map(drop)
+    flower.ready().await.map(drop)
 }
 
 /// Waits until the window of every group starts after `time`.
 async fn has_moved(flower: &Flower, time: &str) -> Result<()> {
     let time: Timestamp = time.parse()?;
-    wait_for("every group uses the new store", LIMIT, || async {
+    wait_for("every group uses the new store", || async {
         let object = flower.object().await?;
         for group in 0..2 {
             let start = &object["status"]["groups"][group]["backup"]["recoverableFrom"];

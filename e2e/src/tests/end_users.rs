@@ -1,7 +1,5 @@
 //! `spec.endUsers` with keys from a Secret.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use ring::hmac;
@@ -17,7 +15,6 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(180);
 const APP: &str = r#"import { mutation } from "@flower/sdk";
 export const who = mutation({ allow: "anyone" }, (tx) => tx.caller.id ?? tx.caller.kind);"#;
 const KEYS: [[u8; 32]; 2] = [[1; 32], [2; 32]];
@@ -32,16 +29,13 @@ async fn run(fixture: Fixture) -> Result<String> {
             json!({"endUsers": {"jwt": jwt, "origins": ["https://app.example"]}}),
         )
         .await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let pods = flower.incarnations().await?;
     accepts(&flower, None, "anonymous").await?;
     accepts(&flower, Some(&KEYS[0]), "alice").await?;
 
     publish(&fixture, &KEYS[1]).await?;
-    wait_for("the new key", LIMIT, || {
-        accepts(&flower, Some(&KEYS[1]), "alice")
-    })
-    .await?;
+    wait_for("the new key", || accepts(&flower, Some(&KEYS[1]), "alice")).await?;
     let old = accepts(&flower, Some(&KEYS[0]), "alice").await;
     ensure!(
         old.is_err_and(|why| format!("{why:#}").contains("signature")),

@@ -32,19 +32,19 @@ async fn run(fixture: Fixture) -> Result<String> {
     let paths = &fixture.cluster.paths;
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     copied(paths).await?;
     flower.change(json!({"replicas": 5})).await?;
-    flower.ready(Duration::from_secs(300)).await?;
+    flower.ready().await?;
     let (_, grown) = flower.wait_leader().await?;
     let grown = grown.configuration.context("no configuration")?.members;
     ensure!(grown.len() == 5, "{} members", grown.len());
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
     let history = work.finish().await?;
 
     restored(paths).await?;
-    wait_for("StaleSpec", Duration::from_secs(180), || async {
+    wait_for("StaleSpec", || async {
         ensure_condition(&flower.object().await?, "StaleSpec")
     })
     .await?;
@@ -65,7 +65,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         let change = json!({"pod": {"annotations": annotations}, "replicas": 5});
         flower.change(change).await?;
     }
-    flower.ready(Duration::from_secs(420)).await?;
+    flower.ready().await?;
     let (_, report) = flower.wait_leader().await?;
     let voters = report
         .configuration

@@ -1,7 +1,6 @@
 //! The routes of `spec.expose` carry calls and watches, through Traefik on loopback.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use flower_api::ports;
@@ -16,7 +15,7 @@ use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::host::on_path;
 use crate::paths::{root, target};
-use crate::progress::wait_for;
+use crate::progress::{WAIT_LIMIT, wait_for};
 use crate::report::Unavailable;
 use crate::run::run_in;
 
@@ -29,7 +28,6 @@ pub const TEST: Test = Test {
 
 const GATEWAY_API: &str = "sigs.k8s.io/gateway-api@v1.5.1";
 const PORT: u16 = 18_380;
-const LIMIT: Duration = Duration::from_secs(120);
 
 /// Installs the Gateway API's CRDs from its Go module.
 pub async fn install_gateway_api(fixture: &Fixture) -> Result<()> {
@@ -72,7 +70,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let (flower, routes) = (Flower::new(&fixture, "db"), all_routes());
     let spec = json!({"replicas": 3, "expose": {"ingress": routes["ingress"]}});
     flower.apply_app(&loaded::app("").await?, spec).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let (url, pods) = (
         format!("http://localhost:{PORT}"),
         flower.incarnations().await?,
@@ -84,7 +82,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower.change(json!({"expose": routes})).await?;
     acceptance(&flower).await?;
     flower.change(json!({"expose": {"ingress": null}})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     ensure!(
         fixture.find("Ingress", "db").await?.is_none(),
         "the Ingress is still there"
@@ -166,9 +164,9 @@ async fn start_proxy(fixture: &Fixture) -> Result<Child> {
 
 /// Waits until the proxy has a route to Flower, or until it has none.
 async fn wait_for_proxy(url: &str, routed: bool) -> Result<()> {
-    wait_for("the proxy follows the spec", LIMIT, || async {
+    wait_for("the proxy follows the spec", || async {
         let request = http::Request::post(format!("{url}/v1/p/_/q/get")).body(Default::default())?;
-        let (status, body) = crate::http::send(&crate::http::http1(), request, LIMIT).await?;
+        let (status, body) = crate::http::send(&crate::http::http1(), request, WAIT_LIMIT).await?;
         // Flower refuses the request because it has no token.
         ensure!(
             status.as_u16() == if routed { 401 } else { 404 },
@@ -198,7 +196,7 @@ async fn watch(flower: &Flower, url: &str) -> Result<()> {
         .spawn()?;
     let mut lines = BufReader::new(child.stdout.take().context("no output")?).lines();
     for _ in 0..3 {
-        let line = tokio::time::timeout(LIMIT, lines.next_line()).await;
+        let line = tokio::time::timeout(WAIT_LIMIT, lines.next_line()).await;
         let line = line.with_context(|| format!("no update through {url}"))??;
         let update: Value = serde_json::from_str(&line.context("the watch ended")?)?;
         ensure!(update["revision"].is_u64(), "not an update: {update}");

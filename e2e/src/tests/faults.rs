@@ -93,9 +93,7 @@ async fn members(flower: &Flower) -> Result<Vec<String>> {
     let mut members = Vec::new();
     for ordinal in 0..3 {
         let pod = flower.pod(ordinal);
-        let member = wait_for("all pods respond", Duration::from_secs(180), || {
-            flower.member(&pod)
-        });
+        let member = wait_for("all pods respond", || flower.member(&pod));
         members.push(member.await?.to_string());
     }
     Ok(members)
@@ -116,7 +114,7 @@ async fn killed(fixture: Fixture, how_many: usize) -> Result<String> {
     let before = members(&flower).await?;
     for round in 0..3 {
         // The status may predate the last kills.
-        wait_for("all pods respond", Duration::from_secs(180), || async {
+        wait_for("all pods respond", || async {
             let responding = flower.reports().await?.len();
             ensure!(responding == 3, "only {responding} pods respond");
             Ok(())
@@ -132,7 +130,7 @@ async fn killed(fixture: Fixture, how_many: usize) -> Result<String> {
         for killed in futures::future::join_all(kills).await {
             killed?;
         }
-        flower.ready(Duration::from_secs(180)).await?;
+        flower.ready().await?;
         note(&format!("round {round}: {victims:?} killed, and back"));
     }
     tokio::time::sleep(FAULT_INTERVAL).await;
@@ -154,7 +152,7 @@ async fn restart_loops(fixture: Fixture) -> Result<String> {
         for _ in 0..LOOPS {
             crash_until_backoff(&flower, pod).await?;
         }
-        flower.ready(Duration::from_secs(240)).await?;
+        flower.ready().await?;
         note(&format!("{pod} crashed in a loop, and is back"));
     }
     same_members(&flower, &before).await?;
@@ -166,7 +164,7 @@ async fn restart_loops(fixture: Fixture) -> Result<String> {
 
 /// Keeps killing a pod's processes until the kubelet backs off.
 async fn crash_until_backoff(flower: &Flower, pod: &str) -> Result<()> {
-    wait_for("CrashLoopBackOff", Duration::from_secs(180), || async {
+    wait_for("CrashLoopBackOff", || async {
         // There may be none between two starts.
         let killed = flower.kill(pod).await.unwrap_or_default();
         let object = flower.fixture.get("Pod", pod).await?;
@@ -178,15 +176,11 @@ async fn crash_until_backoff(flower: &Flower, pod: &str) -> Result<()> {
         Ok(())
     })
     .await?;
-    wait_for(
-        "the pod has restarted",
-        Duration::from_secs(180),
-        || async {
-            let runs = flower.processes(pod).await?;
-            ensure!(!runs.is_empty(), "{pod} has no process yet");
-            Ok(())
-        },
-    )
+    wait_for("the pod has restarted", || async {
+        let runs = flower.processes(pod).await?;
+        ensure!(!runs.is_empty(), "{pod} has no process yet");
+        Ok(())
+    })
     .await
 }
 
@@ -196,7 +190,7 @@ async fn leader_stopped(fixture: Fixture) -> Result<String> {
     let before = members(&flower).await?;
     tokio::time::sleep(FAULT_INTERVAL).await;
     leader_signalled(&flower, Signal::SIGSTOP).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     tokio::time::sleep(FAULT_INTERVAL).await;
     same_members(&flower, &before).await?;
     load.finish().await
@@ -226,7 +220,7 @@ async fn slow_disk(fixture: Fixture) -> Result<String> {
             now - first_revision
         ));
     }
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     same_members(&flower, &before).await?;
     load.finish().await
 }
@@ -264,7 +258,7 @@ async fn killed_in_turn(fixture: &Fixture) -> Result<String> {
             fixture.cluster.kubectl(&args).await?;
             killed += 1;
         }
-        flower.ready(Duration::from_secs(300)).await?;
+        flower.ready().await?;
         let (_, report) = flower.wait_leader().await?;
         let voters = report
             .configuration
@@ -321,7 +315,7 @@ async fn api_gone(fixture: Fixture) -> Result<String> {
     controllers::up(paths).await?;
     without?;
     operator_returns(&fixture.cluster).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     load.wait_for_writes().await?;
     // The kubelet restarted the killed leader on its own.
     let expected = before.into_iter().map(|(pod, uid, restarts)| {
@@ -331,7 +325,7 @@ async fn api_gone(fixture: Fixture) -> Result<String> {
     });
     let expected: Vec<_> = expected.collect();
     // The kubelet reports that once it has reconnected.
-    wait_for("no pod was touched", Duration::from_secs(180), || async {
+    wait_for("no pod was touched", || async {
         let after = pod_restarts(&flower).await?;
         ensure!(
             expected == after,
@@ -352,7 +346,7 @@ async fn api_gone(fixture: Fixture) -> Result<String> {
 async fn operator_returns(cluster: &Cluster) -> Result<()> {
     let leases = cluster.api(OPERATOR_NAMESPACE, "Lease");
     let before = leases.get(OPERATOR).await?.resource_version();
-    wait_for("the operator is back", Duration::from_secs(300), || async {
+    wait_for("the operator is back", || async {
         let now = leases.get(OPERATOR).await?.resource_version();
         ensure!(now != before, "its Lease is unchanged");
         Ok(())

@@ -50,7 +50,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .apply_app(&format!("{LEDGER}{DECLARATION}"), spec)
         .await?;
-    flower.ready(Duration::from_secs(300)).await?;
+    flower.ready().await?;
     let work = tenant::start(&flower, "acme", 0).await?;
     tenants::declare(&flower, "acme", json!({"quota": {"fileBytes": "1025Mi"}})).await?;
     tenants::reaches(&flower, "acme", "AsDesired").await?;

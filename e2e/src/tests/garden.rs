@@ -1,7 +1,5 @@
 //! The garden benchmark's workload and audits, on two groups.
 
-use std::time::Duration;
-
 use anyhow::Result;
 use flower_api::ports;
 use serde_json::json;
@@ -27,7 +25,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         .apply(json!({"groups": 2, "replicas": 1, "app": null}))
         .await?;
     checks::execute("cargo build --quiet --workspace --bin flower-compare").await?;
-    flower.ready(Duration::from_secs(300)).await?;
+    flower.ready().await?;
     let (client, admin) = (flower.token("client").await?, flower.token("admin").await?);
     let (service, admin_url) = (flower.service().await?, tenant::admin_url(&flower).await?);
     let line = format!(

@@ -1,8 +1,6 @@
 //! What GitOps tools and kubectl read from the real API server: the status of a new object,
 //! `Stalled`, the columns and the scale subresource.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
@@ -16,8 +14,6 @@ pub const TEST: Test = Test {
     description: "new objects are unobserved, a refused spec is Stalled and shown by kubectl, and /scale counts per group, under load",
     run: |fixture| Box::pin(run(fixture)),
 };
-
-const LIMIT: Duration = Duration::from_secs(300);
 
 async fn run(fixture: Fixture) -> Result<String> {
     new_objects(&fixture).await?;
@@ -35,7 +31,7 @@ async fn run(fixture: Fixture) -> Result<String> {
 
     kubectl(&fixture, "scale flower/db --replicas=3").await?;
     flower.shows("/conditions", "Reconciling").await?;
-    let object = flower.ready(LIMIT).await?;
+    let object = flower.ready().await?;
     for kind in ["Reconciling", "Stalled"] {
         let found = condition(&object, kind);
         ensure!(found.is_none(), "{found:?}");

@@ -1,7 +1,5 @@
 //! A tenant of group 1 keeps writing while the cluster around it changes and fails.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -21,19 +19,17 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(180);
-
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"groups": 2})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let work = tenant::start(&flower, "acme", 1).await?;
     step("rejected deployment", rejected_deployment(&flower)).await?;
     step("leader spreading", spreading(&flower)).await?;
     step("group 0 down", outage(&flower, &work)).await?;
     flower.change(json!({"replicas": 1})).await?;
-    step("scale-down", flower.ready(LIMIT)).await?;
-    work.wait_for_writes(LIMIT).await?;
+    step("scale-down", flower.ready()).await?;
+    work.wait_for_writes().await?;
     Ok(format!(
         "{} writes stored exactly once",
         work.finish().await?.acknowledged()
@@ -53,7 +49,7 @@ async fn rejected_deployment(flower: &Flower) -> Result<()> {
     flower.shows("/conditions", "PartitionsFailed").await?;
     flower.shows("/groups/1/failedPartitions", "1").await?;
     flower.bundle(LEDGER).await?;
-    flower.ready(LIMIT).await.map(drop)
+    flower.ready().await.map(drop)
 }
 
 /// Puts both leaders on one node, and waits for the operator to separate them.
@@ -76,7 +72,7 @@ async fn spreading(flower: &Flower) -> Result<()> {
         .await?;
     let release = json!({"metadata": {"annotations": {"flowerdb.dev/keep-leader": null}}});
     fixture.merge("Pod", "db-g1-0", &release).await?;
-    wait_for("the leaders are on different nodes", LIMIT, || async {
+    wait_for("the leaders are on different nodes", || async {
         let hosts: Vec<Value> = fixture
             .list("Pod", "flowerdb.dev/role=leader")
             .await?
@@ -97,9 +93,9 @@ async fn outage(flower: &Flower, work: &Workload) -> Result<()> {
         flower.signal(&flower.pod(ordinal), Signal::SIGSTOP).await?;
     }
     flower.shows("/conditions", "group 0: no leader").await?;
-    work.wait_for_writes(LIMIT).await?;
+    work.wait_for_writes().await?;
     for ordinal in 0..3 {
         flower.signal(&flower.pod(ordinal), Signal::SIGCONT).await?;
     }
-    flower.ready(LIMIT).await.map(drop)
+    flower.ready().await.map(drop)
 }

@@ -1,7 +1,5 @@
 //! A cluster grows to two groups, serves and moves tenants, and shrinks again.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::json;
 
@@ -22,8 +20,6 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(300);
-
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     let load = Load::extended(&flower, 2, json!({}), ledger()).await?;
@@ -38,12 +34,12 @@ async fn run(fixture: Fixture) -> Result<String> {
 pub async fn grow(flower: &Flower) -> Result<String> {
     let pods = flower.incarnations().await?;
     flower.change(json!({"groups": 2})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     // Both write the same keys, so a leak between them would show as a duplicate.
     let moving = tenant::start(flower, "acme", 0).await?;
     let staying = tenant::start(flower, "acme-eu", 1).await?;
     tenant::relocate(flower, "acme", 1).await?;
-    moving.wait_for_writes(LIMIT).await?;
+    moving.wait_for_writes().await?;
     // Triggers a reconciliation, because nothing in Kubernetes changes when a partition moves.
     flower
         .change(json!({"commonLabels": {"tenants": "2"}}))

@@ -24,7 +24,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     let start = Instant::now();
     flower.apply(json!({"replicas": 3})).await?;
-    let object = flower.ready(Duration::from_secs(180)).await?;
+    let object = flower.ready().await?;
     let took = start.elapsed();
 
     let members = object["status"]["groups"][0]["members"]

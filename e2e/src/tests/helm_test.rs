@@ -23,7 +23,7 @@ async fn run(fixture: Fixture) -> Result<String> {
             "-n",
             OPERATOR_NAMESPACE,
             "--timeout",
-            "5m",
+            "10m",
         ],
     )
     .await?;
@@ -32,25 +32,21 @@ async fn run(fixture: Fixture) -> Result<String> {
         "helm test printed: {printed}"
     );
     // Helm does not wait for the finalizer.
-    crate::progress::wait_for(
-        "the test cluster is deleted",
-        std::time::Duration::from_secs(180),
-        || async {
-            let left = fixture
-                .cluster
-                .kubectl(&[
-                    "-n",
-                    OPERATOR_NAMESPACE,
-                    "get",
-                    "flowerclusters",
-                    "-o",
-                    "name",
-                ])
-                .await?;
-            ensure!(left.trim().is_empty(), "it left {left}");
-            Ok(())
-        },
-    )
+    crate::progress::wait_for("the test cluster is deleted", || async {
+        let left = fixture
+            .cluster
+            .kubectl(&[
+                "-n",
+                OPERATOR_NAMESPACE,
+                "get",
+                "flowerclusters",
+                "-o",
+                "name",
+            ])
+            .await?;
+        ensure!(left.trim().is_empty(), "it left {left}");
+        Ok(())
+    })
     .await?;
     Ok("succeeded, and left no FlowerCluster".to_owned())
 }

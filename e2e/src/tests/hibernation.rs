@@ -17,15 +17,13 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(300);
-
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"groups": 2})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
     let tenant = crate::tenant::start(&flower, "acme", 1).await?;
-    work.wait_for_writes(LIMIT).await?;
+    work.wait_for_writes().await?;
     let (history, tenant) = (work.finish().await?, tenant.finish().await?);
     let members = flower.wait_leader().await?.1.configuration;
 
@@ -36,7 +34,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     ensure!(claims == 6, "{claims} claims are left");
 
     flower.change(json!({"hibernated": false})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     ensure!(
         flower.wait_leader().await?.1.configuration == members,
         "the membership changed"

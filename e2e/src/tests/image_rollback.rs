@@ -1,7 +1,5 @@
 //! Under `spec.rollout.image`, a bad image is rolled back and a good one reaches every group.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
@@ -23,7 +21,6 @@ pub const TEST: Test = Test {
 };
 
 const GOOD: &str = "flowerdb.dev/flower:test-next";
-const LIMIT: Duration = Duration::from_secs(400);
 
 /// Imports the database under another tag, and returns that.
 pub async fn next_image(fixture: &Fixture) -> Result<&'static str> {
@@ -60,7 +57,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     );
 
     flower.change(json!({"image": GOOD})).await?;
-    let object = flower.ready(LIMIT).await?;
+    let object = flower.ready().await?;
     let status = &object["status"];
     ensure!(
         status["image"] == GOOD && status["rollout"].is_null(),
@@ -72,7 +69,7 @@ async fn run(fixture: Fixture) -> Result<String> {
 }
 
 async fn all_run(fixture: &Fixture, image: &str) -> Result<()> {
-    wait_for(&format!("all pods run {image}"), LIMIT, || async {
+    wait_for(&format!("all pods run {image}"), || async {
         let runs = |pod: &&Value| {
             pod["spec"]["containers"][0]["image"] == image
                 && pod["status"]["containerStatuses"][0]["ready"] == true

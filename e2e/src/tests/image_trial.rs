@@ -27,8 +27,6 @@ pub const HALTED: Test = Test {
     run: |fixture| Box::pin(halted(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(300);
-
 /// An image that exists, but holds no database.
 fn bad_image() -> String {
     Flavor::Test.image(OPERATOR)
@@ -39,7 +37,7 @@ async fn trial(fixture: Fixture) -> Result<String> {
     // No step of this test may end by the timeout.
     let rollout = json!({"image": {"timeoutSeconds": 3_600}});
     flower.apply(json!({"rollout": rollout})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     flower.change(json!({"image": bad_image()})).await?;
     step("trial", canary(&flower)).await?;
 
@@ -48,7 +46,7 @@ async fn trial(fixture: Fixture) -> Result<String> {
     flower.change(json!({"hibernated": false})).await?;
     let canary = step("trial after waking", canary(&flower)).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(50)).await?;
-    work.wait_for_writes(LIMIT).await?;
+    work.wait_for_writes().await?;
 
     let (leader, _) = flower.wait_leader().await?;
     let mut others = (0..3).map(|ordinal| flower.pod(ordinal));
@@ -56,9 +54,9 @@ async fn trial(fixture: Fixture) -> Result<String> {
     fixture.delete("Pod", &second.unwrap_or(leader)).await?;
     let failure = flower.shows("/rollout/failure", "lost its quorum").await?;
     flower.shows("/rollout/phase", "RolledBack").await?;
-    work.wait_for_writes(LIMIT).await?;
+    work.wait_for_writes().await?;
     flower.change(json!({"image": null})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let (after, caller) = (work.finish().await?, Caller::of(&flower).await?);
     after.verify(&caller).await?;
     Ok(format!(
@@ -70,7 +68,7 @@ async fn trial(fixture: Fixture) -> Result<String> {
 /// Waits until one pod has the bad image and the template does not, and returns that pod.
 async fn canary(flower: &Flower) -> Result<String> {
     let is_bad = |pod: &Value| pod["spec"]["containers"][0]["image"] == bad_image();
-    let bad = wait_for("one pod has the image", LIMIT, || async {
+    let bad = wait_for("one pod has the image", || async {
         let mut pods = flower.pods().await?;
         pods.retain(is_bad);
         let set = flower.fixture.get("StatefulSet", &flower.set()).await?;
@@ -93,9 +91,9 @@ async fn halted(fixture: Fixture) -> Result<String> {
         .apply(json!({"replicas": 1, "rollout": rollout}))
         .await?;
     let good = image_rollback::next_image(&fixture).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let work = Workload::start(&flower, 1, Duration::from_millis(50)).await?;
-    work.wait_for_writes(LIMIT).await?;
+    work.wait_for_writes().await?;
     let history = work.finish().await?;
     flower.change(json!({"image": bad_image()})).await?;
     flower.shows("/rollout/phase", "Halted").await?;
@@ -104,7 +102,7 @@ async fn halted(fixture: Fixture) -> Result<String> {
         .await?;
     flower.change(json!({"image": good})).await?;
     flower.shows("/image", good).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     history.verify(&Caller::of(&flower).await?).await?;
     Ok(format!("{} writes kept", history.acknowledged()))
 }

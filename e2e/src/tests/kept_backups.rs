@@ -1,7 +1,5 @@
 //! A pinned FlowerBackup outlasts the recovery window, and the second store restores on its own.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
@@ -27,7 +25,6 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(300);
 const PIN: &str = "audit";
 /// A client number that no workload uses.
 const MANUAL: u32 = 99;
@@ -73,7 +70,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     restore(&pinned, json!({"store": copy, "keptSnapshot": PIN})).await?;
     restore(&latest, json!({"store": copy})).await?;
     for restored in [&pinned, &latest] {
-        step("restore from the copy", restored.ready(LIMIT)).await?;
+        step("restore from the copy", restored.ready()).await?;
         let caller = Caller::of(restored).await?;
         history.verify(&caller.clone().within("acme")).await?;
         let mover = caller.within("mover");
@@ -113,7 +110,7 @@ async fn expire(flower: &Flower, time: &str) -> Result<()> {
     let time: Timestamp = time.parse()?;
     backup::request(flower, "later").await?;
     backup::reaches(&flower.fixture, "later", &["Completed"]).await?;
-    wait_for("the windows start after the pin", LIMIT, || async {
+    wait_for("the windows start after the pin", || async {
         let status = flower.object().await?["status"].take();
         for group in [0, 1] {
             let from = status["groups"][group]["backup"]["recoverableFrom"].as_str();
@@ -128,7 +125,7 @@ async fn expire(flower: &Flower, time: &str) -> Result<()> {
 /// Waits until the second store has every write.
 async fn copied(flower: &Flower) -> Result<()> {
     flower.shows("/conditions", "\"Copied\"").await?;
-    wait_for("both leaders have copied everything", LIMIT, || async {
+    wait_for("both leaders have copied everything", || async {
         let reports = flower.all_reports().await?;
         let backups = reports.values().filter_map(|one| one.backup.as_ref());
         let copies = backups.filter(|one| one.unarchived_ms == Some(0));

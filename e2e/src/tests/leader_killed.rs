@@ -28,10 +28,10 @@ const ATTEMPTS: usize = 10;
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
 
     let work = Workload::start(&flower, 16, Duration::from_millis(40)).await?;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
     let mut in_flight = Vec::new();
     // A kill can land while every writer pauses. It proves nothing then, so it does not count.
     while in_flight.iter().filter(|calls| **calls > 0).count() < KILLS {
@@ -42,20 +42,16 @@ async fn run(fixture: Fixture) -> Result<String> {
         let (leader, before) = flower.wait_leader().await?;
         flower.kill(&leader).await?;
         in_flight.push(work.in_flight());
-        wait_for(
-            "another term has a leader",
-            Duration::from_secs(180),
-            || async {
-                let (_, now) = flower.leader().await?;
-                ensure!(now.term > before.term, "the term is still {}", now.term);
-                Ok(())
-            },
-        )
+        wait_for("another term has a leader", || async {
+            let (_, now) = flower.leader().await?;
+            ensure!(now.term > before.term, "the term is still {}", now.term);
+            Ok(())
+        })
         .await?;
-        work.wait_for_writes(Duration::from_secs(180)).await?;
-        flower.ready(Duration::from_secs(180)).await?;
+        work.wait_for_writes().await?;
+        flower.ready().await?;
     }
-    wait_for("enough mutations", Duration::from_secs(180), || async {
+    wait_for("enough mutations", || async {
         let so_far = work.acknowledged().await;
         ensure!(so_far >= MUTATIONS, "{so_far} of {MUTATIONS}");
         Ok(())

@@ -75,7 +75,7 @@ impl Load {
     ) -> Result<Self> {
         let app = app(source).await?;
         flower.apply_app(&app, spec).await?;
-        flower.ready(Duration::from_secs(180)).await?;
+        flower.ready().await?;
         Self::attach(flower, clients, None).await
     }
 
@@ -128,7 +128,7 @@ impl Load {
     /// The latest revision, read through the Service, which needs no Kubernetes API.
     pub async fn revision(&self) -> Result<u64> {
         let any = json!({"key": "k0"});
-        wait_for("a fresh read", Duration::from_secs(180), || async {
+        wait_for("a fresh read", || async {
             let response = self.caller.read("get", "fresh", &any).await?;
             response.revision.context("the response has no revision")
         })
@@ -138,7 +138,7 @@ impl Load {
     /// Waits until the clients have made new writes, and returns the revision.
     pub async fn wait_for_writes(&self) -> Result<u64> {
         let before = self.revision().await?;
-        wait_for("writes go on", Duration::from_secs(180), || async {
+        wait_for("writes go on", || async {
             let now = self.revision().await?;
             ensure!(
                 now >= before + NEW_REVISIONS,
@@ -190,7 +190,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     for signal in [Signal::SIGKILL, Signal::SIGSTOP, Signal::SIGKILL] {
         tokio::time::sleep(Duration::from_secs(8)).await;
         leader_signalled(&flower, signal).await?;
-        flower.ready(Duration::from_secs(180)).await?;
+        flower.ready().await?;
     }
     tokio::time::sleep(Duration::from_secs(5)).await;
     load.finish().await
@@ -201,7 +201,7 @@ async fn run(fixture: Fixture) -> Result<String> {
 pub async fn leader_signalled(flower: &Flower, signal: Signal) -> Result<()> {
     let (leader, led) = flower.wait_leader().await?;
     flower.signal(&leader, signal).await?;
-    let moved = wait_for("another leads", Duration::from_secs(180), || async {
+    let moved = wait_for("another leads", || async {
         let (now, report) = flower.leader().await?;
         ensure!(report.term > led.term, "{now} leads in the same term");
         Ok(())

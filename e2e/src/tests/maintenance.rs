@@ -18,14 +18,12 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(300);
-
 async fn run(fixture: Fixture) -> Result<String> {
     let (flower, folder) = (Flower::new(&fixture, "db"), tempfile::tempdir()?);
     let never = json!({"schedule": "7 3 29 2 *", "duration": "1m", "timeZone": "Asia/Tokyo"});
     let policy = json!({"window": never, "requireApproval": true});
     flower.apply(json!({"maintenance": policy})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(50)).await?;
     let pods = flower.incarnations().await?;
 
@@ -38,7 +36,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .shows("/maintenance/windowStart", "02-28T18:07:00Z")
         .await?;
-    let object = flower.ready(LIMIT).await?;
+    let object = flower.ready().await?;
     let file = json!({
         "apiVersion": object["apiVersion"], "kind": "FlowerCluster", "metadata": {"name": "db"}, "spec": object["spec"],
     });
@@ -58,7 +56,7 @@ async fn run(fixture: Fixture) -> Result<String> {
 
     let follower = flower.follower().await?;
     let lost = flower.lose_volume(&follower).await?;
-    step("repair", flower.replaced(&follower, lost, LIMIT)).await?;
+    step("repair", flower.replaced(&follower, lost)).await?;
     let kept = flower.incarnations().await?;
     let kept = kept.iter().filter(|pod| pods.contains(pod)).count();
     ensure!(kept == 2, "{kept} pods were left alone");
@@ -70,7 +68,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .shows("/conditions", "the cluster matches the spec")
         .await?;
-    let object = flower.ready(LIMIT).await?;
+    let object = flower.ready().await?;
     ensure!(
         object["status"]["maintenance"].is_null(),
         "{}",

@@ -1,8 +1,6 @@
 //! Uniform reads of incompressible rows that total four times the memory limit. The node stays
 //! below its limit, restarts, and sends and receives a snapshot.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
@@ -33,7 +31,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         "storage": {"size": "4Gi"},
     });
     flower.apply(spec).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let rows = usize::try_from((4 * LIMIT_MIB) << 20)? / ROW;
     fill(&flower, rows).await?;
     note(&format!("{rows} rows of {ROW} bytes are written"));
@@ -44,22 +42,16 @@ async fn run(fixture: Fixture) -> Result<String> {
     let victim = flower.follower().await?;
     let restarts = flower.restarts(&victim).await?;
     flower.kill(&victim).await?;
-    wait_for(
-        "the pod responds again",
-        Duration::from_secs(240),
-        || async {
-            let now = flower.restarts(&victim).await?;
-            ensure!(now > restarts, "it was restarted {now} times");
-            flower.member(&victim).await.map(drop)
-        },
-    )
+    wait_for("the pod responds again", || async {
+        let now = flower.restarts(&victim).await?;
+        ensure!(now > restarts, "it was restarted {now} times");
+        flower.member(&victim).await.map(drop)
+    })
     .await?;
-    flower.ready(Duration::from_secs(240)).await?;
+    flower.ready().await?;
     let lost = flower.lose_volume(&victim).await?;
-    flower
-        .replaced(&victim, lost, Duration::from_secs(420))
-        .await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.replaced(&victim, lost).await?;
+    flower.ready().await?;
     let after_image = peak_rss(&flower).await?;
     for pod in flower.pods().await? {
         let last = &pod["status"]["containerStatuses"][0]["lastState"]["terminated"]["reason"];
@@ -102,7 +94,7 @@ async fn fill(flower: &Flower, rows: usize) -> Result<()> {
             for seq in 1..=rows / WRITERS {
                 let args = json!({"client": client, "seq": seq, "note": noise(ROW)});
                 let key = uuid::Uuid::now_v7().to_string();
-                wait_for("a row is written", Duration::from_secs(180), || async {
+                wait_for("a row is written", || async {
                     let response = caller.mutate("add", &key, &args).await?;
                     ensure!(
                         response.status == 200,

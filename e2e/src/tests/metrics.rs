@@ -41,36 +41,32 @@ async fn run(fixture: Fixture) -> Result<String> {
         },
     });
     flower.apply_app(&format!("{LEDGER}{JOBS}"), spec).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
     let documented_metrics = documented_metrics()?;
-    let count = wait_for(
-        "every promised metric",
-        Duration::from_secs(180),
-        || async {
-            // Other tests' clusters must not supply a metric that this one lacks.
-            let own = format!(
-                r#"{{namespace=~"{}|{OPERATOR_NAMESPACE}"}}"#,
-                fixture.namespace
-            );
-            let known = query("label/__name__/values", &[("match[]", &own)]).await?;
-            let known: BTreeSet<_> = known
-                .as_array()
-                .into_iter()
-                .flatten()
-                .filter_map(Value::as_str)
-                .collect();
-            let there = |name: &String| {
-                known.contains(name.as_str()) || known.contains(format!("{name}_bucket").as_str())
-            };
-            let missing: Vec<_> = documented_metrics
-                .iter()
-                .filter(|name| !there(name))
-                .collect();
-            ensure!(missing.is_empty(), "Prometheus does not have {missing:?}");
-            Ok(documented_metrics.len())
-        },
-    )
+    let count = wait_for("every promised metric", || async {
+        // Other tests' clusters must not supply a metric that this one lacks.
+        let own = format!(
+            r#"{{namespace=~"{}|{OPERATOR_NAMESPACE}"}}"#,
+            fixture.namespace
+        );
+        let known = query("label/__name__/values", &[("match[]", &own)]).await?;
+        let known: BTreeSet<_> = known
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+            .collect();
+        let there = |name: &String| {
+            known.contains(name.as_str()) || known.contains(format!("{name}_bucket").as_str())
+        };
+        let missing: Vec<_> = documented_metrics
+            .iter()
+            .filter(|name| !there(name))
+            .collect();
+        ensure!(missing.is_empty(), "Prometheus does not have {missing:?}");
+        Ok(documented_metrics.len())
+    })
     .await?;
     let panels = panels(&fixture).await?;
     have_data(&flower, &panels).await?;
@@ -80,15 +76,11 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .change(json!({"monitoring": {"podMonitor": false}}))
         .await?;
-    wait_for(
-        "the PodMonitor is gone",
-        Duration::from_secs(180),
-        || async {
-            let left = fixture.list("PodMonitor", "").await?;
-            ensure!(left.is_empty(), "{} are there", left.len());
-            Ok(())
-        },
-    )
+    wait_for("the PodMonitor is gone", || async {
+        let left = fixture.list("PodMonitor", "").await?;
+        ensure!(left.is_empty(), "{} are there", left.len());
+        Ok(())
+    })
     .await?;
     Ok(format!(
         "{count} promised metrics, {} panel queries with data, {names} exporters pass promtool; {} mutations meanwhile",
@@ -99,21 +91,17 @@ async fn run(fixture: Fixture) -> Result<String> {
 
 async fn have_data(flower: &Flower, panels: &[(String, String)]) -> Result<()> {
     for (title, expression) in panels {
-        wait_for(
-            &format!("the panel {title} shows data"),
-            Duration::from_secs(180),
-            || async {
-                let expression = filled(expression, &flower.fixture.namespace, &flower.name);
-                let result = query("query", &[("query", &expression)]).await?;
-                ensure!(
-                    result["result"]
-                        .as_array()
-                        .is_some_and(|rows| !rows.is_empty()),
-                    "{expression} returns nothing"
-                );
-                Ok(())
-            },
-        )
+        wait_for(&format!("the panel {title} shows data"), || async {
+            let expression = filled(expression, &flower.fixture.namespace, &flower.name);
+            let result = query("query", &[("query", &expression)]).await?;
+            ensure!(
+                result["result"]
+                    .as_array()
+                    .is_some_and(|rows| !rows.is_empty()),
+                "{expression} returns nothing"
+            );
+            Ok(())
+        })
         .await?;
     }
     Ok(())
@@ -128,15 +116,11 @@ async fn oom_kill_is_shown(flower: &Flower, panels: &[(String, String)]) -> Resu
     let leader = flower.shows("/leaders", "").await?;
     let follower = flower.pod(usize::from(leader == flower.pod(0)));
     super::oom::provoke(flower, &follower).await?;
-    wait_for(
-        "the panel shows the OOM kill",
-        Duration::from_secs(180),
-        || async {
-            let shown = query("query", &[("query", &expression)]).await?;
-            ensure!(shown["result"][0]["value"][1] == "1", "it shows {shown}");
-            Ok(())
-        },
-    )
+    wait_for("the panel shows the OOM kill", || async {
+        let shown = query("query", &[("query", &expression)]).await?;
+        ensure!(shown["result"][0]["value"][1] == "1", "it shows {shown}");
+        Ok(())
+    })
     .await
 }
 

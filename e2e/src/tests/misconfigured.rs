@@ -1,7 +1,5 @@
 //! Mistakes in a spec are reported, stop no pod, and are undone by correcting them.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::json;
 
@@ -16,8 +14,6 @@ pub const TEST: Test = Test {
     description: "at 250Mi: an unknown class, a mistyped backup claim, 20Ti corrected to 500Mi, a pod resized too far and autoGrow without expansion",
     run: |fixture| Box::pin(run(fixture)),
 };
-
-const LIMIT: Duration = Duration::from_secs(180);
 
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
@@ -35,7 +31,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .change(json!({"storage": {"storageClassName": "flower-expandable"}}))
         .await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let pods = flower.incarnations().await?;
 
     let store = json!({"url": "file:///db", "claimName": "typo"});
@@ -45,7 +41,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         r#"ALERTS{{alertname="FlowerMisconfigured", reason="ClaimMissing", namespace="{}"}}"#,
         fixture.namespace
     );
-    wait_for("the alert is active", LIMIT, || async {
+    wait_for("the alert is active", || async {
         let found = metrics::query("query", &[("query", &alert)]).await?;
         ensure!(found["result"][0].is_object(), "it is not");
         Ok(())
@@ -62,7 +58,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         flower.change(json!({"storage": {"size": size}})).await?;
         requests(&flower, request).await?;
         if size != "20Ti" {
-            flower.ready(LIMIT).await?;
+            flower.ready().await?;
         }
     }
     ensure!(flower.incarnations().await? == pods, "a pod was restarted");
@@ -104,7 +100,7 @@ async fn resized_too_far(flower: &Flower) -> Result<()> {
 
 /// Waits until every claim requests `size`, and the StatefulSet has been recreated for the edit.
 async fn requests(flower: &Flower, size: &str) -> Result<()> {
-    wait_for(&format!("the claims request {size}"), LIMIT, || async {
+    wait_for(&format!("the claims request {size}"), || async {
         for claim in flower.fixture.list("PersistentVolumeClaim", "").await? {
             let request = &claim["spec"]["resources"]["requests"]["storage"];
             ensure!(request == size, "one requests {request}");

@@ -1,7 +1,5 @@
 //! The NetworkPolicy under an enforcing firewall, seen from another pod of the test's namespace.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use flower_api::ports::{ADMIN, CLIENT, PEER};
 use serde_json::json;
@@ -19,15 +17,13 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(300);
-
 async fn run(fixture: Fixture) -> Result<String> {
     firewall::up(&fixture.cluster.paths).await?;
     let other = Flower::new(&fixture, "other");
     other.apply(json!({"replicas": 1})).await?;
     let flower = Flower::new(&fixture, "db");
     let load = Load::with(&flower, 2, json!({"networkPolicy": {}})).await?;
-    other.ready(LIMIT).await?;
+    other.ready().await?;
     let only = |name| json!([{"podSelector": {"matchLabels": {"flowerdb.dev/cluster": name}}}]);
     for (policy, expected) in [
         (json!({}), &[CLIENT][..]),
@@ -40,22 +36,18 @@ async fn run(fixture: Fixture) -> Result<String> {
         (json!({"clients": []}), &[]),
     ] {
         flower.change(json!({"networkPolicy": policy})).await?;
-        wait_for(
-            &format!("{policy} leaves {expected:?} open"),
-            LIMIT,
-            || async {
-                let open = open_ports(&other, &flower).await?;
-                ensure!(open == expected, "{open:?} are open");
-                Ok(())
-            },
-        )
+        wait_for(&format!("{policy} leaves {expected:?} open"), || async {
+            let open = open_ports(&other, &flower).await?;
+            ensure!(open == expected, "{open:?} are open");
+            Ok(())
+        })
         .await?;
     }
     // A repair needs new connections from the peers and the operator.
     let pod = flower.follower().await?;
     let lost = flower.lose_volume(&pod).await?;
-    flower.replaced(&pod, lost, LIMIT).await?;
-    flower.ready(LIMIT).await?;
+    flower.replaced(&pod, lost).await?;
+    flower.ready().await?;
     firewall::down(&fixture.cluster.paths).await?;
     load.finish().await
 }

@@ -1,7 +1,5 @@
 //! The local nodes run only imported images, and never ask a registry for others.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::json;
 
@@ -24,7 +22,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let image = format!("{}/flower:typo", registry.local_addr()?);
     let flower = Flower::new(&fixture, "mistyped");
     flower.apply(json!({"replicas": 1, "image": image})).await?;
-    wait_for("the pull fails", Duration::from_secs(180), || async {
+    wait_for("the pull fails", || async {
         let events = json!(fixture.list("Event", "").await?).to_string();
         ensure!(
             registry.accept().is_err(),

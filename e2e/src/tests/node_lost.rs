@@ -50,7 +50,7 @@ async fn run(fixture: Fixture, for_good: bool) -> Result<String> {
     };
     failure::back(paths, node).await?;
     let summary = result?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     if !for_good {
         let back = flower.member(&victim).await?;
         ensure!(back == member, "{victim} was {member} and is {back}");
@@ -79,7 +79,7 @@ async fn waited_for(
     load.wait_for_writes().await?;
     degraded(flower).await?;
     failure::wait_until_not_ready(&fixture.cluster.paths, node).await?;
-    wait_for("it is evicted", Duration::from_secs(180), || async {
+    wait_for("it is evicted", || async {
         let pod = fixture.get("Pod", victim).await?;
         let leaves = pod["metadata"]["deletionTimestamp"].is_string();
         ensure!(leaves, "{victim} is not");
@@ -97,7 +97,7 @@ async fn waited_for(
 }
 
 async fn degraded(flower: &Flower) -> Result<()> {
-    wait_for("Degraded", Duration::from_secs(180), || async {
+    wait_for("Degraded", || async {
         ensure_condition(&flower.object().await?, "Degraded")
     })
     .await
@@ -119,7 +119,7 @@ async fn replaced(
         cluster.kubectl(&["cordon", other]).await?;
     }
     cluster.kubectl(&["delete", "node", &node.name()]).await?;
-    let waits = wait_for("its pod has no room", Duration::from_secs(180), || async {
+    let waits = wait_for("its pod has no room", || async {
         let pod = fixture.get("Pod", victim).await?;
         let nowhere = pod["spec"]["nodeName"].is_null() && pod["status"]["phase"] == "Pending";
         ensure!(nowhere, "it is {}", pod["status"]["phase"]);
@@ -130,12 +130,10 @@ async fn replaced(
         cluster.kubectl(&["uncordon", other]).await?;
     }
     waits?;
-    let newcomer = flower
-        .replaced(victim, member, Duration::from_secs(300))
-        .await?;
+    let newcomer = flower.replaced(victim, member).await?;
     let on = node_of(fixture, victim).await?;
     ensure!(on != node.name(), "{victim} is on {on}");
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     load.wait_for_writes().await?;
     Ok(format!(
         "{member} is gone with it, {} votes on {on}",

@@ -1,7 +1,5 @@
 //! A stalled tenant, a failed restore and a failed backup raise alerts, which end with the objects.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::json;
 
@@ -17,8 +15,6 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(180);
-
 /// Each object's kind and name, and its alert.
 const OBJECTS: [(&str, &str, &str); 3] = [
     ("FlowerPartition", "lost", "FlowerTenantStalled"),
@@ -29,7 +25,7 @@ const OBJECTS: [(&str, &str, &str); 3] = [
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 1})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     tenants::declare(&flower, "lost", json!({"group": 9})).await?;
     tenants::declare(&flower, "acme", json!({})).await?;
     // These two fail because the cluster has no backup store.
@@ -45,7 +41,7 @@ async fn run(fixture: Fixture) -> Result<String> {
 
 /// Waits until all alerts are pending or firing, or until none is.
 async fn alerts(fixture: &Fixture, active: bool) -> Result<()> {
-    wait_for("the alerts follow the objects", LIMIT, || async {
+    wait_for("the alerts follow the objects", || async {
         for (_, name, alert) in OBJECTS {
             let namespace = &fixture.namespace;
             let series =

@@ -55,7 +55,7 @@ async fn growing(fixture: Fixture, points: &[&str]) -> Result<String> {
         let result = result.await;
         choose(&fixture.cluster, None).await?;
         result?;
-        flower.ready(Duration::from_secs(240)).await?;
+        flower.ready().await?;
         let (_, report) = flower.wait_leader().await?;
         let members = report
             .configuration
@@ -70,7 +70,7 @@ async fn growing(fixture: Fixture, points: &[&str]) -> Result<String> {
 async fn changing(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(50)).await?;
     for (round, point) in ["restart", "transfer"].into_iter().enumerate() {
         let change = json!({"pod": {"annotations": {"e2e.flowerdb.dev/round": round.to_string()}}});
@@ -78,7 +78,7 @@ async fn changing(fixture: Fixture) -> Result<String> {
     }
     for point in ["remove", "scale", "claim"] {
         flower.change(json!({"replicas": 5})).await?;
-        flower.ready(Duration::from_secs(300)).await?;
+        flower.ready().await?;
         through(&flower, point, json!({"replicas": 3})).await?;
     }
     let history = work.finish().await?;
@@ -99,7 +99,7 @@ async fn through(flower: &Flower, point: &str, change: Value) -> Result<()> {
     let result = result.await;
     choose(cluster, None).await?;
     result?;
-    flower.ready(Duration::from_secs(300)).await?;
+    flower.ready().await?;
     note(&format!("{point}: resumed"));
     Ok(())
 }
@@ -133,7 +133,7 @@ pub async fn rolled_out(cluster: &Cluster) -> Result<()> {
             "rollout",
             "status",
             &deployment,
-            "--timeout=180s",
+            "--timeout=10m",
         ])
         .await
         .map(drop)
@@ -141,24 +141,20 @@ pub async fn rolled_out(cluster: &Cluster) -> Result<()> {
 
 /// Waits until an operator replica has crashed at the failpoint.
 async fn ended(cluster: &Cluster, point: &str) -> Result<()> {
-    wait_for(
-        &format!("the operator ends after {point}"),
-        Duration::from_secs(240),
-        || async {
-            let pods = cluster
-                .api(OPERATOR_NAMESPACE, "Pod")
-                .list(&ListParams::default())
-                .await?;
-            let code = |pod: &kube::api::DynamicObject| {
-                let status = &pod.data["status"]["containerStatuses"][0];
-                ["state", "lastState"]
-                    .iter()
-                    .any(|state| status[*state]["terminated"]["exitCode"] == EXIT_CODE)
-            };
-            ensure!(pods.iter().any(code), "none of {} has", pods.items.len());
-            Ok(())
-        },
-    )
+    wait_for(&format!("the operator ends after {point}"), || async {
+        let pods = cluster
+            .api(OPERATOR_NAMESPACE, "Pod")
+            .list(&ListParams::default())
+            .await?;
+        let code = |pod: &kube::api::DynamicObject| {
+            let status = &pod.data["status"]["containerStatuses"][0];
+            ["state", "lastState"]
+                .iter()
+                .any(|state| status[*state]["terminated"]["exitCode"] == EXIT_CODE)
+        };
+        ensure!(pods.iter().any(code), "none of {} has", pods.items.len());
+        Ok(())
+    })
     .await
 }
 

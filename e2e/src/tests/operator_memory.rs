@@ -1,7 +1,5 @@
 //! The operator starts within its memory limit beside many large objects that no cluster names.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::json;
 
@@ -39,7 +37,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     }
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 1})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let restarts = "jsonpath={.items[*].status.containerStatuses[*].restartCount}";
     let counts = fixture
         .cluster

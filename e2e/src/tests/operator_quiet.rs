@@ -29,7 +29,7 @@ const WATCHED: Duration = Duration::from_secs(60);
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     // The last events are written shortly after Ready. The footprint is written once more, by the
     // first reconciliation that finds it a minute old.
     tokio::time::sleep(SETTLED).await;

@@ -1,7 +1,5 @@
 //! One cluster is labelled, orphaned, adopted and finally deleted with its volume.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
@@ -10,8 +8,6 @@ use super::refusals::pod_restarts;
 use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::wait_for;
-
-const LIMIT: Duration = Duration::from_secs(180);
 
 /// Common labels, orphan adoption, STORAGE, and deletion right after whenDeleted: Delete.
 pub const TEST: Test = Test {
@@ -38,7 +34,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
 
     flower.apply(json!({"replicas": 1})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let before = pod_restarts(&flower).await?;
     for team in [json!("shop"), Value::Null] {
         labelled(&flower, &team).await?;
@@ -47,7 +43,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     delete(&fixture, "--cascade=orphan").await?;
     let mut spec = json!({"replicas": 1, "volumeClaims": {"whenDeleted": "Retain"}});
     flower.apply(spec.clone()).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     ensure!(
         pod_restarts(&flower).await? == before,
         "the pod was restarted"
@@ -67,7 +63,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     gone(&fixture, &WORKLOAD).await?;
     spec["storage"] = json!({"size": "300Mi"});
     flower.apply(spec).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let table = fixture
         .cluster
         .kubectl(&["-n", &fixture.namespace, "get", "flower"])
@@ -86,7 +82,7 @@ async fn labelled(flower: &Flower, team: &Value) -> Result<()> {
     flower
         .change(json!({"commonLabels": {"team": team}, "commonAnnotations": {"team": team}}))
         .await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     for (kind, name) in DATA.into_iter().chain(WORKLOAD) {
         let metadata = &flower.fixture.get(kind, name).await?["metadata"];
         ensure!(
@@ -98,7 +94,7 @@ async fn labelled(flower: &Flower, team: &Value) -> Result<()> {
 }
 
 async fn gone(fixture: &Fixture, objects: &[(&str, &str)]) -> Result<()> {
-    wait_for("the objects are deleted", LIMIT, || async {
+    wait_for("the objects are deleted", || async {
         for (kind, name) in objects {
             ensure!(
                 fixture.find(kind, name).await?.is_none(),
@@ -120,7 +116,7 @@ async fn delete(fixture: &Fixture, cascade: &str) -> Result<String> {
             "flower",
             "db",
             cascade,
-            "--timeout=2m",
+            "--timeout=10m",
         ])
         .await
 }

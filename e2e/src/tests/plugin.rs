@@ -2,7 +2,6 @@
 
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::{
@@ -27,15 +26,13 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(300);
-
 async fn run(fixture: Fixture) -> Result<String> {
     let (flower, server) = (Flower::new(&fixture, "db"), S3::s3s().await?);
     let backup = json!({"store": server.store(&fixture).await?});
     flower
         .apply(json!({"app": null, "tls": {}, "backup": backup}))
         .await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let folder = tempfile::tempdir()?;
     let plugin = |line: &'static str| step(line, plugin(&fixture, folder.path(), line));
     std::fs::write(folder.path().join("app.js"), LEDGER)?;

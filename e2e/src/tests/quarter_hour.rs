@@ -1,12 +1,11 @@
 //! Runs the shell blocks of the Kubernetes tour against the example.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 
 use super::Test;
 use crate::cluster::Fixture;
 use crate::paths::root;
+use crate::progress::WAIT_LIMIT;
 use crate::run::run_with_input;
 
 /// The `quarter-hour` test.
@@ -35,9 +34,9 @@ async fn run(fixture: Fixture) -> Result<String> {
     let state = fixture.cluster.paths.state().display().to_string();
     let script = script.replace("/var/lib/flower-e2e", &state);
     let shell = run_with_input("bash", &["-s"], &script);
-    let printed = tokio::time::timeout(Duration::from_secs(180), shell)
+    let printed = tokio::time::timeout(WAIT_LIMIT, shell)
         .await
-        .context("not within 3 minutes")??;
+        .context("the blocks did not finish")??;
     ensure!(
         printed.contains("Ada") && printed.contains("Edsger"),
         "the customers are missing from the output:\n{printed}"

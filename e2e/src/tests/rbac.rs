@@ -2,7 +2,6 @@
 //! The test needs no other test for that. [`audit::ensure_no_refusals`] finds missing ones.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use jiff::Timestamp;
@@ -22,8 +21,6 @@ pub const TEST: Test = Test {
     description: "the operator has a single role with no missing or unused permissions, and runs under restricted Pod Security",
     run: |fixture| Box::pin(run(fixture)),
 };
-
-const LIMIT: Duration = Duration::from_secs(180);
 
 async fn run(fixture: Fixture) -> Result<String> {
     let cluster = &fixture.cluster;
@@ -76,9 +73,9 @@ async fn replace_stuck_pod(fixture: &Fixture) -> Result<()> {
     });
     flower.apply(spec).await?;
     let pod = flower.pod(0);
-    wait_for("the pod has an address", LIMIT, || flower.address(&pod)).await?;
+    wait_for("the pod has an address", || flower.address(&pod)).await?;
     flower.change(json!({"image": null})).await?;
-    flower.ready(LIMIT).await.map(drop)
+    flower.ready().await.map(drop)
 }
 
 /// Makes the operator publish the same event twice, which it does with a patch.
@@ -96,13 +93,13 @@ async fn repeat_event(fixture: &Fixture) -> Result<()> {
         let before = fixture.get("Pod", &pod).await?["metadata"]["uid"].clone();
         let restart = ["-n", &fixture.namespace, "rollout", "restart", &set];
         fixture.cluster.kubectl(&restart).await?;
-        wait_for("another pod", LIMIT, || async {
+        wait_for("another pod", || async {
             let now = fixture.get("Pod", &pod).await?["metadata"]["uid"].clone();
             ensure!(now != before, "it is the same");
             Ok(())
         })
         .await?;
-        flower.ready(LIMIT).await?;
+        flower.ready().await?;
     }
     Ok(())
 }
@@ -119,7 +116,7 @@ async fn resize(fixture: &Fixture) -> Result<()> {
             "storage": {"storageClassName": claim["spec"]["storageClassName"]},
         }))
         .await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let after = fixture.get("Pod", &flower.pod(0)).await?["metadata"]["uid"].clone();
     ensure!(after == before, "the pod was restarted");
     Ok(())
@@ -130,7 +127,7 @@ async fn add_and_remove_routes(fixture: &Fixture) -> Result<()> {
     let flower = Flower::new(fixture, "db");
     for routes in [expose::all_routes(), Value::Null] {
         flower.change(json!({"expose": routes})).await?;
-        flower.ready(LIMIT).await?;
+        flower.ready().await?;
     }
     Ok(())
 }

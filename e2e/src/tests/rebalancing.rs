@@ -1,7 +1,5 @@
 //! Rebalancing fills an empty group while its tenants are written to.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::json;
 
@@ -42,14 +40,12 @@ async fn run(fixture: Fixture) -> Result<String> {
     }
     let rebalancing = json!({"rebalancing": {"cooldownSeconds": 60}});
     flower.change(rebalancing).await?;
-    let moves = wait_for("two tenants moved", Duration::from_secs(400), || {
-        two_moves(&fixture)
-    });
+    let moves = wait_for("two tenants moved", || two_moves(&fixture));
     let notes = step("two moves", moves).await?;
     ensure!(!notes.contains("'pinned'"), "{notes}");
     let mut writes = 0;
     for work in workloads {
-        work.wait_for_writes(Duration::from_secs(180)).await?;
+        work.wait_for_writes().await?;
         writes += work.finish().await?.acknowledged();
     }
     let load = load.finish().await?;

@@ -34,13 +34,13 @@ pub const NODES: Test = Test {
 async fn written(fixture: &Fixture) -> Result<(Flower, History)> {
     let flower = Flower::new(fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
     tokio::time::sleep(Duration::from_secs(5)).await;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
     let history = work.finish().await?;
     // Wait for full replication, so that the survivor has every acknowledged write.
-    wait_for("the members are even", Duration::from_secs(180), || async {
+    wait_for("the members are even", || async {
         let reports = flower.reports().await?;
         let applied: Vec<u64> = reports.values().map(|one| one.positions.applied).collect();
         ensure!(
@@ -67,21 +67,17 @@ async fn flower_in(flower: &Flower, pod: &str, args: &[&str]) -> Result<String> 
 /// Recovers the group from a pod, as the runbook says.
 async fn recover(flower: &Flower, pod: &str) -> Result<MemberId> {
     let survivor = flower.member(pod).await?;
-    let index = wait_for(
-        "a recovery is offered",
-        Duration::from_secs(180),
-        || async {
-            let printed = flower_in(flower, pod, &["recover"]).await?;
-            let flag = "--accept-loss-after ";
-            let (_, index) = printed.rsplit_once(flag).with_context(|| printed.clone())?;
-            Ok(index.trim().to_owned())
-        },
-    )
+    let index = wait_for("a recovery is offered", || async {
+        let printed = flower_in(flower, pod, &["recover"]).await?;
+        let flag = "--accept-loss-after ";
+        let (_, index) = printed.rsplit_once(flag).with_context(|| printed.clone())?;
+        Ok(index.trim().to_owned())
+    })
     .await?;
     note(&format!("{pod}: recovered behind entry {index}"));
     let accepted = flower_in(flower, pod, &["recover", "--accept-loss-after", &index]).await?;
     ensure!(accepted.contains("accepted"), "{accepted}");
-    wait_for("the survivor leads", Duration::from_secs(180), || async {
+    wait_for("the survivor leads", || async {
         let (now, report) = flower.leader().await?;
         let number = report.recovery.map_or(0, |recovery| recovery.number);
         ensure!(
@@ -96,8 +92,8 @@ async fn recover(flower: &Flower, pod: &str) -> Result<MemberId> {
 
 /// Waits until the group is complete again, with the survivor as its only old member.
 async fn wait_until_complete(flower: &Flower, survivor: MemberId, lost: &[MemberId]) -> Result<()> {
-    flower.ready(Duration::from_secs(420)).await?;
-    wait_for("three voters", Duration::from_secs(300), || async {
+    flower.ready().await?;
+    wait_for("three voters", || async {
         let (_, report) = flower.leader().await?;
         let known = report.configuration.context("no configuration")?;
         let voters = known.voters.concat();
@@ -143,7 +139,7 @@ async fn volumes(fixture: Fixture) -> Result<String> {
     }
     let survivor = flower.pod(2);
     // The operator must not recover the group on its own.
-    wait_for("the operator holds", Duration::from_secs(180), || async {
+    wait_for("the operator holds", || async {
         let object = flower.object().await?;
         let hold = &object["status"]["plan"]["hold"];
         ensure!(hold == "NoLeader", "the hold is {hold}");
@@ -154,7 +150,7 @@ async fn volumes(fixture: Fixture) -> Result<String> {
     wait_until_complete(&flower, stays, &lost).await?;
     before.verify(&Caller::of(&flower).await?).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
     Ok(format!(
         "{lost:?} lost, {stays} recovered, all {} mutations there, three voters again",
         before.acknowledged()

@@ -1,7 +1,5 @@
 //! An invalid spec is rejected or reported, and does not affect the running cluster.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, bail, ensure};
 use kube::api::ListParams;
 use serde_json::{Value, json};
@@ -22,7 +20,7 @@ pub const TEST: Test = Test {
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let caller = Caller::of(&flower).await?;
     let before = pod_restarts(&flower).await?;
     let mut summaries = Vec::new();
@@ -36,7 +34,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .change(json!({"resources": {"requests": null, "limits": null}}))
         .await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
 
     flower.bundle("export const add = ;").await?;
     summaries.push(format!(
@@ -45,7 +43,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     ));
     untouched(&flower, &caller, &before).await?;
     flower.bundle(LEDGER).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
 
     summaries.push(format!(
         "storage: {}",
@@ -58,7 +56,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     ));
     untouched(&flower, &caller, &before).await?;
     flower.change(json!({"storage": {"size": "400Mi"}})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
 
     let unknown = fixture
         .apply(&json!({
@@ -100,7 +98,6 @@ async fn shown(flower: &Flower, words: &[&str]) -> Result<String> {
     let has_words = |text: &str| words.iter().any(|word| text.contains(word));
     wait_for(
         &format!("a condition and an event that contain {words:?}"),
-        Duration::from_secs(180),
         || async {
             let object = flower.object().await?;
             let conditions = object["status"]["conditions"]

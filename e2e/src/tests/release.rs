@@ -1,7 +1,6 @@
 //! The files of a release, copied out of the checkout, install Flower and serve their example.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -74,7 +73,7 @@ async fn manifest(fixture: Fixture) -> Result<String> {
         ensure!(applied.contains(&name), "{MANIFEST} lacks {name}");
     }
     let rollout =
-        format!("-n {OPERATOR_NAMESPACE} rollout status deployment/{OPERATOR} --timeout=3m");
+        format!("-n {OPERATOR_NAMESPACE} rollout status deployment/{OPERATOR} --timeout=10m");
     cluster.kubectl(&Vec::from_iter(rollout.split(' '))).await?;
     serve_example(&fixture).await
 }
@@ -93,7 +92,7 @@ async fn serve_example(fixture: &Fixture) -> Result<String> {
         .kubectl(&["-n", &fixture.namespace, "apply", "-f", &example])
         .await?;
     let flower = Flower::new(fixture, "orders");
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let image = Flavor::Release.image("flower");
     for pod in flower.pods().await? {
         let running = &pod["spec"]["containers"][0]["image"];

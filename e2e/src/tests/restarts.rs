@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::Test;
 use crate::cluster::{Fixture, condition};
 use crate::flower::Flower;
-use crate::progress::wait_for;
+use crate::progress::{WAIT_LIMIT, wait_for};
 use crate::steady::Steady;
 
 /// The `restarts` test.
@@ -23,7 +23,7 @@ pub const TEST: Test = Test {
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let steady = Steady::start(&flower).await?;
     let mut orders = Vec::new();
     for by_hand in [false, true] {
@@ -46,7 +46,7 @@ async fn run(fixture: Fixture) -> Result<String> {
             order.last() == Some(&leader),
             "{leader} led and the order was {order:?}"
         );
-        flower.ready(Duration::from_secs(180)).await?;
+        flower.ready().await?;
         steady.wait_for_calls().await?;
         orders.push(order.join(" → "));
     }
@@ -85,8 +85,8 @@ pub(super) async fn watch_restarts(
             return Ok(order);
         }
         ensure!(
-            start.elapsed() < Duration::from_secs(300),
-            "not within 5 minutes; so far {order:?}"
+            start.elapsed() < WAIT_LIMIT,
+            "the rollout did not finish; so far {order:?}"
         );
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
@@ -94,7 +94,7 @@ pub(super) async fn watch_restarts(
 
 /// The uid of each pod, once there are three.
 pub(super) async fn uids(flower: &Flower) -> Result<BTreeMap<String, Value>> {
-    wait_for("three pods", Duration::from_secs(180), || async {
+    wait_for("three pods", || async {
         let pods = flower.pods().await?;
         ensure!(pods.len() == 3, "there are {}", pods.len());
         let uid = |pod: &Value| {

@@ -23,46 +23,38 @@ pub const TEST: Test = Test {
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let before = claims(&fixture).await?;
     let work = Workload::start(&flower, 4, Duration::from_millis(10)).await?;
     let mut took = Vec::new();
     for size in [5, 3] {
         let start = Instant::now();
         flower.change(json!({"replicas": size})).await?;
-        flower.ready(Duration::from_secs(300)).await?;
-        wait_for(
-            &format!("{size} voters"),
-            Duration::from_secs(180),
-            || async {
-                let (_, report) = flower.leader().await?;
-                let configuration = report.configuration.context("no configuration")?;
-                let voters = configuration.voters.first().map_or(0, Vec::len);
-                ensure!(
-                    !configuration.is_joint() && voters == size,
-                    "the configuration has {voters}"
-                );
-                ensure!(
-                    configuration.members.len() == size,
-                    "it has {} members",
-                    configuration.members.len()
-                );
-                Ok(())
-            },
-        )
+        flower.ready().await?;
+        wait_for(&format!("{size} voters"), || async {
+            let (_, report) = flower.leader().await?;
+            let configuration = report.configuration.context("no configuration")?;
+            let voters = configuration.voters.first().map_or(0, Vec::len);
+            ensure!(
+                !configuration.is_joint() && voters == size,
+                "the configuration has {voters}"
+            );
+            ensure!(
+                configuration.members.len() == size,
+                "it has {} members",
+                configuration.members.len()
+            );
+            Ok(())
+        })
         .await?;
         took.push(seconds(start.elapsed()));
-        work.wait_for_writes(Duration::from_secs(180)).await?;
+        work.wait_for_writes().await?;
     }
-    let after = wait_for(
-        "the removed claims are gone",
-        Duration::from_secs(180),
-        || async {
-            let after = claims(&fixture).await?;
-            ensure!(after.len() == 3, "there are {:?}", after.keys());
-            Ok(after)
-        },
-    )
+    let after = wait_for("the removed claims are gone", || async {
+        let after = claims(&fixture).await?;
+        ensure!(after.len() == 3, "there are {:?}", after.keys());
+        Ok(after)
+    })
     .await?;
     ensure!(
         before == after,

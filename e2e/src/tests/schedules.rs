@@ -20,13 +20,11 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(180);
-
 async fn run(fixture: Fixture) -> Result<String> {
     let (flower, server) = (Flower::new(&fixture, "db"), S3::s3s().await?);
     let backup = json!({"store": server.store(&fixture).await?, "schedule": "0 0 1 1 *"});
     flower.apply(json!({"backup": backup})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     reported(&flower, "Archiving", "Archived", "").await?;
     let work = Workload::start(&flower, 1, Duration::from_millis(100)).await?;
     let (pods, first) = (flower.incarnations().await?, last_snapshot(&flower).await?);
@@ -34,11 +32,11 @@ async fn run(fixture: Fixture) -> Result<String> {
     let change = json!({"backup": {"schedule": "* * * * *", "suspend": true}});
     flower.change(change).await?;
     reported(&flower, "BackupsSuspended", "Suspended", "").await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     ensure!(flower.incarnations().await? == pods, "a pod restarted");
 
     flower.kill(&flower.wait_leader().await?.0).await?;
-    wait_for("the log is archived past a skipped run", LIMIT, || async {
+    wait_for("the log is archived past a skipped run", || async {
         let window = status(&flower)
             .await?
             .window
@@ -52,10 +50,10 @@ async fn run(fixture: Fixture) -> Result<String> {
         "a snapshot was taken"
     );
 
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let pods = flower.incarnations().await?;
     flower.change(json!({"backup": {"suspend": false}})).await?;
-    wait_for("the new schedule takes a snapshot", LIMIT, || async {
+    wait_for("the new schedule takes a snapshot", || async {
         ensure!(
             last_snapshot(&flower).await? > first,
             "no new snapshot exists"
@@ -77,7 +75,7 @@ async fn status(flower: &Flower) -> Result<BackupStatus> {
 
 /// When the last snapshot was taken, in Unix milliseconds.
 async fn last_snapshot(flower: &Flower) -> Result<u64> {
-    wait_for("the leader reports a snapshot", LIMIT, || async {
+    wait_for("the leader reports a snapshot", || async {
         Ok(status(flower)
             .await?
             .last_snapshot

@@ -65,12 +65,12 @@ async fn search(fixture: &Fixture) -> Result<String> {
     flower
         .apply(json!({"replicas": 3, "auth": {"secretName": SECRET}}))
         .await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(50)).await?;
     let mut written = rejections(&flower, wrong).await?;
     let (leader, led) = flower.wait_leader().await?;
     flower.signal(&leader, Signal::SIGKILL).await?;
-    wait_for("another term", Duration::from_secs(180), || async {
+    wait_for("another term", || async {
         let (_, report) = flower.leader().await?;
         ensure!(report.term > led.term, "still term {}", led.term);
         Ok(())
@@ -85,23 +85,19 @@ async fn search(fixture: &Fixture) -> Result<String> {
         &both(new_peer, peer),
     )
     .await?;
-    flower.ready(Duration::from_secs(180)).await?;
-    wait_for(
-        "nodes take the new tokens",
-        Duration::from_secs(180),
-        || async {
-            let (pod, _) = flower.leader().await?;
-            let log = fixture
-                .cluster
-                .kubectl(&["-n", &fixture.namespace, "logs", &pod])
-                .await?;
-            ensure!(
-                log.contains("tokens reloaded"),
-                "{pod} has not logged the reload"
-            );
-            Ok(())
-        },
-    )
+    flower.ready().await?;
+    wait_for("nodes take the new tokens", || async {
+        let (pod, _) = flower.leader().await?;
+        let log = fixture
+            .cluster
+            .kubectl(&["-n", &fixture.namespace, "logs", &pod])
+            .await?;
+        ensure!(
+            log.contains("tokens reloaded"),
+            "{pod} has not logged the reload"
+        );
+        Ok(())
+    })
     .await?;
     let history = work.finish().await?;
     written.extend(all_output(fixture, &flower).await?);

@@ -23,10 +23,10 @@ pub const TEST: Test = Test {
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let before = claims(&fixture).await?;
     let work = Workload::start(&flower, 4, Duration::from_millis(20)).await?;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
 
     fixture
         .merge(
@@ -36,22 +36,18 @@ async fn run(fixture: Fixture) -> Result<String> {
         )
         .await?;
     healed(&flower).await?;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
 
     let uid = fixture.get("StatefulSet", &flower.set()).await?["metadata"]["uid"].clone();
     fixture.delete("StatefulSet", &flower.set()).await?;
-    wait_for(
-        "there is another StatefulSet",
-        Duration::from_secs(180),
-        || async {
-            let now = fixture.get("StatefulSet", &flower.set()).await?["metadata"]["uid"].clone();
-            ensure!(now != uid, "it is still the old one");
-            Ok(())
-        },
-    )
+    wait_for("there is another StatefulSet", || async {
+        let now = fixture.get("StatefulSet", &flower.set()).await?["metadata"]["uid"].clone();
+        ensure!(now != uid, "it is still the old one");
+        Ok(())
+    })
     .await?;
     healed(&flower).await?;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
     let history = work.finish().await?;
     let after = claims(&fixture).await?;
     ensure!(
@@ -66,24 +62,20 @@ async fn run(fixture: Fixture) -> Result<String> {
 
 /// Waits for three ready pods and a Ready FlowerCluster.
 async fn healed(flower: &Flower) -> Result<()> {
-    wait_for(
-        "three pods are ready again",
-        Duration::from_secs(180),
-        || async {
-            let set = flower.fixture.get("StatefulSet", &flower.set()).await?;
-            ensure!(
-                set["spec"]["replicas"] == 3,
-                "the StatefulSet requests {}",
-                set["spec"]["replicas"]
-            );
-            ensure!(
-                set["status"]["readyReplicas"] == 3,
-                "{} are ready",
-                set["status"]["readyReplicas"]
-            );
-            Ok(())
-        },
-    )
+    wait_for("three pods are ready again", || async {
+        let set = flower.fixture.get("StatefulSet", &flower.set()).await?;
+        ensure!(
+            set["spec"]["replicas"] == 3,
+            "the StatefulSet requests {}",
+            set["spec"]["replicas"]
+        );
+        ensure!(
+            set["status"]["readyReplicas"] == 3,
+            "{} are ready",
+            set["status"]["readyReplicas"]
+        );
+        Ok(())
+    })
     .await?;
-    flower.ready(Duration::from_secs(180)).await.map(drop)
+    flower.ready().await.map(drop)
 }

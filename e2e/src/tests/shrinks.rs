@@ -1,7 +1,5 @@
 //! Groups are removed and added again while their tenants are written to.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::json;
 
@@ -30,8 +28,6 @@ pub const AUTOSCALING: Test = Test {
     description: "autoscaling adds a group for growing tenants, removes it again and resizes memory under load, each with an event, and never writes the spec",
     run: |fixture| Box::pin(autoscaling(fixture)),
 };
-
-const LIMIT: Duration = Duration::from_secs(400);
 
 async fn shrinks(fixture: Fixture) -> Result<String> {
     let (flower, server) = (Flower::new(&fixture, "db"), S3::s3s().await?);
@@ -74,7 +70,7 @@ async fn shrinks(fixture: Fixture) -> Result<String> {
     );
     let mut writes = 0;
     for work in tenants {
-        work.wait_for_writes(LIMIT).await?;
+        work.wait_for_writes().await?;
         writes += work.finish().await?.acknowledged();
     }
     Ok(format!(
@@ -125,7 +121,7 @@ async fn autoscaling(fixture: Fixture) -> Result<String> {
     }
     let mut writes = 0;
     for work in tenants {
-        work.wait_for_writes(LIMIT).await?;
+        work.wait_for_writes().await?;
         writes += work.finish().await?.acknowledged();
     }
     Ok(format!(
@@ -137,26 +133,22 @@ async fn autoscaling(fixture: Fixture) -> Result<String> {
 /// Waits until the cluster is ready with this many groups and claims.
 pub async fn has(flower: &Flower, groups: usize, claims: usize) -> Result<()> {
     let labels = format!("flowerdb.dev/cluster={}", flower.name);
-    wait_for(
-        &format!("{groups} groups and {claims} claims"),
-        LIMIT,
-        || async {
-            let (fixture, mut found) = (&flower.fixture, Vec::new());
-            for kind in [
-                "StatefulSet",
-                "PodDisruptionBudget",
-                "PersistentVolumeClaim",
-            ] {
-                found.push(fixture.list(kind, &labels).await?.len());
-            }
-            let plan = flower.object().await?["status"]["plan"].take();
-            ensure!(
-                found == [groups, groups, claims] && plan.is_null(),
-                "{found:?}, {plan}"
-            );
-            Ok(())
-        },
-    )
+    wait_for(&format!("{groups} groups and {claims} claims"), || async {
+        let (fixture, mut found) = (&flower.fixture, Vec::new());
+        for kind in [
+            "StatefulSet",
+            "PodDisruptionBudget",
+            "PersistentVolumeClaim",
+        ] {
+            found.push(fixture.list(kind, &labels).await?.len());
+        }
+        let plan = flower.object().await?["status"]["plan"].take();
+        ensure!(
+            found == [groups, groups, claims] && plan.is_null(),
+            "{found:?}, {plan}"
+        );
+        Ok(())
+    })
     .await?;
-    flower.ready(LIMIT).await.map(drop)
+    flower.ready().await.map(drop)
 }

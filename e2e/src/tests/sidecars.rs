@@ -1,7 +1,5 @@
 //! The containers, volumes and stop delay of `spec.pod`, under restricted Pod Security.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
@@ -16,8 +14,6 @@ pub const TEST: Test = Test {
     description: "under load: a missing Secret stops no pod, a sidecar rolls out, a resize restarts nothing, and a crashing sidecar is named",
     run: |fixture| Box::pin(run(fixture)),
 };
-
-const LIMIT: Duration = Duration::from_secs(240);
 
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
@@ -46,7 +42,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     ensure!(flower.incarnations().await? == before, "a pod restarted");
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "extra"}});
     fixture.apply(&secret).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     flower.pods().await?.iter().try_for_each(has_containers)?;
     load.wait_for_writes().await?;
 
@@ -54,7 +50,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .change(json!({"resources": {"limits": {"memory": "640Mi"}}}))
         .await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     ensure!(
         flower.incarnations().await? == before,
         "the resize restarted a pod"
@@ -73,7 +69,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     .await?;
     load.wait_for_writes().await?;
     flower.change(json!({"pod": {"sidecars": [agent]}})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     reported(&flower, "SidecarsHealthy", "ContainersHealthy", "").await?;
     load.finish().await
 }

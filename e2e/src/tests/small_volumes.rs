@@ -26,7 +26,6 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(180);
 /// The large tenant has about 40 MB.
 const BATCHES: u32 = 130;
 
@@ -55,7 +54,7 @@ async fn run(fixture: Fixture) -> Result<String> {
 async fn call(flower: &Flower, partition: &str, mutation: &str, n: u32) -> Result<Value> {
     let caller = Caller::of(flower).await?.within(partition);
     let key = uuid::Uuid::now_v7().to_string();
-    wait_for("the mutation is applied", LIMIT, || async {
+    wait_for("the mutation is applied", || async {
         let response = caller.mutate(mutation, &key, &json!({"n": n})).await?;
         ensure!(response.status == 200, "{}", response.body);
         Ok(response.body)
@@ -94,7 +93,7 @@ async fn refusals(flower: &Flower, load: &Load) -> Result<()> {
 
 async fn has_no_gap(flower: &Flower) -> Result<()> {
     let moved = flower.wait_leader().await?.1.positions.revision;
-    let status = wait_for("the move is archived", LIMIT, || async {
+    let status = wait_for("the move is archived", || async {
         let status = flower.leader().await?.1.backup.unwrap_or_default();
         let window = status.window.context("there is no window")?;
         ensure!(window.latest_revision >= moved, "{window:?}");
@@ -135,7 +134,7 @@ async fn gap(flower: &Flower, server: &mut S3) -> Result<()> {
     flower.shows("/backup/earlierWindows/0/to", "Z").await?;
     let namespace = &flower.fixture.namespace;
     let alert = format!(r#"ALERTS{{alertname="FlowerBackupGap", namespace="{namespace}"}}"#);
-    wait_for("the gap has an event and an alert", LIMIT, || async {
+    wait_for("the gap has an event and an alert", || async {
         let events = flower.fixture.list("Event", "").await?;
         let has_event = events.iter().any(|event| event["reason"] == "BackupGap");
         let found = metrics::query("query", &[("query", &alert)]).await?;

@@ -30,8 +30,6 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(300);
-
 /// The stores and the application that all clusters share.
 struct Sites {
     fixture: Fixture,
@@ -81,7 +79,7 @@ impl Sites {
 
     async fn delete(&self, flower: &Flower) -> Result<()> {
         self.fixture.delete("FlowerCluster", &flower.name).await?;
-        wait_for("its objects are gone", LIMIT, || async {
+        wait_for("its objects are gone", || async {
             let label = format!("flowerdb.dev/cluster={}", flower.name);
             for kind in ["Pod", "PersistentVolumeClaim", "Secret"] {
                 ensure!(
@@ -107,7 +105,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let east = Flower::new(&sites.fixture, "east");
     let spec = json!({"groups": 2, "backup": sites.archive("east")});
     east.apply_app(&sites.app, spec).await?;
-    step("the source", east.ready(LIMIT)).await?;
+    step("the source", east.ready()).await?;
     let relay = Relay::start(&east).await?;
     let mut load = Load::through(&east, 2, &relay.url, None).await?;
     tenant::create(&east, "acme", 1).await?;
@@ -121,7 +119,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     step("following", following(&west)).await?;
     step("its metrics", monitored(&west)).await?;
     step("the planned switch", switch(&east, &west, &relay)).await?;
-    acme.wait_for_writes(LIMIT).await?;
+    acme.wait_for_writes().await?;
     load.observe(&west).await?;
     load.wait_for_writes().await?;
     reported(&north, "Following", "StandbyFailed", "has been promoted").await?;
@@ -129,7 +127,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         .change(json!({"restore": {"standby": "ForcePromote"}}))
         .await?;
     reported(&north, "Stalled", "StandbyFailed", "has been promoted").await?;
-    west.ready(LIMIT).await?;
+    west.ready().await?;
     tenant::relocate(&west, "acme", 1).await?;
     let (history, load) = (acme.finish().await?, load.finish().await?);
     let reports = north.all_reports().await?;
@@ -160,7 +158,7 @@ async fn wrong_key(standby: &Flower, load: &Load) -> Result<()> {
 
 /// Waits until Flux and Argo CD would call the standby healthy.
 async fn following(standby: &Flower) -> Result<()> {
-    wait_for("the standby is healthy", LIMIT, || async {
+    wait_for("the standby is healthy", || async {
         let object = standby.object().await?;
         let status = &object["status"];
         let is = |kind| condition(&object, kind).is_some_and(|one| one["status"] == "True");
@@ -195,7 +193,6 @@ async fn monitored(standby: &Flower) -> Result<()> {
     );
     wait_for(
         "both groups report their lag, and no alert is active",
-        LIMIT,
         || async {
             let query = async |text: String| {
                 let found = metrics::query("query", &[("query", &text)]).await?;
@@ -246,7 +243,7 @@ async fn fail_back(sites: &Sites, west: &Flower, history: &History) -> Result<()
     east.change(json!({"restore": {"standby": "ForcePromote"}}))
         .await?;
     east.shows("/standby/phase", "Promoted").await?;
-    let object = east.ready(LIMIT).await?;
+    let object = east.ready().await?;
     let (promoted, restored) = (&object["status"]["standby"], &object["status"]["restore"]);
     for group in 0..2 {
         let revision = &promoted["groups"][group]["revision"];

@@ -95,22 +95,20 @@ async fn full(flower: &Flower, caller: &Caller, load: &Load) -> Result<()> {
         );
         Ok(())
     };
-    wait_for("storage-full", Duration::from_secs(180), refused).await?;
+    wait_for("storage-full", refused).await?;
     tokio::time::sleep(HELD).await;
     for kind in ["Degraded", "Ready"] {
         reported(flower, kind, "StorageFull", "all mutations are refused").await?;
     }
     load.revision().await?;
-    wait_for("still storage-full", Duration::from_secs(180), refused).await
+    wait_for("still storage-full", refused).await
 }
 
 /// Fills a follower's volume completely and kills it. The others continue, and it returns with its
 /// data once there is space.
 async fn fill_and_kill(flower: &Flower, load: &Load) -> Result<String> {
     let pod = flower.follower().await?;
-    let member = wait_for("the pod responds", Duration::from_secs(180), || {
-        flower.member(&pod)
-    });
+    let member = wait_for("the pod responds", || flower.member(&pod));
     let member = member.await?;
     let ballast = fill(flower, &pod).await?;
     let meanwhile = async {
@@ -124,7 +122,7 @@ async fn fill_and_kill(flower: &Flower, load: &Load) -> Result<String> {
     std::fs::remove_file(&ballast)?;
     let written = meanwhile?;
     let ends = flower.restarts(&pod).await?;
-    wait_for("it is back", Duration::from_secs(360), || async {
+    wait_for("it is back", || async {
         let report = flower.reports().await?.remove(&pod);
         let report = report.with_context(|| format!("{pod} does not respond"))?;
         let (now, revision) = (report.identity.member, report.positions.revision.0);
@@ -136,7 +134,7 @@ async fn fill_and_kill(flower: &Flower, load: &Load) -> Result<String> {
         Ok(())
     })
     .await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     Ok(format!(
         "{pod} with a full volume, started {ends} times meanwhile, is back as {member}"
     ))
@@ -162,14 +160,10 @@ async fn started_again(flower: &Flower, pod: &str) -> Result<()> {
     let before = flower.restarts(pod).await?;
     // It may already have exited and be waiting for its restart.
     flower.kill(pod).await.ok();
-    wait_for(
-        "the pod has restarted",
-        Duration::from_secs(180),
-        || async {
-            let now = flower.restarts(pod).await?;
-            ensure!(now > before, "{pod} was started {now} times");
-            Ok(())
-        },
-    )
+    wait_for("the pod has restarted", || async {
+        let now = flower.restarts(pod).await?;
+        ensure!(now > before, "{pod} was started {now} times");
+        Ok(())
+    })
     .await
 }

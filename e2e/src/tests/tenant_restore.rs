@@ -26,7 +26,6 @@ pub const TEST: Test = Test {
 };
 
 const KIND: &str = "FlowerRestore";
-const LIMIT: Duration = Duration::from_secs(240);
 /// A client number that no workload uses.
 const MANUAL: u32 = 99;
 
@@ -76,7 +75,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         delete_tenant(&flower, &acme, &before),
     )
     .await?;
-    neighbour.wait_for_writes(LIMIT).await?;
+    neighbour.wait_for_writes().await?;
     let writes = neighbour.finish().await?.acknowledged();
     Ok(format!(
         "{writes} writes of its neighbour stored exactly once; in partition _: {}",
@@ -120,7 +119,7 @@ pub async fn declare(flower: &Flower, name: &str, mut spec: Value) -> Result<Val
 
 /// Waits until a FlowerRestore is in a phase, and returns its message.
 pub async fn reaches(fixture: &Fixture, name: &str, phase: &str) -> Result<String> {
-    wait_for(&format!("{KIND} {name} is {phase}"), LIMIT, || async {
+    wait_for(&format!("{KIND} {name} is {phase}"), || async {
         let status = fixture.get(KIND, name).await?["status"].take();
         let reached = status["phase"] == phase;
         ensure!(
@@ -136,7 +135,7 @@ pub async fn reaches(fixture: &Fixture, name: &str, phase: &str) -> Result<Strin
 /// Adds a row with this number.
 pub async fn add(caller: &Caller, seq: u32) -> Result<()> {
     let row = json!({"client": MANUAL, "seq": seq, "note": ""});
-    wait_for("the row is added", LIMIT, || async {
+    wait_for("the row is added", || async {
         let response = caller.mutate("add", &format!("manual-{seq}"), &row).await?;
         ensure!(response.status == 200, "{}", response.body);
         Ok(())

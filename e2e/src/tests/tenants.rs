@@ -1,7 +1,5 @@
 //! FlowerPartitions create, limit, move, adopt and delete tenants while those are written to.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use kube::api::DeleteParams;
 use serde_json::{Value, json};
@@ -25,7 +23,6 @@ pub const TEST: Test = Test {
 };
 
 const KIND: &str = "FlowerPartition";
-const LIMIT: Duration = Duration::from_secs(180);
 
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
@@ -35,7 +32,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     step("adoption and move", adopt_and_move(&flower, &work)).await?;
     step("bad input", bad_input(&flower)).await?;
     step("quota and deletion", limit_and_delete(&flower)).await?;
-    work.wait_for_writes(LIMIT).await?;
+    work.wait_for_writes().await?;
     let writes = work.finish().await?.acknowledged();
     let load = load.finish().await?;
     step("namespace deletion", delete_namespace(&flower)).await?;
@@ -58,7 +55,7 @@ pub async fn declare(flower: &Flower, name: &str, mut spec: Value) -> Result<Val
 
 /// Waits until `Ready` has this reason at the current generation, and returns the status.
 pub async fn reaches(flower: &Flower, name: &str, reason: &str) -> Result<Value> {
-    wait_for(&format!("{name} reports {reason}"), LIMIT, || async {
+    wait_for(&format!("{name} reports {reason}"), || async {
         let object = flower.fixture.get(KIND, name).await?;
         let ready = condition(&object, "Ready").context("it has no condition")?;
         ensure!(
@@ -88,7 +85,7 @@ async fn adopt_and_move(flower: &Flower, work: &Workload) -> Result<()> {
     declare(flower, "acme", spec).await?;
     operator_killed::kill(&fixture.cluster).await?;
     reaches(flower, "acme", "AsDesired").await?;
-    work.wait_for_writes(LIMIT).await?;
+    work.wait_for_writes().await?;
     let get = format!(
         "-n {} get flowerpartitions --no-headers --field-selector spec.clusterName=db",
         fixture.namespace
@@ -159,7 +156,7 @@ async fn delete_namespace(flower: &Flower) -> Result<()> {
     namespaces
         .delete(&fixture.namespace, &DeleteParams::default())
         .await?;
-    wait_for("the namespace is gone", LIMIT, || async {
+    wait_for("the namespace is gone", || async {
         let left = namespaces.get_opt(&fixture.namespace).await?;
         ensure!(left.is_none(), "it is still there");
         Ok(())
@@ -170,7 +167,7 @@ async fn delete_namespace(flower: &Flower) -> Result<()> {
 /// Deletes a FlowerPartition, and waits until it is gone.
 pub async fn remove(flower: &Flower, name: &str) -> Result<()> {
     flower.fixture.delete(KIND, name).await?;
-    wait_for(&format!("{name} is gone"), LIMIT, || async {
+    wait_for(&format!("{name} is gone"), || async {
         let left = flower.fixture.find(KIND, name).await?;
         ensure!(left.is_none(), "{left:?}");
         Ok(())

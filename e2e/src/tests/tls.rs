@@ -1,7 +1,6 @@
 //! TLS is switched on and off, and certificates and CAs are replaced, all under load.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use flower_api::{ports, tls::REQUIRED};
@@ -38,8 +37,6 @@ pub const ROTATION: Test = Test {
     run: |fixture| Box::pin(rotation(fixture)),
 };
 
-const LIMIT: Duration = Duration::from_secs(300);
-
 async fn switch(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     let load = Load::extended(&flower, 2, json!({}), ledger()).await?;
@@ -47,7 +44,7 @@ async fn switch(fixture: Fixture) -> Result<String> {
     let tls = json!({"allowPlaintextClients": true, "caOverlap": "0s"});
     flower.change(json!({"tls": tls})).await?;
     flower.shows("/tls/mode", "Off").await?;
-    let on = step("TLS on", flower.ready(LIMIT)).await?["status"]["tls"].take();
+    let on = step("TLS on", flower.ready()).await?["status"]["tls"].take();
     ensure!(on["mode"] == "Require", "the mode is {}", on["mode"]);
     ensure!(
         flower.reports().await?.is_empty(),
@@ -77,7 +74,7 @@ async fn rotation(fixture: Fixture) -> Result<String> {
     flower
         .apply_app(&loaded::app(ledger()).await?, json!({"tls": {}}))
         .await?;
-    let first = flower.ready(LIMIT).await?["status"]["tls"].take();
+    let first = flower.ready().await?["status"]["tls"].take();
     let pods = flower.incarnations().await?;
     let names = [
         "db",
@@ -121,7 +118,7 @@ async fn rotation(fixture: Fixture) -> Result<String> {
 
     bad_secrets(&flower, &names).await?;
     provide(&flower, "valid", &provided).await?;
-    let last = step("provided Secret", flower.ready(LIMIT)).await?;
+    let last = step("provided Secret", flower.ready()).await?;
     ensure!(
         bundle(&last["status"]["tls"])? == provided.ca_bundle,
         "another CA is trusted"
@@ -165,7 +162,7 @@ async fn bad_secrets(flower: &Flower, names: &[String]) -> Result<()> {
 /// Applies a change, waits for it, and returns `status.tls`.
 async fn change(flower: &Flower, spec: Value) -> Result<Value> {
     flower.change(spec).await?;
-    Ok(flower.ready(LIMIT).await?["status"]["tls"].take())
+    Ok(flower.ready().await?["status"]["tls"].take())
 }
 
 /// Requests a new CA and returns the resulting bundle.

@@ -2,8 +2,6 @@
 //! upgraded again and uses its first timer, which locks out a release without timers and still
 //! lets any other be rolled back to. Finally it gets a second group and tenants.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
@@ -40,7 +38,6 @@ pub const FROM_DDBD74A: Test = Test {
 };
 
 const WITHOUT_TIMERS: Flavor = Previous("ae76e98");
-const LIMIT: Duration = Duration::from_secs(300);
 
 async fn run(fixture: Fixture, previous: Flavor) -> Result<String> {
     allow_owner_changes(&fixture).await?;
@@ -101,7 +98,7 @@ async fn first_timer(flower: &Flower) -> Result<()> {
     let app = loaded::app(loaded::ledger()).await?;
     flower.bundle(&format!("{app}\n{JOBS}")).await?;
     let (caller, args) = (Caller::of(flower).await?, json!({}));
-    wait_for("the timer has sent its message", LIMIT, || async {
+    wait_for("the timer has sent its message", || async {
         let set = caller.mutate("remind", "first-timer", &args).await?;
         ensure!(set.status == 200, "{}", set.body);
         let next = caller.query("outbox.next", "fresh", &args).await?;
@@ -116,7 +113,7 @@ async fn is_locked_out(flower: &Flower, previous: Flavor) -> Result<()> {
     let (fixture, pod) = (&flower.fixture, flower.follower().await?);
     let member = flower.member(&pod).await?;
     set_image(fixture, &pod, &previous.image("flower")).await?;
-    wait_for("the previous release refuses to start", LIMIT, || async {
+    wait_for("the previous release refuses to start", || async {
         let log = fixture
             .cluster
             .kubectl(&["-n", &fixture.namespace, "logs", &pod])
@@ -130,7 +127,7 @@ async fn is_locked_out(flower: &Flower, previous: Flavor) -> Result<()> {
     .await?;
     let image = Release.image("flower");
     set_image(fixture, &pod, &image).await?;
-    wait_for("the member is back with its data", LIMIT, || async {
+    wait_for("the member is back with its data", || async {
         all_run(&flower.pods().await?, &image)?;
         ensure!(flower.member(&pod).await? == member, "it was replaced");
         Ok(())
@@ -163,7 +160,7 @@ async fn install_operator(fixture: &Fixture, flavor: Flavor) -> Result<()> {
         namespace: OPERATOR_NAMESPACE.to_owned(),
         ..fixture.clone()
     };
-    wait_for("the other operator has exited", LIMIT, || async {
+    wait_for("the other operator has exited", || async {
         let mut pods = system.list("Pod", "").await?;
         pods.retain(|pod| pod["metadata"]["ownerReferences"][0]["kind"] == "ReplicaSet");
         all_run(&pods, &flavor.image(OPERATOR))
@@ -185,7 +182,7 @@ async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
     flower
         .change(json!({"volumeClaims": {"whenDeleted": policy}}))
         .await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     ensure!(
         flower.incarnations().await? == before,
         "the operator restarted a pod"
@@ -206,7 +203,7 @@ async fn pod_template(flower: &Flower) -> Result<Value> {
 async fn roll(flower: &Flower, flavor: Flavor) -> Result<()> {
     let image = flavor.image("flower");
     flower.change(json!({"image": image})).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     all_run(&flower.pods().await?, &image)
 }
 
@@ -228,30 +225,26 @@ async fn snapshot_from(flower: &Flower, sender: Flavor) -> Result<()> {
     let (fixture, image) = (&flower.fixture, sender.image("flower"));
     for pod in [flower.pod(0), flower.pod(1)] {
         set_image(fixture, &pod, &image).await?;
-        wait_for(
-            "the pod runs the sender with a purged log",
-            LIMIT,
-            || async {
-                all_run(&[fixture.get("Pod", &pod).await?], &image)?;
-                let report = flower.reports().await?.remove(&pod).context("no report")?;
-                ensure!(
-                    report.ready && report.positions.purged > 0,
-                    "{:?}",
-                    report.positions
-                );
-                Ok(())
-            },
-        )
+        wait_for("the pod runs the sender with a purged log", || async {
+            all_run(&[fixture.get("Pod", &pod).await?], &image)?;
+            let report = flower.reports().await?.remove(&pod).context("no report")?;
+            ensure!(
+                report.ready && report.positions.purged > 0,
+                "{:?}",
+                report.positions
+            );
+            Ok(())
+        })
         .await?;
     }
     let receiver = flower.pod(2);
     let lost = flower.lose_volume(&receiver).await?;
-    let report = flower.replaced(&receiver, lost, LIMIT).await?;
+    let report = flower.replaced(&receiver, lost).await?;
     ensure!(
         report.images_received > 0,
         "the new member received no snapshot"
     );
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let pods = flower.pods().await?;
     ensure!(
         pods[2]["spec"]["containers"][0]["image"] != image,

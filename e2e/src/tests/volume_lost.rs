@@ -32,9 +32,9 @@ pub const LEADER: Test = Test {
 pub(super) async fn purged(flower: &Flower, source: &str) -> Result<(Workload, Report)> {
     let spec = json!({"replicas": 3, "snapshot": {"afterLogBytes": "1Mi"}});
     flower.apply_app(source, spec).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let work = Workload::start(flower, 4, Duration::from_millis(2)).await?;
-    let report = wait_for("the log is purged", Duration::from_secs(180), || async {
+    let report = wait_for("the log is purged", || async {
         let (_, report) = flower.leader().await?;
         ensure!(
             report.positions.purged > 0,
@@ -58,10 +58,8 @@ async fn run(fixture: Fixture, of_leader: bool) -> Result<String> {
         .context("no such pod")?
         .clone();
     let lost = flower.lose_volume(&victim).await?;
-    let newcomer = flower
-        .replaced(&victim, lost, Duration::from_secs(240))
-        .await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    let newcomer = flower.replaced(&victim, lost).await?;
+    flower.ready().await?;
     let history = work.finish().await?;
     let (_, after) = flower.leader().await?;
     ensure!(

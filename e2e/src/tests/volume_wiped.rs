@@ -2,7 +2,6 @@
 //! joins as a new one. The same holds if the data is gone but the identity remains.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
@@ -51,10 +50,8 @@ async fn round(flower: &Flower, left: Left) -> Result<String> {
     if left == Left::Nothing {
         note(refused(flower, &victim).await?);
     }
-    let newcomer = flower
-        .replaced(&victim, lost, Duration::from_secs(240))
-        .await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    let newcomer = flower.replaced(&victim, lost).await?;
+    flower.ready().await?;
     let images = newcomer.images_received;
     ensure!(images == 1, "{images} images were received");
     let (_, after) = flower.leader().await?;
@@ -96,7 +93,6 @@ async fn refused(flower: &Flower, pod: &str) -> Result<&'static str> {
     let cluster = flower.fixture.cluster.clone();
     wait_for(
         "the wiped node refuses requests for the old member",
-        Duration::from_secs(180),
         || async {
             let log = cluster.kubectl(&["-n", &namespace, "logs", pod]).await?;
             let logged = |what| log.lines().any(|line| line.contains(what));

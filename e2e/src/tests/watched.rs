@@ -18,7 +18,7 @@ use super::restarts::{uids, watch_restarts};
 use crate::cluster::Fixture;
 use crate::flower::{BOARD, Flower};
 use crate::paths::target;
-use crate::progress::{seconds, wait_for};
+use crate::progress::{WAIT_LIMIT, seconds, wait_for};
 use crate::workload::{Caller, Workload};
 
 /// The `watched` test.
@@ -37,9 +37,9 @@ type Shown = (Instant, Value);
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply_app(BOARD, json!({"replicas": 3})).await?;
-    flower.ready(Duration::from_secs(180)).await?;
+    flower.ready().await?;
     let work = Workload::start(&flower, 3, Duration::from_millis(25)).await?;
-    work.wait_for_writes(Duration::from_secs(180)).await?;
+    work.wait_for_writes().await?;
     let (mut child, mut lines) = follow(&flower).await?;
     let before = uids(&flower).await?;
     let set = format!("statefulset/{}", flower.set());
@@ -49,8 +49,8 @@ async fn run(fixture: Fixture) -> Result<String> {
         .await?;
     let turns = watch_restarts(&flower, &before).await?;
     let restarted = Instant::now();
-    flower.ready(Duration::from_secs(180)).await?;
-    wait_for("enough updates", Duration::from_secs(180), || async {
+    flower.ready().await?;
+    wait_for("enough updates", || async {
         ensure!(lines.len() > 2 * MIN_STATES, "{} so far", lines.len());
         Ok(())
     })
@@ -107,7 +107,7 @@ async fn follow(flower: &Flower) -> Result<(Child, mpsc::UnboundedReceiver<Shown
 async fn until(lines: &mut mpsc::UnboundedReceiver<Shown>, newest: &Value) -> Result<Vec<Shown>> {
     let mut shown = Vec::new();
     loop {
-        let next = tokio::time::timeout(Duration::from_secs(180), lines.recv()).await;
+        let next = tokio::time::timeout(WAIT_LIMIT, lines.recv()).await;
         let next = next
             .ok()
             .flatten()

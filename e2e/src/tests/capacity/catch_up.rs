@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::{LIMIT, batches, event, members, start, status};
+use super::{batches, event, members, start, status};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::run::run as command;
@@ -43,7 +43,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         received[0].identity.name == follower,
         "a healthy follower got the snapshot"
     );
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     Ok(format!(
         "the status showed {left} s left; {}",
         load.finish().await?

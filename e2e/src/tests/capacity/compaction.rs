@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use flower_api::limits::MIB;
 use serde_json::json;
 
-use super::{LIMIT, batches, event, members, start};
+use super::{batches, event, members, start};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::steady::Steady;
@@ -34,7 +34,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     })
     .await?;
     event(&flower, "Compacting").await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     let calls = steady.finish().await?;
     let after: Vec<u64> = compacted
         .iter()

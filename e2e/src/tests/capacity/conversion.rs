@@ -4,7 +4,7 @@ use anyhow::Result;
 use flower_api::{capacity::StorageFormat, report::Report};
 use serde_json::json;
 
-use super::{LIMIT, batches, members, start};
+use super::{batches, members, start};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::steady::Steady;
@@ -35,7 +35,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     for format in [StorageFormat::Dense, StorageFormat::Plain] {
         flower.change(storage(format)).await?;
         members(&flower, "the files are converted", 3, has(format)).await?;
-        flower.ready(LIMIT).await?;
+        flower.ready().await?;
         steady.wait_for_calls().await?;
     }
     Ok(format!(

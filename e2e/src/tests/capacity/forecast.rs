@@ -7,7 +7,7 @@ use anyhow::{Result, bail, ensure};
 use serde_json::json;
 use tokio::time::MissedTickBehavior;
 
-use super::{LIMIT, start, status};
+use super::{start, status};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::wait_for;
@@ -49,7 +49,7 @@ async fn fill(caller: &Caller) -> Result<u32> {
     for n in 0..MAX_BATCHES {
         pace.tick().await;
         let key = format!("batch-{n}");
-        let fitted = wait_for("a batch is written or rejected", LIMIT, || async {
+        let fitted = wait_for("a batch is written or rejected", || async {
             let response = caller.mutate("fill", &key, &json!({"n": n})).await?;
             let full = response.body["code"] == "storage-full";
             ensure!(full || response.status == 200, "{}", response.body);

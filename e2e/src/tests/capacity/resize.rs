@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use flower_api::{limits::MIB, report::Report};
 use serde_json::{Value, json};
 
-use super::{LIMIT, batches, event, members, start, status};
+use super::{batches, event, members, start, status};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::steady::Steady;
@@ -44,7 +44,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower.change(json!({"resources": memory(1_024)})).await?;
     members(&flower, "the caches grow", 3, sized_for(1_024)).await?;
     event(&flower, "PodResized").await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
 
     let (leader, _) = flower.wait_leader().await?;
     let patch = json!({"spec": {"containers": [{"name": "flower", "resources": memory(250)}]}});
@@ -72,7 +72,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         sized_for(640)(report) && report.capacity.as_ref().is_some_and(|now| now.workers == 5)
     })
     .await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     Ok(format!(
         "recommended {recommended}; {}",
         load.finish().await?
@@ -99,7 +99,7 @@ async fn shrink(fixture: Fixture) -> Result<String> {
 
     flower.change(json!({"resources": memory(256)})).await?;
     members(&flower, "the caches shrink", 3, sized_for(256)).await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     batches(&flower, "thin", 100).await?;
     ensure!(
         flower.incarnations().await? == pods,

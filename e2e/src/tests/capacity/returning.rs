@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use serde_json::json;
 
-use super::{LIMIT, batches, members, start, status};
+use super::{batches, members, start, status};
 use crate::cluster::{Fixture, condition, ensure_condition};
 use crate::flower::Flower;
 use crate::tests::{Test, conditions::reported, drained::node_of};
@@ -68,7 +68,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         .await?;
     unavailable?;
     members(&flower, "all members are ready", 3, |_| true).await?;
-    let object = flower.ready(LIMIT).await?;
+    let object = flower.ready().await?;
     let available = condition(&object, "Available").context("no condition")?;
     Ok(format!(
         "evictions got 429 during the snapshot; then {}; before: {loaded}",

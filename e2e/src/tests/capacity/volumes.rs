@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use flower_api::limits::MIB;
 use serde_json::json;
 
-use super::{LIMIT, event, members, start};
+use super::{event, members, start};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::tests::Test;
@@ -39,7 +39,7 @@ async fn run(fixture: Fixture) -> Result<String> {
             report.disk.free_bytes > 200 * MIB
         })
         .await?;
-        flower.ready(LIMIT).await?;
+        flower.ready().await?;
         load.wait_for_writes().await?;
         claims_are(&flower, "flower-expandable", size).await?;
     }
@@ -55,7 +55,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         report.disk.capacity_bytes <= 400 * MIB
     })
     .await?;
-    flower.ready(LIMIT).await?;
+    flower.ready().await?;
     claims_are(&flower, "flower-local", "400Mi").await?;
     load.finish().await
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::following;
 use crate::cluster::Fixture;
 use crate::flower::Flower;
-use crate::progress::{step, wait_for};
+use crate::progress::{step, wait_within};
 use crate::s3::S3;
 use crate::tests::{
     Test,
@@ -38,10 +38,10 @@ async fn run(fixture: Fixture) -> Result<String> {
     source
         .apply_app(APP, json!({"replicas": 1, "storage": storage}))
         .await?;
-    source.ready(LIMIT).await?;
+    source.ready_within(LIMIT).await?;
     let last = step("loading the orders", load(&source)).await?;
     source.change(json!({"backup": {"store": store}})).await?;
-    source.ready(LIMIT).await?;
+    source.ready_within(LIMIT).await?;
     request(&source, "loaded").await?;
     reaches(&fixture, "loaded", &["Completed"]).await?;
     let id = source.shows("/clusterId", "").await?;
@@ -93,7 +93,7 @@ async fn load(flower: &Flower) -> Result<serde_json::Value> {
 
 /// Returns when the first write through the Service was acknowledged.
 async fn first_write(flower: &Flower, last: &serde_json::Value) -> Result<Instant> {
-    let (caller, at) = wait_for("a write is acknowledged", LIMIT, || async {
+    let (caller, at) = wait_within("a write is acknowledged", LIMIT, || async {
         let (caller, args) = (Caller::of(flower).await?, json!({"n": 0}));
         let write = caller.mutate("create", "first", &args);
         let response = tokio::time::timeout(Duration::from_secs(2), write).await??;
