@@ -120,9 +120,10 @@ fn archived(sim: &mut Simulation) -> Option<Revision> {
     Some(report.backup?.window?.latest_revision)
 }
 
-/// The clock is ten minutes slow for two writes, during an outage of the store. Restores to the
-/// true time between them, and returns whether the result includes the later write.
-fn restore_into_an_outage() -> Result<bool, String> {
+/// The clock is ten minutes slow for two writes, during an outage of the store. With `crash`, the
+/// leader then dies. Restores to the true time between the writes, and returns whether the result
+/// includes the later one. A time after the outage must restore exactly.
+fn restore_into_an_outage(crash: bool) -> Result<bool, String> {
     let (mut sim, bucket) = node_with_backups(SEED);
     let clock = sim.places["a"].controls.clone();
     let before = write_and_wait(&mut sim, 1);
@@ -138,27 +139,52 @@ fn restore_into_an_outage() -> Result<bool, String> {
     write_and_wait(&mut sim, 3);
     let target = Target::TimeMs(true_ms() - 500);
     let later = write_and_wait(&mut sim, 4);
+    if crash {
+        sim.crash("a", true);
+    }
     clock.set_wall(0);
+    if crash {
+        sim.start("a");
+        sim.until("the node leads again", Simulation::leader);
+        sim.script(|_, _| async { sleep(5 * SECOND).await });
+    }
     write_and_wait(&mut sim, 5);
     assert!(archived(&mut sim) < Some(unarchived), "no upload succeeded");
 
     bucket.set_service(Service::HEALTHY);
-    let last = write_and_wait(&mut sim, 6);
+    sim.script(|_, _| async { sleep(5 * SECOND).await });
+    let resumed = write_and_wait(&mut sim, 6);
+    let late = Target::TimeMs(true_ms() - 500);
+    let last = write_and_wait(&mut sim, 7);
     sim.script(|_, _| async { sleep(5 * SECOND).await });
     assert!(archived(&mut sim) >= Some(last), "backups have resumed");
     drop(sim);
 
     Bucket::new(bucket.copy(), StdRng::seed_from_u64(SEED), Service::HEALTHY).install();
-    let restored = restore::restore(&mut restore::empty_node(SEED), target)?;
-    Ok(restored.revision >= later)
+    let restore = |target| {
+        let restored = restore::restore(&mut restore::empty_node(SEED), target);
+        restored.map(|restored| restored.revision)
+    };
+    assert!((resumed..last).contains(&restore(late).unwrap()));
+    Ok(restore(target)? >= later)
 }
 
 #[test]
 fn a_restore_notices_a_clock_that_was_slow_only_during_a_store_outage() {
-    let [fixed, reverted] = with_and_without(Fix::SetbackRecorded, restore_into_an_outage);
-    let refusal = fixed.unwrap_err();
-    assert!(refusal.contains("a leader's clock went back"), "{refusal}");
-    assert_eq!(reverted, Ok(true), "the restore overshoots its target");
+    let scenarios: [(Fix, fn() -> _); 2] = [
+        (Fix::SetbackRecorded, || restore_into_an_outage(false)),
+        (Fix::SetbackLogged, || restore_into_an_outage(true)),
+    ];
+    for (fix, scenario) in scenarios {
+        let [fixed, reverted] = with_and_without(fix, scenario);
+        let refusal = fixed.unwrap_err();
+        assert!(refusal.contains("a leader's clock went back"), "{refusal}");
+        assert_eq!(
+            reverted,
+            Ok(true),
+            "without {fix:?}, the restore overshoots"
+        );
+    }
 }
 
 /// The next frame of a watch, which must be an update.

@@ -135,6 +135,8 @@ pub enum Fix {
     MovedAttemptsConfirmLease,
     /// A standby's group applies a step of a move only after the other group's step before it.
     StandbyKeepsMoveOrder,
+    /// The next leader learns from the log of a clock that went back.
+    SetbackLogged,
 }
 
 #[cfg(feature = "sim")]

@@ -6,7 +6,10 @@ use std::sync::Arc;
 use flower_api::Revision;
 use serde::{Deserialize, Serialize};
 
-use super::view::Patch;
+use super::{
+    key::{Space, meta},
+    view::Patch,
+};
 
 /// The format version, which is the first byte of an entry on disk and on the wire. A node rejects
 /// an unknown format and leaves the entry untouched.
@@ -64,6 +67,13 @@ impl Entry {
         self.patches.iter().map(|p| p.size()).sum()
     }
 
+    /// Whether the leader's clock was more than a second behind the timestamp, which then does not
+    /// tell when the entry was written. Releases before 0.3.0 do not record this.
+    pub fn is_ahead_of_clock(&self) -> bool {
+        let last = self.patches.last();
+        last.is_some_and(|patch| patch.get(Space::Meta, meta::CLOCK_BEHIND).is_some())
+    }
+
     /// An upper bound on the length of [`Self::encode`], for keys and values below 2 MiB.
     pub fn encoded_size(&self) -> usize {
         let writes: usize = self.patches.iter().map(|p| p.writes().len() + 1).sum();
@@ -108,7 +118,7 @@ impl Entry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::data::{key::Space, view::PatchBuilder};
+    use crate::data::view::PatchBuilder;
 
     #[test]
     fn entries_round_trip_and_corruption_is_detected() {

@@ -72,6 +72,9 @@ pub mod meta {
     pub const REVISION: &[u8] = b"revision";
     /// Last timestamp in milliseconds: u64, big endian.
     pub const STAMP: &[u8] = b"stamp";
+    /// Never stored. An entry deletes it if its timestamp was ahead of the leader's clock, which
+    /// marks the entry without changing its format or its effect.
+    pub(crate) const CLOCK_BEHIND: &[u8] = b"clock_behind";
     /// Present once the group has reached its initial size: one byte.
     pub const FORMED: &[u8] = b"formed";
     /// Present in a group whose members use the dense format unless configured otherwise: one byte.

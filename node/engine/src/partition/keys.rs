@@ -27,11 +27,12 @@ pub(super) const ROOT_START: &[u8] = b"_\0";
 const ROOT_END: &[u8] = b"_\x01";
 
 /// Metadata that belongs to the group.
-const GROUP_META: [&[u8]; 8] = [
+const GROUP_META: [&[u8]; 9] = [
     meta::FORMED,
     meta::TRIMMED,
     meta::REVISION,
     meta::STAMP,
+    meta::CLOCK_BEHIND,
     meta::OWNER,
     meta::FEATURE_LEVEL,
     meta::JOBS_HELD,

@@ -14,6 +14,9 @@ use crate::data::{
     view::{Layers, Patch, PatchBuilder},
 };
 
+/// A clock that is further behind an entry's timestamp is recorded in the entry.
+const MAX_CLOCK_LAG_MS: u64 = 1_000;
+
 /// The response that a caller gets once the batch is applied.
 #[derive(Debug)]
 pub(super) enum PendingResponse {
@@ -35,6 +38,8 @@ pub(super) struct Batch {
     pub(super) bytes: u64,
     pub(super) revision: Revision,
     pub(super) stamp_ms: u64,
+    /// The leader's clock when the timestamp was assigned.
+    pub(super) wall_ms: u64,
     pub(super) verdicts: Vec<(JobId, PendingResponse)>,
 }
 
@@ -58,6 +63,9 @@ impl Batch {
             meta::STAMP,
             self.stamp_ms.to_be_bytes().to_vec(),
         );
+        if self.stamp_ms.saturating_sub(self.wall_ms) > MAX_CLOCK_LAG_MS {
+            mark.delete(Space::Meta, meta::CLOCK_BEHIND);
+        }
         let mut patches = self.patches.clone();
         patches.push(Arc::new(mark.seal()));
         Entry {

@@ -114,6 +114,7 @@ impl Sequencer {
                 bytes: 0,
                 revision: assigned.revision,
                 stamp_ms: assigned.now_ms,
+                wall_ms: assigned.wall_ms,
                 verdicts: Vec::new(),
             });
         }
@@ -123,6 +124,7 @@ impl Sequencer {
             batch.patches.push(patch);
             batch.revision = assigned.revision;
             batch.stamp_ms = assigned.now_ms;
+            batch.wall_ms = assigned.wall_ms;
             batch.verdicts.push((job, verdict));
         }
     }

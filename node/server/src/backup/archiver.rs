@@ -5,13 +5,13 @@ use std::time::Duration;
 use anyhow::Result;
 use flower_api::limits::MIB;
 use flower_store::{
-    LogReader,
+    LogReader, Payload,
     sabotage::{FeatureBug, Fix, is_injected, is_reverted},
 };
 
 use super::{
     catalog::{self, Catalog, Document},
-    clock::ClockRecord,
+    clock::{ClockRecord, Setback},
     format::{self, CLOCK, ChunkWriter, HEAD, Head, LOG, Pair, Point, Run},
     key_history,
     leader::Leader,
@@ -36,6 +36,9 @@ pub(super) struct Cursor {
     /// The store's clock record, once this term has read it. A failed upload can arrive after a
     /// later one, so from then on the record in memory is the authority.
     stored_clock: Option<ClockRecord>,
+    /// A setback that uploaded entries show, until the store's record has it. The leader that wrote
+    /// them may have stopped before it could record it.
+    setback: Option<Setback>,
     refusal: Option<(Refusal, Mono)>,
     /// When an idle group next writes its head.
     heartbeat_at: Mono,
@@ -156,7 +159,7 @@ impl Leader {
         while let Some(after) = cursor.uploaded.filter(|uploaded| *uploaded < index) {
             let log = archive.consensus.retention().log();
             let read = move || segment(&log, after + 1, index);
-            let Some((range, chunk)) = archive.env.run_on(ThreadId::Archive, read).await?? else {
+            let Some(segment) = archive.env.run_on(ThreadId::Archive, read).await?? else {
                 warn!(
                     after,
                     "log entries were purged before they could be archived; the recoverable \
@@ -165,8 +168,14 @@ impl Leader {
                 cursor.uploaded = None;
                 break;
             };
+            if !is_reverted(Fix::SetbackLogged) {
+                cursor.setback = Setback::span([cursor.setback, segment.setback]);
+            }
+            let range = segment.range;
             let (folder, name) = (timeline.child(LOG), range.segment());
-            let chunk = self.seal(&folder, &name, chunk, &mut Vec::new()).await?;
+            let chunk = self
+                .seal(&folder, &name, segment.chunk, &mut Vec::new())
+                .await?;
             let bytes = chunk.len() as u64;
             let uploaded = archive.upload(&folder, &name, chunk).await;
             if !is_injected(FeatureBug::UploadErrorIgnored) {
@@ -209,7 +218,8 @@ impl Leader {
         let (head, mut clock) = {
             let state = self.state.lock();
             let (mut head, mut clock) = (state.catalog.head.clone(), state.catalog.clock.clone());
-            if let Some(setback) = setback.filter(|_| !is_reverted(Fix::SetbackRecorded)) {
+            let all = Setback::span([setback, cursor.setback]);
+            if let Some(setback) = all.filter(|_| !is_reverted(Fix::SetbackRecorded)) {
                 clock.open(setback);
             }
             clock.observe(head.end(), &end, 2 * heartbeat_ms);
@@ -233,6 +243,7 @@ impl Leader {
         };
         // No head may cover a time before the archive knows that it is ambiguous.
         self.save_clock(cursor, &timeline, &clock).await?;
+        cursor.setback = None;
         self.state
             .lock()
             .setback
@@ -295,18 +306,35 @@ async fn read_or_rebuild_head(timeline: &Folder) -> Result<(Head, Option<u64>)> 
     Ok((head, Some(uploaded)))
 }
 
+/// Consecutive entries, ready to be sealed and uploaded.
+struct Segment {
+    range: Pair,
+    chunk: Vec<u8>,
+    /// Present if an entry was written while the leader's clock was behind.
+    setback: Option<Setback>,
+}
+
 /// Compresses one chunk of the entries from `first` to `last`; `None` if `first` was purged.
-fn segment(log: &LogReader, first: u64, last: u64) -> Result<Option<(Pair, Vec<u8>)>> {
-    let (mut chunk, mut next) = (ChunkWriter::new()?, first);
+fn segment(log: &LogReader, first: u64, last: u64) -> Result<Option<Segment>> {
+    let (mut chunk, mut next, mut setback) = (ChunkWriter::new()?, first, None);
     while !chunk.is_full() {
         let records = log.get(next..last + 1, MIB)?;
         if records.first().map(|record| record.position.index) != Some(next) {
             break;
         }
         for record in records {
+            if let Payload::Entry(entry) = &record.payload
+                && entry.is_ahead_of_clock()
+            {
+                setback = Setback::span([setback, Some(Setback::behind(entry.stamp_ms))]);
+            }
             chunk.push(&record.encode())?;
             next += 1;
         }
     }
-    Ok(chunk.finish()?.map(|bytes| (Pair(first, next - 1), bytes)))
+    Ok(chunk.finish()?.map(|chunk| Segment {
+        range: Pair(first, next - 1),
+        chunk,
+        setback,
+    }))
 }

@@ -46,12 +46,20 @@ impl Setback {
         (high_ms > from_ms.saturating_add(TOLERANCE_MS)).then_some(Self { from_ms, high_ms })
     }
 
-    /// One that spans both.
-    pub fn merge(self, other: Self) -> Self {
+    /// What the log shows of a clock that was behind `stamp_ms`, by an unknown amount.
+    pub fn behind(stamp_ms: u64) -> Self {
         Self {
-            from_ms: self.from_ms.min(other.from_ms),
-            high_ms: self.high_ms.max(other.high_ms),
+            from_ms: stamp_ms,
+            high_ms: stamp_ms,
         }
+    }
+
+    /// One that spans all.
+    pub fn span(all: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
+        all.into_iter().flatten().reduce(|one, other| Self {
+            from_ms: one.from_ms.min(other.from_ms),
+            high_ms: one.high_ms.max(other.high_ms),
+        })
     }
 }
 

@@ -126,7 +126,7 @@ impl Leader {
             let (high_ms, now_ms) = (stamp_ms.unwrap_or(0).max(previous_ms), self.now_ms());
             if let Some(new) = Setback::of(now_ms, high_ms) {
                 let known = &mut self.state.lock().setback;
-                *known = Some(known.map_or(new, |known| known.merge(new)));
+                *known = Setback::span([*known, Some(new)]);
             }
             previous_ms = now_ms;
             self.archive.env.tick(CLOCK_CHECK).await;
