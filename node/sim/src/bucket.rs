@@ -318,11 +318,12 @@ pub(crate) mod tests {
         simulation::{Shape, Simulation},
     };
 
-    /// A group of one node, on the host `a`, that backs up to a healthy store.
-    pub(crate) fn node_with_backups(seed: u64) -> (Simulation, Bucket) {
+    /// A group on these hosts that backs up to a healthy store.
+    pub(crate) fn group_with_backups(seed: u64, hosts: &[&str]) -> (Simulation, Bucket) {
+        let hosts: Vec<String> = hosts.iter().map(|host| (*host).into()).collect();
         let mut sim = Simulation::new(&Shape {
             seed,
-            hosts: vec!["a".into()],
+            hosts: hosts.clone(),
             limits: NodeLimits::default(),
             latency_ms: 1,
             disk_bytes: 1 << 30,
@@ -340,16 +341,14 @@ pub(crate) mod tests {
             Service::HEALTHY,
         );
         bucket.install();
-        sim.script(
-            |name, audit| async move { Cluster::new(&name, &audit).form(&["a".into()]).await },
-        );
+        sim.script(|name, audit| async move { Cluster::new(&name, &audit).form(&hosts).await });
         (sim, bucket)
     }
 
     #[test]
     fn the_leader_rewrites_a_clock_record_that_a_delayed_upload_replaced() {
         entropy::with_seed(1, || {
-            let (mut sim, bucket) = node_with_backups(1);
+            let (mut sim, bucket) = group_with_backups(1, &["a"]);
             let path = Path::from("simulated/simulated/g0/r0/clock.json");
             let record = || {
                 let read = async { bucket.objects.get(&path).await?.bytes().await };

@@ -18,7 +18,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::{
-    bucket::{Bucket, Service, tests::node_with_backups},
+    bucket::{Bucket, Service, tests::group_with_backups},
     clocks::true_ms,
     cluster::Cluster,
     entropy,
@@ -95,20 +95,26 @@ fn a_rejection_by_the_next_leader_leaves_the_outcome_unknown() {
     assert_eq!(reverted.outcome, Outcome::NotApplied);
 }
 
-/// Writes on the host `a`, and then waits for a second. Returns the write's revision.
-fn write_and_wait(sim: &mut Simulation, serial: u64) -> Revision {
+/// Writes on the host `a`, and returns the write's revision.
+fn write(sim: &mut Simulation, serial: u64) -> Revision {
     sim.script(|name, audit| async move {
         let cluster = Cluster::new(&name, &audit);
         let args = json!({ "key": "k", "serial": serial });
         let ended = cluster
             .mutate("a", "put", &format!("key-{serial}"), &args)
             .await;
-        sleep(SECOND).await;
         match ended {
             AttemptResult::Result { revision, .. } => Revision(revision),
             other => panic!("write {serial} failed: {other:?}"),
         }
     })
+}
+
+/// Like [`write`], and then waits for a second.
+fn write_and_wait(sim: &mut Simulation, serial: u64) -> Revision {
+    let revision = write(sim, serial);
+    sim.script(|_, _| async { sleep(SECOND).await });
+    revision
 }
 
 /// The latest revision that the host `a` reports as restorable.
@@ -124,7 +130,7 @@ fn archived(sim: &mut Simulation) -> Option<Revision> {
 /// leader then dies. Restores to the true time between the writes, and returns whether the result
 /// includes the later one. A time after the outage must restore exactly.
 fn restore_into_an_outage(crash: bool) -> Result<bool, String> {
-    let (mut sim, bucket) = node_with_backups(SEED);
+    let (mut sim, bucket) = group_with_backups(SEED, &["a"]);
     let clock = sim.places["a"].controls.clone();
     let before = write_and_wait(&mut sim, 1);
     sim.script(|_, _| async { sleep(5 * SECOND).await });
@@ -185,6 +191,51 @@ fn a_restore_notices_a_clock_that_was_slow_only_during_a_store_outage() {
             "without {fix:?}, the restore overshoots"
         );
     }
+}
+
+/// The clock is ten minutes slow for two writes, and is corrected while the archiver waits for a
+/// quorum. Restores to the true time between the writes, and returns whether the result includes
+/// the later one.
+fn restore_after_a_correction_during_a_quorum_check() -> Result<bool, String> {
+    // Two voters do not compare their clocks.
+    let (mut sim, bucket) = group_with_backups(SEED, &["a", "b"]);
+    let clock = sim.places["a"].controls.clone();
+    let before = write_and_wait(&mut sim, 1);
+    sim.script(|_, _| async { sleep(5 * SECOND).await });
+    assert!(archived(&mut sim) >= Some(before), "backups have begun");
+
+    // The timestamp that stands still is also the last reading of the right clock.
+    write(&mut sim, 2);
+    clock.set_wall(-600_000);
+    write_and_wait(&mut sim, 3);
+    let target = Target::TimeMs(true_ms() - 500);
+    let later = write_and_wait(&mut sim, 4);
+    // This write starts another round of archiving.
+    write(&mut sim, 5);
+    sim.net().hold("a", "b");
+    sim.script(|_, _| async { sleep(SECOND / 4).await });
+    clock.set_wall(0);
+    sim.net().release("a", "b");
+    sim.script(|_, _| async { sleep(SECOND / 4).await });
+    let last = write_and_wait(&mut sim, 6);
+    sim.script(|_, _| async { sleep(5 * SECOND).await });
+    assert!(archived(&mut sim) >= Some(last), "backups go on");
+    drop(sim);
+
+    Bucket::new(bucket.copy(), StdRng::seed_from_u64(SEED), Service::HEALTHY).install();
+    let restored = restore::restore(&mut restore::empty_node(SEED), target)?;
+    Ok(restored.revision >= later)
+}
+
+#[test]
+fn a_clock_that_is_corrected_during_a_quorum_check_leaves_its_period_ambiguous() {
+    let [fixed, reverted] = with_and_without(
+        Fix::PeriodEndDated,
+        restore_after_a_correction_during_a_quorum_check,
+    );
+    let refusal = fixed.unwrap_err();
+    assert!(refusal.contains("a leader's clock went back"), "{refusal}");
+    assert_eq!(reverted, Ok(true), "the restore overshoots its target");
 }
 
 /// The next frame of a watch, which must be an update.

@@ -137,6 +137,8 @@ pub enum Fix {
     StandbyKeepsMoveOrder,
     /// The next leader learns from the log of a clock that went back.
     SetbackLogged,
+    /// An ambiguous period ends only at a time that was read from the corrected clock.
+    PeriodEndDated,
 }
 
 #[cfg(feature = "sim")]

@@ -11,7 +11,7 @@ use flower_store::{
 
 use super::{
     catalog::{self, Catalog, Document},
-    clock::{ClockRecord, Setback},
+    clock::{ClockRecord, Setback, TOLERANCE_MS},
     format::{self, CLOCK, ChunkWriter, HEAD, Head, LOG, Pair, Point, Run},
     key_history,
     leader::Leader,
@@ -209,7 +209,12 @@ impl Leader {
         let timeline = archive.timeline().await?;
         // Read first, so that only a later point can end its period.
         let setback = self.state.lock().setback;
+        let now_ms = self.now_ms();
         let end = self.archivable().await?;
+        // If the clock was corrected meanwhile, or the leader is stopping, the point may have only
+        // the time of a timestamp that stood still. That must not end a period.
+        let is_dated =
+            now_ms.abs_diff(end.at_ms) <= TOLERANCE_MS || is_reverted(Fix::PeriodEndDated);
         let index = end.index;
         self.announce_key(cursor, &timeline, &end).await?;
         self.upload_segments(cursor, &timeline, index, attempt)
@@ -254,7 +259,8 @@ impl Leader {
         archive.release_log(&head);
         cursor.uploaded = Some(index);
         self.state.lock().catalog.head = head;
-        if clock.may_settle(&end)
+        if is_dated
+            && clock.may_settle(&end)
             && let Some(store_ms) = timeline.modified_ms(HEAD).await?
         {
             clock.settle(&end, store_ms);
