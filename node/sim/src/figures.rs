@@ -163,11 +163,10 @@ pub fn section(total: &Total, breaks: &BugResults, cuts: &Cuts) -> String {
     };
     let _ = writeln!(
         out,
-        "`flower-sim --seed {} --seeds {}` at commit {}: {} runs, {:.1} simulated hours, {} \
+        "`flower-sim --seed {} --seeds {}`: {} runs, {:.1} simulated hours, {} \
          calls, {} writes acknowledged, {} with unknown outcome, {} reads; {failed}.\n",
         total.first_seed,
         total.worlds,
-        total.commit,
         grouped(total.worlds),
         total.world_hours,
         count(total.calls),
@@ -182,9 +181,9 @@ pub fn section(total: &Total, breaks: &BugResults, cuts: &Cuts) -> String {
     let _ = writeln!(
         out,
         "\n\
-         `flower-sim --breaks --seeds {}` at commit {} injects one bug at a time and reports the \
+         `flower-sim --breaks --seeds {}` injects one bug at a time and reports the \
          first seed that detects it.\n",
-        breaks.seeds, breaks.commit
+        breaks.seeds
     );
     out.push_str(
         "| Injected bug | Detected by | Passes without the bug | Description |\n\
@@ -208,11 +207,10 @@ pub fn section(total: &Total, breaks: &BugResults, cuts: &Cuts) -> String {
     let _ = writeln!(
         out,
         "\n\
-         `FLOWER_POWER_CUTS={} cargo test --workspace --test it power_cut:: -- --nocapture` at commit \
-         {}: {} power cuts affecting both files ({}); {} lost data, {} left an inconsistent \
+         `FLOWER_POWER_CUTS={} cargo test --workspace --test it power_cut:: -- --nocapture`: \
+         {} power cuts affecting both files ({}); {} lost data, {} left an inconsistent \
          state, {} failed to reopen.",
         cuts.cuts,
-        cuts.commit,
         grouped(cuts.cuts),
         by.join(", "),
         cuts.lost,
