@@ -46,7 +46,7 @@ impl Setback {
         (high_ms > from_ms.saturating_add(TOLERANCE_MS)).then_some(Self { from_ms, high_ms })
     }
 
-    /// What the log shows of a clock that was behind `stamp_ms`, by an unknown amount.
+    /// A setback of unknown size: the clock was behind `stamp_ms`.
     pub fn behind(stamp_ms: u64) -> Self {
         Self {
             from_ms: stamp_ms,
