@@ -37,6 +37,13 @@ pub const FROM_DDBD74A: Test = Test {
     run: |fixture| Box::pin(run(fixture, Previous("ddbd74a"))),
 };
 
+/// From release 0.3.0, which supports feature levels up to 5 and page checksums.
+pub const FROM_F759853: Test = Test {
+    name: "upgrade-f759853",
+    description: "CRD, operator and image go from f759853 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
+    run: |fixture| Box::pin(run(fixture, Previous("f759853"))),
+};
+
 const WITHOUT_TIMERS: Flavor = Previous("ae76e98");
 
 async fn run(fixture: Fixture, previous: Flavor) -> Result<String> {
@@ -75,8 +82,8 @@ async fn run(fixture: Fixture, previous: Flavor) -> Result<String> {
     Ok(format!("{}; {tenants}", load.finish().await?))
 }
 
-/// The local API server enforces OwnerReferencesPermissionEnforcement, which the roles of earlier
-/// releases do not allow for. The test `rbac` checks that the current role does.
+/// The local API server enforces OwnerReferencesPermissionEnforcement, which the roles of releases
+/// before 0.3.0 do not allow for. The test `rbac` checks that the current role does.
 async fn allow_owner_changes(fixture: &Fixture) -> Result<()> {
     let (group, name) = ("rbac.authorization.k8s.io", "owner-references");
     let (version, metadata) = (format!("{group}/v1"), json!({"name": name}));
