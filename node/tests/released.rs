@@ -2,11 +2,15 @@
 //!
 //! Each folder here holds an application as one release stored it: the data directory of a single
 //! member, killed with entries past its last checkpoint; an export and, after the first release, a
-//! backup archive of the same state; and the expected results. `encrypted.tar.gz` is an archive in the
-//! first encrypted format, with its keys, for `backup_tls::encryption`. Never regenerate these files.
+//! backup archive of the same state; and the expected results. From f759853 on, it also holds the
+//! file store, and the `keys` of the archive, which protect nothing else.
+//!
+//! `encrypted.tar.gz` is an archive in the first encrypted format, with its keys, for
+//! `backup_tls::encryption`. Never regenerate these files.
 
 mod archive;
 mod features;
+mod level_five;
 mod paths;
 mod sample;
 
@@ -17,9 +21,9 @@ use flower_store::{RealDisk, State};
 use serde_json::{Value, json};
 
 use crate::{common, support::quick};
-use sample::{AE76E98, DDBD74A, Sample, V26CF4D7, admin};
+use sample::{AE76E98, DDBD74A, F759853, Sample, V26CF4D7, admin};
 
-const SAMPLES: [Sample; 3] = [AE76E98, V26CF4D7, DDBD74A];
+const SAMPLES: [Sample; 4] = [AE76E98, V26CF4D7, DDBD74A, F759853];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_released_data_directory_opens() {
@@ -34,11 +38,7 @@ async fn a_released_data_directory_opens() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_released_export_imports() {
     for sample in SAMPLES {
-        let node = sample.start(tempfile::tempdir().unwrap(), quick()).await;
-        node.bootstrap(1).await.ok();
-        let file = sample.file("export.ndjson");
-        admin(&node, &["import", file.to_str().unwrap()]);
-        sample::until_ready(&node).await;
+        let node = sample.import(quick()).await;
         let exported = |partition: &str| partition == "_";
         sample.check_queries(&node.http, exported).await;
         sample.check_retry(&node.http).await;
@@ -53,6 +53,27 @@ fn a_released_data_directory_is_served_at_another_address() {
         sample.unpack_into("data", &dir.path().join("moved"));
         sample.check_process(&common::Node::start(dir.path(), "moved", &[]));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_page_checksums_pass_a_scrub() {
+    let node = F759853.open(quick()).await;
+    let integrity = admin(&node, &["scrub"]);
+    assert_eq!(integrity["checksums"], true);
+    node.running.stop().await.unwrap();
+}
+
+#[test]
+fn released_page_checksums_are_verified_and_not_rebuilt() {
+    let dir = F759853.unpack("data");
+    let file = dir.path().join("state.redb.checksums");
+    let checksums = std::fs::read(&file).unwrap();
+    std::fs::write(file, Vec::from_iter(checksums.iter().map(|byte| !byte))).unwrap();
+    let disk = Arc::new(RealDisk::open(dir.path()).unwrap());
+    let Err(error) = State::open(disk, 1 << 20, 0) else {
+        panic!("the state file opened with wrong checksums");
+    };
+    assert!(format!("{error:?}").contains("checksum"), "{error:?}");
 }
 
 #[test]

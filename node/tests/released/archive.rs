@@ -13,7 +13,7 @@ use flower_server::{
 };
 use serde_json::{Value, json};
 
-use super::sample::{DDBD74A, Sample, V26CF4D7, until_ready};
+use super::sample::{DDBD74A, F759853, Sample, V26CF4D7, file_url, until_ready};
 use crate::{
     common,
     support::{TestNode, no_preconditions, quick, until},
@@ -28,7 +28,7 @@ struct Archive {
     last_time: &'static str,
 }
 
-const ARCHIVES: [Archive; 2] = [
+const ARCHIVES: [Archive; 3] = [
     Archive {
         sample: V26CF4D7,
         first_revision: 9,
@@ -41,19 +41,16 @@ const ARCHIVES: [Archive; 2] = [
         last_revision: 92,
         last_time: "2026-12-29T19:54:57.9Z",
     },
+    Archive {
+        sample: F759853,
+        first_revision: 3,
+        last_revision: 97,
+        last_time: "2026-12-31T15:54:52.9Z",
+    },
 ];
 
 /// The file that names an archive's owner. 26cf4d7 did not write it.
 const ORIGIN: &str = "lab/g0/origin.json";
-
-fn url(dir: &Path) -> String {
-    format!("file://{}", dir.display())
-}
-
-fn restore(archive: &Path, to: &Path, more: &[&str]) -> Value {
-    let (from, to) = (url(archive), to.to_str().unwrap());
-    common::json(&[&["restore", "--from", &from, "--data", to], more].concat())
-}
 
 #[test]
 fn a_released_archive_restores() {
@@ -67,7 +64,7 @@ fn a_released_archive_restores() {
             ("revision", &["--revision", "30"], 30),
             ("time", &["--time", archive.last_time], end),
         ] {
-            let restored = restore(store.path(), &dir.path().join(name), target);
+            let restored = sample.restore(store.path(), &dir.path().join(name), target);
             assert_eq!(restored["revision"], revision, "{sample:?}, {name}");
             assert_eq!(restored["warnings"], Value::Null, "{sample:?}, {name}");
         }
@@ -75,10 +72,22 @@ fn a_released_archive_restores() {
     }
 }
 
-fn backing_up_to(archive: &Path) -> ServeSettings {
+#[test]
+fn a_released_encrypted_archive_needs_its_key() {
+    let store = F759853.unpack("archive");
+    let dir = tempfile::tempdir().unwrap();
+    let from = file_url(store.path());
+    let to = dir.path().to_str().unwrap();
+    let (code, _, error) = common::run(&["restore", "--from", &from, "--data", to]);
+    assert_ne!(code, 0);
+    assert!(error.contains("4884fdaafea47c29"), "no key id in: {error}");
+}
+
+fn backing_up_to(sample: Sample, archive: &Path) -> ServeSettings {
     let backup = BackupSettings {
         store: Store {
-            url: url(archive),
+            url: file_url(archive),
+            keys_file: sample.keys_file(),
             ..Store::default()
         },
         schedule: "0 0 29 2 *".parse().unwrap(),
@@ -103,15 +112,15 @@ async fn backup_status(node: &TestNode, what: &str, fits: impl Fn(&BackupStatus)
 async fn a_released_archive_is_continued_only_by_the_cluster_that_wrote_it() {
     for archive in ARCHIVES {
         let store = archive.sample.unpack("archive");
-        a_stranger_refuses(store.path()).await;
+        a_stranger_refuses(&archive, store.path()).await;
         the_owner_continues(&archive, store.path()).await;
     }
 }
 
-async fn a_stranger_refuses(store: &Path) {
+async fn a_stranger_refuses(archive: &Archive, store: &Path) {
     let origin = || std::fs::read(store.join(ORIGIN)).ok();
     let before = origin();
-    let stranger = TestNode::fresh(backing_up_to(store)).await;
+    let stranger = TestNode::fresh(backing_up_to(archive.sample, store)).await;
     let consensus = &stranger.running.service().unwrap().consensus;
     let call = Bootstrap {
         fence: no_preconditions(),
@@ -132,7 +141,8 @@ async fn a_stranger_refuses(store: &Path) {
 
 async fn the_owner_continues(archive: &Archive, store: &Path) {
     let data = archive.sample.unpack("data");
-    let owner = TestNode::start(data.into(), backing_up_to(store), Tokens::off()).await;
+    let settings = backing_up_to(archive.sample, store);
+    let owner = TestNode::start(data.into(), settings, Tokens::off()).await;
     until_ready(&owner).await;
     let sale = json!({ "receipt": "new", "shop": "new", "cents": 1 });
     owner.http.mutate("sell", "new", sale).await.ok();
@@ -145,7 +155,7 @@ async fn the_owner_continues(archive: &Archive, store: &Path) {
     })
     .await;
     let dir = tempfile::tempdir().unwrap();
-    let restored = restore(store, dir.path(), &[]);
+    let restored = archive.sample.restore(store, dir.path(), &[]);
     assert!(
         restored["revision"].as_u64() >= Some(written.0),
         "{restored}"

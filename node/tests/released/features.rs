@@ -6,32 +6,13 @@ use std::collections::BTreeMap;
 use flower_api::capacity::StorageFormat;
 use serde_json::{Value, json};
 
-use super::sample::{DDBD74A, Sample, admin};
+use super::sample::{DDBD74A, DUE_MS, Sample, admin, rows};
 use crate::support::{TestNode, quick, until};
-
-/// The time for which the sample's timers and actions are scheduled.
-const DUE_MS: u64 = 4_102_444_800_000;
-
-/// The records of one kind in an export.
-fn records(export: &str, kind: &str) -> Vec<Value> {
-    let lines = export
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap());
-    lines
-        .filter_map(|mut line: Value| line.get_mut(kind).map(Value::take))
-        .collect()
-}
 
 /// The number of rows in each table of a partition that has any.
 fn row_counts(node: &TestNode, partition: &str) -> Value {
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("export.ndjson");
-    admin(
-        node,
-        &["export", file.to_str().unwrap(), "--partition", partition],
-    );
     let mut counts = BTreeMap::<String, u32>::new();
-    for row in records(&std::fs::read_to_string(file).unwrap(), "row") {
+    for row in rows(node, partition) {
         *counts
             .entry(row["table"].as_str().unwrap().into())
             .or_default() += 1;
@@ -68,8 +49,6 @@ async fn a_text_index_keeps_its_tokenizer_until_the_application_asks() {
     let node = DDBD74A.open(quick()).await;
     let sale = json!({ "receipt": "Acme™ Widget", "shop": "Zoë 0", "cents": 1 });
     node.http.mutate("sell", "acme", sale).await.ok();
-    let export = std::fs::read_to_string(DDBD74A.file("export.ndjson")).unwrap();
-    let bundle = records(&export, "bundle").remove(0);
     let dir = tempfile::tempdir().unwrap();
     let app = dir.path().join("app.js");
     let declared = r#"search: ["shop", "receipt"]"#;
@@ -79,7 +58,7 @@ async fn a_text_index_keeps_its_tokenizer_until_the_application_asks() {
         (r#"search: ["receipt"], tokenizer: 2"#, 1, 5),
         (r#"search: ["receipt"]"#, 1, 5),
     ] {
-        let source = bundle["source"].as_str().unwrap();
+        let source = DDBD74A.source();
         std::fs::write(&app, source.replace(declared, declaration)).unwrap();
         admin(&node, &["deploy", app.to_str().unwrap()]);
         let found = node
@@ -94,10 +73,8 @@ async fn a_text_index_keeps_its_tokenizer_until_the_application_asks() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deployment_keeps_versioned_values_and_repeats_no_migration() {
     let node = DDBD74A.open(quick()).await;
-    let export = std::fs::read_to_string(DDBD74A.file("export.ndjson")).unwrap();
-    let bundle = records(&export, "bundle").remove(0);
     // A recomputed value would show the new rate, and a repeated migration would change the notes.
-    let source = bundle["source"].as_str().unwrap().replace("* 1.2", "* 2");
+    let source = DDBD74A.source().replace("* 1.2", "* 2");
     let dir = tempfile::tempdir().unwrap();
     let app = dir.path().join("app.js");
     let deploy = |source: &str| {

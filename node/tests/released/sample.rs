@@ -43,6 +43,13 @@ pub const DDBD74A: Sample = Sample {
     commit: "ddbd74a",
     now_ms: 1_798_574_200_000,
 };
+pub const F759853: Sample = Sample {
+    commit: "f759853",
+    now_ms: 1_798_732_600_000,
+};
+
+/// The time at which the samples' timers and actions are due, and their rows expire.
+pub const DUE_MS: u64 = 4_102_444_800_000;
 
 /// The contents of `expected.json`.
 #[derive(Deserialize)]
@@ -108,7 +115,29 @@ impl Sample {
         serde_json::from_slice(&std::fs::read(self.file("expected.json")).unwrap()).unwrap()
     }
 
-    /// Unpacks `data` or `archive`.
+    /// The source of the application.
+    pub fn source(self) -> String {
+        let bundle = records(&self.file("export.ndjson"), "bundle").remove(0);
+        bundle["source"].as_str().unwrap().into()
+    }
+
+    /// The key file of the archive, if that is encrypted.
+    pub fn keys_file(self) -> Option<String> {
+        let file = self.file("keys");
+        file.exists().then(|| file.display().to_string())
+    }
+
+    /// Runs `flower restore` on the unpacked archive.
+    pub fn restore(self, archive: &Path, to: &Path, more: &[&str]) -> Value {
+        let from = file_url(archive);
+        let keys = self.keys_file().map(|file| format!("--keys-file={file}"));
+        let mut args = vec!["restore", "--from", &from, "--data", to.to_str().unwrap()];
+        args.extend(keys.as_deref());
+        args.extend_from_slice(more);
+        common::json(&args)
+    }
+
+    /// Unpacks `data`, `archive` or `files`.
     pub fn unpack_into(self, name: &str, dir: &Path) {
         std::fs::create_dir_all(dir).unwrap();
         let mut tar = Command::new("tar");
@@ -137,6 +166,16 @@ impl Sample {
     /// Starts such a node on the sample's data directory, and waits until it is ready.
     pub async fn open(self, settings: ServeSettings) -> TestNode {
         let node = self.start(self.unpack("data"), settings).await;
+        until_ready(&node).await;
+        node
+    }
+
+    /// Starts such a node as a new cluster, and imports the sample's export.
+    pub async fn import(self, settings: ServeSettings) -> TestNode {
+        let node = self.start(tempfile::tempdir().unwrap(), settings).await;
+        node.bootstrap(1).await.ok();
+        let file = self.file("export.ndjson");
+        admin(&node, &["import", file.to_str().unwrap()]);
         until_ready(&node).await;
         node
     }
@@ -175,6 +214,30 @@ impl Sample {
             assert_eq!(got["result"], query.result, "{self:?}: {name} {target:?}");
         }
     }
+}
+
+pub fn file_url(dir: &Path) -> String {
+    format!("file://{}", dir.display())
+}
+
+/// The records of one kind in an export.
+pub fn records(export: &Path, kind: &str) -> Vec<Value> {
+    let text = std::fs::read_to_string(export).unwrap();
+    let lines = text.lines().map(|line| serde_json::from_str(line).unwrap());
+    lines
+        .filter_map(|mut line: Value| line.get_mut(kind).map(Value::take))
+        .collect()
+}
+
+/// The rows of a partition, including its jobs, as an export has them.
+pub fn rows(node: &TestNode, partition: &str) -> Vec<Value> {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("export.ndjson");
+    admin(
+        node,
+        &["export", file.to_str().unwrap(), "--partition", partition],
+    );
+    records(&file, "row")
 }
 
 pub async fn until_ready(node: &TestNode) {
