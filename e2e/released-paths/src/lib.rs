@@ -49,3 +49,4 @@ macro_rules! variants {
 
 include!("26cf4d7.rs");
 include!("ddbd74a.rs");
+include!("f759853.rs");
