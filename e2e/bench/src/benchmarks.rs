@@ -186,7 +186,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
 }
 
 /// Identifies the measured binary.
-fn build(options: &Options) -> Result<String> {
+pub fn build(options: &Options) -> Result<String> {
     if !options.target.url.is_empty() {
         return Ok(String::new());
     }

@@ -101,6 +101,14 @@ pub struct Load {
     pub follower: bool,
 }
 
+/// The indexes of the nodes that take a workload's calls.
+pub struct Nodes {
+    /// The node that the clients connect to.
+    pub receiver: usize,
+    /// The node that runs the calls.
+    pub executor: usize,
+}
+
 impl Load {
     /// 64 clients on the leader.
     pub fn new(operation: Operation, keys: u32) -> Self {
@@ -112,6 +120,15 @@ impl Load {
         }
     }
 
+    /// The nodes of a group that take these calls.
+    pub async fn nodes(self, group: &Group) -> Result<Nodes> {
+        let leader = group.leader().await?;
+        let receiver = (leader + usize::from(self.follower)) % group.ports.len();
+        let writes = self.operation == Operation::Write;
+        let executor = if writes { leader } else { receiver };
+        Ok(Nodes { receiver, executor })
+    }
+
     /// Connects, warms up for a tenth of `duration`, and measures.
     pub async fn measure(
         self,
@@ -119,11 +136,8 @@ impl Load {
         protocol: Protocol,
         duration: Duration,
     ) -> Result<Values> {
-        let leader = group.leader().await?;
-        let node = (leader + usize::from(self.follower)) % group.ports.len();
-        let writes = self.operation == Operation::Write;
-        let executor = if writes { leader } else { node };
-        let clients = group.connect(node, protocol, self.clients).await?;
+        let Nodes { receiver, executor } = self.nodes(group).await?;
+        let clients = group.connect(receiver, protocol, self.clients).await?;
         self.measure_with(group, executor, clients, duration).await
     }
 
@@ -135,12 +149,7 @@ impl Load {
         mut clients: Vec<Client>,
         duration: Duration,
     ) -> Result<Values> {
-        if self.operation == Operation::CachedRead {
-            // A large cache admits a result only when its query is repeated.
-            for key in (0..self.keys).flat_map(|key| [key; 2]) {
-                clients[0].call(&Call::new(self.operation, key)).await?;
-            }
-        }
+        self.fill_cache(&mut clients[0]).await?;
         let warm_up = self.drive(&mut clients, duration / 10).await?;
 
         let counters = group.counters(executor, &mut clients).await?;
@@ -175,6 +184,17 @@ impl Load {
             calls,
         )?);
         Ok(values)
+    }
+
+    /// Fills the query cache, if the calls are meant to hit it.
+    async fn fill_cache(self, client: &mut Client) -> Result<()> {
+        if self.operation == Operation::CachedRead {
+            // A large cache admits a result only when its query is repeated.
+            for key in (0..self.keys).flat_map(|key| [key; 2]) {
+                client.call(&Call::new(self.operation, key)).await?;
+            }
+        }
+        Ok(())
     }
 
     /// The figures that come from the server's counters. Fails if the query cache was not used as intended.

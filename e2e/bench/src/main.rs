@@ -6,6 +6,7 @@ mod host;
 mod http;
 mod load;
 mod options;
+mod paired;
 mod report;
 mod systems;
 mod workload;
@@ -56,6 +57,9 @@ async fn run_until_signal(options: &Options) -> Result<()> {
 
 async fn run(options: &Options) -> Result<()> {
     rlimit::increase_nofile_limit(u64::MAX)?;
+    if let Some(baseline) = &options.against {
+        return paired::run(options, baseline).await;
+    }
     let mut names = options.names.clone();
     if names.is_empty() {
         names.extend(Name::defaults().filter(|name| name.is_published() || !options.publish));
@@ -64,12 +68,13 @@ async fn run(options: &Options) -> Result<()> {
         options.target.url.is_empty() || names == [Name::Garden],
         "--url applies only to the garden benchmark"
     );
-    ensure!(
-        options.rows.is_empty() || names.contains(&Name::Table),
-        "--rows applies only to the table benchmark"
-    );
+    options.check_rows(&names)?;
     if options.publish {
         page::check(page::DIRECTORY.as_ref())?;
+        if names.iter().any(|name| name.is_published()) {
+            page::check_release(&options.flower()?)?;
+            page::check_release(&std::env::current_exe()?)?;
+        }
     }
     let mut results = Results::new();
     let mut failures = Vec::new();

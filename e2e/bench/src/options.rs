@@ -3,13 +3,16 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum, value_parser};
 
 use crate::benchmarks::{Name, density, table::Row};
 use crate::garden::settings::{Settings, Target};
 use crate::http::Protocol;
 use crate::systems::System;
+
+/// The options that do not apply to a comparison of two binaries.
+const NOT_PAIRED: [&str; 5] = ["publish", "gate", "systems", "url", "flower_baseline"];
 
 /// Benchmarks the Flower server beside PostgreSQL, etcd and Redis.
 #[derive(Clone, Parser)]
@@ -42,7 +45,7 @@ pub struct Options {
         default_value = "flower,postgres,etcd,redis,echo"
     )]
     pub systems: Vec<System>,
-    /// Protocols for Flower in the table benchmark; the latency benchmark uses the first
+    /// Protocols for Flower in the table benchmark; the latency benchmark and --against use the first
     #[arg(long, value_delimiter = ',', default_value = "http1,h2c")]
     pub protocols: Vec<Protocol>,
     /// Duration of each run [default: 3, or 1 with --quick]
@@ -63,6 +66,12 @@ pub struct Options {
     /// The flower binary [default: the one beside this program]
     #[arg(long, value_name = "PATH")]
     flower: Option<PathBuf>,
+    /// Compare --flower with this binary in alternating rounds of notes (the default), latency or table
+    #[arg(long, value_name = "PATH", conflicts_with_all = NOT_PAIRED)]
+    pub against: Option<PathBuf>,
+    /// With --against, run only the workloads whose names contain this text
+    #[arg(long, value_name = "TEXT", requires = "against", conflicts_with_all = NOT_PAIRED)]
+    pub only: Option<String>,
     /// A flower binary built with --no-default-features, for the allocator benchmark
     #[arg(long, value_name = "PATH")]
     pub flower_system_allocator: Option<PathBuf>,
@@ -155,6 +164,23 @@ impl Options {
             Some(path) => Ok(path.clone()),
             None => Ok(std::env::current_exe()?.with_file_name("flower")),
         }
+    }
+
+    /// The same options with another `flower` binary.
+    pub fn with_flower(&self, path: PathBuf) -> Self {
+        Self {
+            flower: Some(path),
+            ..self.clone()
+        }
+    }
+
+    /// Fails if `--rows` would have no effect on these benchmarks.
+    pub fn check_rows(&self, names: &[Name]) -> Result<()> {
+        ensure!(
+            self.rows.is_empty() || names.contains(&Name::Table),
+            "--rows applies only to the table benchmark"
+        );
+        Ok(())
     }
 
     /// The command that repeats a benchmark with the same sizes and settings.

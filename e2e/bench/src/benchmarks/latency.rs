@@ -8,6 +8,7 @@ use super::table::end_turn;
 use crate::host::process::{self, Process};
 use crate::load::arrivals::Arrivals;
 use crate::options::Options;
+use crate::paired::Calls;
 use crate::report::targets::{Check, PEERS};
 use crate::report::{Measurement, Metric, Samples, find, number, tables::Table};
 use crate::systems::{Group, System};
@@ -59,6 +60,14 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// The rows on which two binaries are compared: those without contention.
+pub fn paired() -> Vec<(String, Calls)> {
+    ROWS.iter()
+        .filter(|Row(.., contention)| *contention == Contention::None)
+        .map(|&Row(case, arrivals, _)| (case.into(), Calls::Open(arrivals)))
+        .collect()
 }
 
 async fn compare(

@@ -6,6 +6,7 @@ use super::table::end_turn;
 use crate::load::Load;
 use crate::load::arrivals::{Arrivals, CLIENTS};
 use crate::options::Options;
+use crate::paired::Calls;
 use crate::report::targets::Check;
 use crate::report::{Measurement, Metric, Samples, Values, find_labelled, number, tables::Table};
 use crate::systems::System;
@@ -78,6 +79,19 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// The rows on which two binaries are compared: those without a slow disk.
+pub fn paired(keys: u32) -> Vec<(String, Calls)> {
+    let calls = |row: &Row| match row.workload {
+        Workload::Closed(operation, clients) => Calls::Closed(Load {
+            clients,
+            ..Load::new(operation, keys)
+        }),
+        Workload::Open(arrivals) => Calls::Open(arrivals),
+    };
+    let rows = ROWS.iter().filter(|row| !row.slow_disk);
+    rows.map(|row| (row.case.into(), calls(row))).collect()
 }
 
 async fn compare(

@@ -1,10 +1,11 @@
-//! Comparison of single nodes in short turns, so that changes in the machine's speed affect all alike.
+//! Comparison of groups in short turns, so that changes in the machine's speed affect all alike.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
 use super::{Load, Tally};
+use crate::host::process::Process;
 use crate::host::usage::{self, Usage};
 use crate::report::{Metric, Values};
 use crate::systems::{Client, Group};
@@ -13,17 +14,22 @@ use crate::systems::{Client, Group};
 const TURN: Duration = Duration::from_millis(200);
 
 impl Load {
-    /// Loads each one-node group for `duration`, after a warm-up of a fifth of that. A node's CPU
-    /// time includes its background work during the other nodes' turns.
+    /// Loads each group for `duration`, after a warm-up of a fifth of that. A group's CPU
+    /// time includes its background work during the other groups' turns.
     pub async fn alternate(
         self,
         mut sides: Vec<(&Group, Vec<Client>)>,
         duration: Duration,
     ) -> Result<Vec<Values>> {
+        let mut executors = Vec::new();
+        for (group, clients) in &mut sides {
+            executors.push(self.nodes(group).await?.executor);
+            self.fill_cache(&mut clients[0]).await?;
+        }
         let mut counters = Vec::new();
         let warm_up = self.take_turns(&mut sides, duration / 5).await?;
-        for (group, clients) in &mut sides {
-            counters.push(group.counters(0, clients).await?);
+        for ((group, clients), executor) in sides.iter_mut().zip(&executors) {
+            counters.push(group.counters(*executor, clients).await?);
         }
         let before = cpu_seconds(&sides)?;
         let mut measured = self.take_turns(&mut sides, duration).await?;
@@ -31,12 +37,14 @@ impl Load {
 
         let mut all = Vec::new();
         for (at, (group, clients)) in sides.iter_mut().enumerate() {
+            group.processes.iter().try_for_each(Process::check)?;
             let (tally, elapsed) = &mut measured[at];
             let calls = tally.latencies.0.len() as f64;
             ensure!(calls > 0.0, "every call to {} failed", group.system.name());
-            self.counted(&counters[at], &group.counters(0, clients).await?, calls)?;
+            let final_counters = group.counters(executors[at], clients).await?;
+            self.counted(&counters[at], &final_counters, calls)?;
             tally.failed.count += warm_up[at].0.failed.count;
-            let resident = usage::resident_mib(&group.processes[0])?;
+            let resident = usage::resident_mib(&group.processes[executors[at]])?;
             let mut values = tally.values(*elapsed);
             values.extend([
                 (

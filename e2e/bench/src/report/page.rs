@@ -28,6 +28,22 @@ pub fn check(directory: &Path) -> Result<()> {
     filled(directory, &recorded(directory)?).map(drop)
 }
 
+/// Fails unless a program is in Cargo's `release` folder. A binary does not record its profile, so
+/// a copy elsewhere could be of any build.
+pub fn check_release(program: &Path) -> Result<()> {
+    let file = program
+        .canonicalize()
+        .with_context(|| format!("cannot read {}", program.display()))?;
+    ensure!(
+        file.parent()
+            .is_some_and(|folder| folder.ends_with("release")),
+        "only release builds are published, and {} is not in a folder named release; \
+         run `cargo e2e bench --publish`",
+        file.display()
+    );
+    Ok(())
+}
+
 /// Records a report, and rewrites the page. The results of another build or machine are moved to
 /// a file in `archive`.
 pub fn publish(directory: &Path, archive: &Path, name: Name, new: &Report) -> Result<()> {
@@ -263,6 +279,21 @@ mod tests {
         let (page, archived) = published([table("a"), search("b")])?;
         assert_eq!(archived[0][&Name::Table].measurements.len(), 3);
         assert!(page.contains("Two words") && !page.contains("| 4,000 |"));
+        Ok(())
+    }
+
+    #[test]
+    fn only_release_builds_are_published() -> Result<()> {
+        let target = tempfile::tempdir()?;
+        let path = |name: &str| target.path().join(name);
+        for folder in ["release", "tuning", "debug", "pre-release"] {
+            std::fs::create_dir(path(folder))?;
+            let program = path(folder).join("flower");
+            std::fs::write(&program, "")?;
+            assert_eq!(check_release(&program).is_ok(), folder == "release");
+        }
+        std::os::unix::fs::symlink(path("tuning/flower"), path("release/link"))?;
+        assert!(check_release(&path("release/link")).is_err());
         Ok(())
     }
 
