@@ -9,8 +9,7 @@ use anyhow::{Context, Result};
 use crate::host::on_path;
 use crate::paths::{root, target};
 use crate::programs;
-use crate::progress::step;
-use crate::run::{run, show};
+use crate::run::show;
 
 const NAMES: [&str; 21] = [
     "notes",
@@ -101,14 +100,14 @@ async fn prepare(options: &Options) -> Result<Command> {
     let others = ["notes", "accounts", "tpc-b", "search"];
     let needs_postgres = compares || others.iter().any(|name| options.wants(name));
     if needs_postgres && !has_postgres() && on_path("apt-get") {
-        install("postgresql").await?;
+        programs::install_packages(vec!["postgresql"]).await?;
     }
     if compares || options.wants("garden") {
-        programs::build_if(|program| program == "etcd").await?;
+        programs::install("etcd").await?;
         command.arg("--etcd").arg(programs::path("etcd")?);
     }
     if options.wants("density") && !on_path("redis-server") && on_path("apt-get") {
-        install("redis-server").await?;
+        programs::install_packages(vec!["redis-server"]).await?;
     }
     if options.wants("allocator") && (options.name.is_some() || !options.publish) {
         let system = build_plain("flower-system", "--no-default-features").await?;
@@ -179,17 +178,4 @@ fn has_postgres() -> bool {
         .flatten()
         .flatten()
         .any(|version| version.path().join("bin/postgres").exists())
-}
-
-/// Installs a Debian package.
-pub async fn install(package: &str) -> Result<()> {
-    let line = "DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends";
-    let args: Vec<&str> = line.split(' ').chain([package]).collect();
-    step(&format!("installing {package}"), async {
-        run("apt-get", &["update", "-q"]).await?;
-        run("env", &args).await
-    })
-    .await
-    .with_context(|| format!("cannot install {package}; install it or run as root"))?;
-    Ok(())
 }

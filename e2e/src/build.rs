@@ -1,37 +1,70 @@
-//! The debug build that all default checks and cluster tests share.
+//! The debug build that all checks and cluster tests share.
 
 use anyhow::Result;
+use flower_e2e_setup::cargo::{DEFAULT_TARGETS, packages};
 use tokio::process::Command;
 use tokio::sync::OnceCell;
 
 use crate::paths::root;
 use crate::run::show;
 
-/// Cargo arguments for the workspace without its benchmarks and fuzz targets. The dependencies have
-/// the same features as with `--workspace` alone, so neither selection rebuilds the other.
-pub const PACKAGES: [&str; 5] = [
-    "--workspace",
-    "--exclude=flower-bench",
-    "--exclude=flower-compare",
-    "--exclude=flower-fuzz",
-    "--exclude=flower-released-paths",
-];
+/// A set of test binaries that one Cargo command builds.
+#[derive(Clone, Copy)]
+pub enum Tests {
+    /// Each crate's integration tests.
+    Integration,
+    /// The server's unit tests, without optimization, which would take far longer than they run.
+    Server,
+    /// All other tests.
+    WithoutServer,
+}
+
+impl Tests {
+    /// The sets that together hold every test once.
+    pub const ALL: [Self; 2] = [Self::WithoutServer, Self::Server];
+
+    /// Cargo's arguments.
+    pub fn args(self) -> String {
+        let packages = packages().join(" ");
+        match self {
+            Self::Integration => format!("{packages} --test=it"),
+            // The harness enables the features of the shared build.
+            Self::Server => "-p flower-e2e -p flower-server --lib \
+                             --config=profile.test.package.flower-server.opt-level=0"
+                .into(),
+            Self::WithoutServer => format!("{packages} --exclude=flower-server"),
+        }
+    }
+}
 
 /// Builds the programs, once per run: a later call would wait for Clippy's lock on the folder.
 pub async fn programs() -> Result<()> {
     static BUILT: OnceCell<()> = OnceCell::const_new();
-    let build = || cargo(&["build", "--locked", "--bins"]);
-    BUILT.get_or_try_init(build).await.copied()
+    let programs = || build(&["--locked", "--bins"]);
+    BUILT.get_or_try_init(programs).await.copied()
 }
 
-/// Builds the tests and the programs.
-pub async fn tests() -> Result<()> {
-    cargo(&["test", "--no-run", "--timings"]).await?;
-    programs().await
+/// Builds the integration tests and the programs.
+pub async fn integration_tests() -> Result<String> {
+    build(&DEFAULT_TARGETS).await?;
+    programs().await.map(|()| String::new())
 }
 
-async fn cargo(args: &[&str]) -> Result<()> {
+/// Builds the programs, and then all tests at the lowest priority.
+pub async fn all_tests() -> Result<String> {
+    programs().await?;
+    for tests in Tests::ALL {
+        let mut cargo = Command::new("nice");
+        cargo.args(["-n", "19", "cargo", "test", "--no-run"]);
+        cargo.args(tests.args().split(' ')).current_dir(root());
+        show(cargo).await?;
+    }
+    Ok(String::new())
+}
+
+async fn build(args: &[&str]) -> Result<()> {
     let mut cargo = Command::new("cargo");
-    cargo.args(args).args(PACKAGES).current_dir(root());
+    cargo.arg("build").args(args).args(packages());
+    cargo.current_dir(root());
     show(cargo).await
 }

@@ -162,11 +162,11 @@ pub async fn alert_rules() -> Result<String> {
     Ok(format!("{} files of rule tests", files.len()))
 }
 
-/// Builds Helm if it is missing.
+/// Installs Helm if it is missing.
 async fn prepare() -> Result<()> {
     ensure!(
-        programs::path("helm")?.exists() || on_path("go"),
-        Unavailable("needs Go to build Helm".into())
+        programs::path("helm")?.exists() || on_path("micromamba") || on_path("go"),
+        Unavailable("needs micromamba to install Helm, or Go to build it".into())
     );
-    programs::build_if(|program| program == "helm").await
+    programs::install("helm").await
 }

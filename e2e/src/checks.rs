@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use flower_e2e_setup::cargo::packages;
 use futures::future::BoxFuture;
 use tokio::process::Command;
 use tokio::sync::OnceCell;
@@ -12,6 +13,7 @@ use crate::host::{self, on_path};
 use crate::paths::{Paths, root, target};
 use crate::report::Unavailable;
 use crate::run::{output, run};
+use crate::rust_tests::{self, Selection};
 use crate::{build, dist, programs};
 
 /// Output lines with these phrases carry figures and go into the report.
@@ -65,6 +67,7 @@ type Function = fn(&Context) -> BoxFuture<'_, Result<String>>;
 enum Work {
     Command(&'static str),
     Search(&'static str, Duration),
+    RustTests(Selection),
     Function(Function),
 }
 
@@ -87,11 +90,28 @@ impl Check {
         Self { name, work }
     }
 
+    /// Rust tests that must pass.
+    pub const fn rust_tests(name: &'static str, selection: Selection) -> Self {
+        let work = Work::RustTests(selection);
+        Self { name, work }
+    }
+
+    /// The Rust tests that belong to this check, if any.
+    pub fn selection(&self) -> Option<Selection> {
+        match self.work {
+            // This one repeats the tests of other checks.
+            Work::RustTests(Selection::FreshSeed) => None,
+            Work::RustTests(selection) => Some(selection),
+            _ => None,
+        }
+    }
+
     /// Runs the check and returns its summary.
     pub async fn run(&self, context: &Context) -> Result<String> {
         match self.work {
             Work::Command(line) => execute(line).await,
             Work::Search(line, budget) => search(line, budget).await,
+            Work::RustTests(selection) => rust_tests::execute(self.name, selection).await,
             Work::Function(function) => function(context).await,
         }
     }
@@ -115,7 +135,7 @@ pub fn command(line: &str) -> Command {
 
 /// Runs a [`command`] and returns the figures that it printed.
 pub async fn execute(line: &str) -> Result<String> {
-    let line = line.replace("{packages}", &build::PACKAGES.join(" "));
+    let line = line.replace("{packages}", &packages().join(" "));
     Ok(figures(&output(command(&line), None).await?))
 }
 
@@ -150,17 +170,11 @@ pub async fn browser() -> Result<String> {
         .into_iter()
         .any(on_path);
     if !found && std::env::var_os("CHROMIUM").is_none() {
-        let installed = crate::bench::install("chromium").await;
+        let installed = programs::install_packages(vec!["chromium"]).await;
         installed.map_err(|why| Unavailable(format!("{why:#}")))?;
     }
     build::programs().await?;
     execute("e2e/browser/run").await
-}
-
-/// Installs or builds the Kubernetes programs ahead of the cluster tests.
-pub async fn kubernetes_programs(context: &Context) -> Result<String> {
-    context.require_kubernetes()?;
-    programs::build_missing().await.map(|()| String::new())
 }
 
 /// Runs a packaging script that installs Debian packages.
@@ -179,7 +193,7 @@ pub async fn release_files(context: &Context) -> Result<String> {
 /// Publishes a release to registries on loopback, and verifies it.
 pub async fn release_registries(context: &Context) -> Result<String> {
     let release = context.release().await?;
-    programs::build_if(|program| program == "helm").await?;
+    programs::install("helm").await?;
     let helm = programs::path("helm")?;
     let folders = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&folders).chain(helm.parent().map(Path::to_owned));
@@ -192,7 +206,8 @@ pub async fn release_registries(context: &Context) -> Result<String> {
 
 /// Checks that `down` leaves nothing behind.
 pub async fn leftovers(context: &Context) -> Result<String> {
-    kubernetes_programs(context).await?;
+    context.require_kubernetes()?;
+    programs::install_cluster().await?;
     ensure!(
         !context.paths.state().exists(),
         Unavailable("a cluster is up; run `cargo e2e down` first".into())

@@ -37,20 +37,26 @@ impl Schedule {
         }
     }
 
-    /// Starts the cluster if needed and runs the tests, at most `jobs` at a time.
-    pub async fn run(self, context: &Context, jobs: usize) -> Vec<Row> {
+    /// Starts the cluster, unless no test needs it or this host cannot run it.
+    pub async fn start(&self, context: &Context) -> Option<Row> {
+        let empty = self.concurrent.is_empty() && self.exclusive.is_empty();
+        if empty || context.unsupported.is_some() {
+            return None;
+        }
+        Some(Row::timed("cluster", start(context)).await)
+    }
+
+    /// Runs the tests, at most `jobs` at a time. `started` is the result of [`Self::start`].
+    pub async fn run(self, context: &Context, started: Option<Row>, jobs: usize) -> Vec<Row> {
         let skip_all = |why: &str| -> Vec<Row> {
             let tests = self.concurrent.iter().flatten().chain(&self.exclusive);
             tests.map(|test| Row::skipped(test.name, why)).collect()
         };
-        if self.concurrent.is_empty() && self.exclusive.is_empty() {
-            return Vec::new();
-        }
         if let Some(why) = &context.unsupported {
             return skip_all(why);
         }
-        let mut rows = vec![Row::timed("cluster", start(context)).await];
-        if rows[0].outcome != Outcome::Passed {
+        let mut rows = Vec::from_iter(started);
+        if rows.iter().any(|row| row.outcome != Outcome::Passed) {
             rows.extend(skip_all("the cluster did not start"));
             return rows;
         }

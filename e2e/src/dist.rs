@@ -119,7 +119,7 @@ pub async fn execute(paths: &Paths, options: &Options) -> Result<()> {
 pub async fn build(paths: &Paths, prebuilt: Option<&Path>) -> Result<Release> {
     ensure!(cfg!(target_os = "linux"), "releases are built on Linux");
     version::check().await?;
-    programs::build_if(|program| program == "helm").await?;
+    programs::install("helm").await?;
     let binaries = match prebuilt {
         Some(folder) => folder.to_owned(),
         None => Flavor::Release.compile().await?,

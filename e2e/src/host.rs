@@ -4,39 +4,11 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
+use flower_e2e_setup::debian;
+pub use flower_e2e_setup::folders::on_path;
 
 use crate::net::{BRIDGE, PODS, SERVICES};
 use crate::paths::{Paths, program_cache, target};
-use crate::progress::{note, step};
-use crate::run::run;
-
-/// Debian packages, with programs that show whether each is installed.
-const PACKAGES: &[(&str, &[&str])] = &[
-    (
-        "containerd",
-        &[
-            "/usr/bin/containerd",
-            "/usr/bin/ctr",
-            "/usr/bin/containerd-shim-runc-v2",
-        ],
-    ),
-    ("runc", &["/usr/sbin/runc"]),
-    (
-        "containernetworking-plugins",
-        &[
-            "/usr/lib/cni/bridge",
-            "/usr/lib/cni/host-local",
-            "/usr/lib/cni/portmap",
-        ],
-    ),
-    ("iptables", &["/usr/sbin/iptables", "/usr/sbin/ip6tables"]),
-    ("ipset", &["/usr/sbin/ipset"]),
-    ("conntrack", &["/usr/sbin/conntrack"]),
-    ("iproute2", &["/usr/sbin/ip", "/sbin/ip", "/usr/bin/ip"]),
-    ("xfsprogs", &["/usr/sbin/mkfs.xfs", "/sbin/mkfs.xfs"]),
-    ("binutils", &["/usr/bin/strip"]),
-    ("prometheus", &["/usr/bin/prometheus", "/usr/bin/promtool"]),
-];
 
 /// The cgroup controllers that pods need, on hosts with one hierarchy per controller.
 const CONTROLLERS: &[&str] = &["cpu", "cpuset", "memory", "pids", "devices", "freezer"];
@@ -83,8 +55,8 @@ pub fn check(paths: &Paths) -> Result<()> {
     if let Err(error) = cgroup_roots() {
         wrong.push(error.to_string());
     }
-    if !on_path("apt-get") && !missing_packages().is_empty() {
-        wrong.push(format!("install {}", missing_packages().join(", ")));
+    if !on_path("apt-get") && !debian::missing().is_empty() {
+        wrong.push(format!("install {}", debian::missing().join(", ")));
     }
     let memory = memory_total();
     if memory < 6 << 30 {
@@ -156,46 +128,9 @@ fn conflicts(paths: &Paths) -> Vec<String> {
     wrong
 }
 
-fn missing_packages() -> Vec<&'static str> {
-    let there = |files: &[&str], any: bool| {
-        if any {
-            files.iter().any(|f| Path::new(f).exists())
-        } else {
-            files.iter().all(|f| Path::new(f).exists())
-        }
-    };
-    PACKAGES
-        .iter()
-        .filter(|(name, files)| !there(files, matches!(*name, "iproute2" | "xfsprogs")))
-        .map(|(name, _)| *name)
-        .collect()
-}
-
 /// Installs the missing Debian packages.
 pub async fn packages() -> Result<()> {
-    let missing = missing_packages();
-    if missing.is_empty() {
-        return Ok(());
-    }
-    note(&format!(
-        "installing Debian packages: {}",
-        missing.join(", ")
-    ));
-    step("apt-get install", async {
-        run("apt-get", &["update", "-q"]).await?;
-        let mut args = vec![
-            "DEBIAN_FRONTEND=noninteractive",
-            "apt-get",
-            "install",
-            "-y",
-            "-q",
-            "--no-install-recommends",
-        ];
-        args.extend(&missing);
-        run("env", &args).await
-    })
-    .await?;
-    Ok(())
+    crate::programs::install_packages(debian::missing()).await
 }
 
 /// The cgroup mount points: several for version 1, or one for version 2.
@@ -224,12 +159,6 @@ pub fn cgroup_roots() -> Result<Vec<PathBuf>> {
         controller.then(|| PathBuf::from(folder))
     });
     Ok(roots.collect())
-}
-
-/// Whether a program is on the PATH.
-pub fn on_path(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
 }
 
 fn memory_total() -> u64 {

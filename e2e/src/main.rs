@@ -27,6 +27,7 @@ mod golden;
 mod host;
 mod http;
 mod image;
+mod inventory;
 mod kube;
 mod leftovers;
 mod licences;
@@ -155,7 +156,7 @@ async fn up(paths: &Paths, only_kubernetes: bool) -> Result<()> {
     ));
     host::check(paths)?;
     host::packages().await?;
-    programs::build_missing().await?;
+    programs::install_cluster().await?;
     kube::up(paths).await?;
     let mut example = false;
     if !only_kubernetes {

@@ -1,18 +1,22 @@
-//! The parts of the test suite. Each must take at most 40 minutes on two cores.
+//! The parts of the test suite. CI runs `default` and `ci`.
 
 use crate::checks::{self, Check, fresh_seed};
-use crate::rust_tests::{self, Selection};
+use crate::rust_tests::Selection;
 use crate::tests::{self as t, Test, capacity};
-use crate::{build, charts, version};
+use crate::{build, charts, inventory, version};
 
 /// A named set of checks and cluster tests.
 pub struct Part {
     /// The value of `--part`.
     pub name: &'static str,
-    /// Whether it compiles the Rust tests first.
-    pub builds_tests: bool,
-    /// Checks that run in turn, before the cluster tests.
+    /// The build that precedes everything else.
+    pub build: Option<Check>,
+    /// Checks that run in turn, before the cluster starts.
     pub checks: &'static [Check],
+    /// Checks that run in turn while the cluster starts.
+    pub during_start: &'static [Check],
+    /// Checks that run in turn, after the cluster tests.
+    pub afterwards: &'static [Check],
     /// Checks that run in turn beside the rest, and use the CPU while that waits.
     pub background: &'static [Check],
     /// Sequences of cluster tests that run side by side. The tests of a sequence share a namespace
@@ -24,8 +28,10 @@ pub struct Part {
 
 const EMPTY: Part = Part {
     name: "",
-    builds_tests: false,
+    build: None,
     checks: &[],
+    during_start: &[],
+    afterwards: &[],
     background: &[],
     concurrent: &[],
     exclusive: &[],
@@ -39,31 +45,70 @@ const LINTS: Check = Check::command(
     "nice -n 19 cargo clippy --quiet --workspace --all-targets -- -D warnings",
 );
 
-/// The row of [`Part::builds_tests`].
-pub const TEST_BUILD: Check = Check::function("test-build", |_| {
-    Box::pin(async { build::tests().await.map(|()| String::new()) })
-});
+const INTEGRATION_TESTS: Check =
+    Check::function("test-build", |_| Box::pin(build::integration_tests()));
+const ALL_TESTS: Check = Check::function("test-build", |_| Box::pin(build::all_tests()));
 
 /// The checks of `--quick`.
 pub const QUICK: Part = Part {
     name: "quick",
-    builds_tests: true,
-    checks: &[Check::function("unit-tests", |_| {
-        Box::pin(rust_tests::execute(Selection::Quick))
-    })],
+    build: Some(ALL_TESTS),
+    checks: &[Check::rust_tests("unit-tests", Selection::Quick)],
     background: &[FORMAT, JAVASCRIPT, TYPES, LINTS],
     ..EMPTY
 };
 
-/// The part that runs without options. Long sequences of cluster tests come first.
+/// The part that runs without options, and visits every layer once. Long sequences of cluster tests
+/// come first.
 pub const DEFAULT: Part = Part {
     name: "default",
-    builds_tests: true,
-    checks: &[
-        Check::function("unit-tests", |_| {
-            Box::pin(rust_tests::execute(Selection::Default))
+    build: Some(INTEGRATION_TESTS),
+    during_start: &[Check::rust_tests("integration-tests", Selection::Default)],
+    background: &[Check::function("short-simulation", |_| {
+        Box::pin(checks::simulate("--seed 1 --seeds 2"))
+    })],
+    concurrent: &[
+        &[capacity::resize::TEST],
+        &[t::backup::RESTORE],
+        &[t::grows::TEST, t::leader_killed::TEST],
+        &[t::volume_lost::FOLLOWER],
+        &[t::quarter_hour::TEST],
+    ],
+    ..EMPTY
+};
+
+/// The part that CI runs after [`DEFAULT`]. Its cluster tests mostly wait, so they come first and
+/// the compiler runs beside them.
+const CI: Part = Part {
+    name: "ci",
+    build: Some(INTEGRATION_TESTS),
+    background: &[
+        Check::function("unit-test-build", |_| Box::pin(build::all_tests())),
+        LINTS,
+        Check::function("simulation", |_| {
+            Box::pin(checks::simulate("--seed 3 --seeds 18"))
         }),
+    ],
+    concurrent: &[
+        &[t::refusals::TEST, t::restarts::TEST],
+        &[t::storage_full::TEST],
+        &[capacity::volumes::TEST],
+        &[t::rbac::TEST],
+        &[t::groups::TEST],
+        &[t::copied::TEST],
+        &[t::watched::TEST],
+        &[t::metrics::TEST],
+        &[t::ownership::TEST],
+        &[t::admission::QUOTA],
+        &[t::helm_test::TEST],
+        &[t::cel::TEST, t::no_registry::TEST],
+    ],
+    exclusive: &[t::adoption::TEST],
+    afterwards: &[
         Check::function("browser", |_| Box::pin(checks::browser())),
+        FORMAT,
+        JAVASCRIPT,
+        TYPES,
         Check::function("crd-drift", |_| Box::pin(charts::crd_drift())),
         Check::function("versions", |_| Box::pin(version::check())),
         Check::function("helm-lint", |run| Box::pin(charts::lint(&run.paths))),
@@ -74,48 +119,11 @@ pub const DEFAULT: Part = Part {
         Check::command("dashboards", "e2e/dashboards/check"),
         Check::command("links", "node e2e/docs/check-links.mjs"),
         Check::command("sdk-reference", "node e2e/docs/sdk-reference.mjs"),
+        // These wait for the compiler's lock on the build folder.
+        Check::rust_tests("unit-tests", Selection::Remainder),
+        Check::function("inventory", |_| Box::pin(inventory::check())),
     ],
-    // Clippy locks the build folder, so it comes after the Rust tests have started.
-    background: &[
-        FORMAT,
-        JAVASCRIPT,
-        TYPES,
-        Check::function("kubernetes-programs", |run| {
-            Box::pin(checks::kubernetes_programs(run))
-        }),
-        LINTS,
-        // Nextest does not run these. The simulator needs flags that rustdoc does not get.
-        Check::command(
-            "doc-tests",
-            "nice -n 19 cargo test --quiet {packages} --exclude=flower-sim --doc",
-        ),
-        Check::function("simulation", |_| {
-            Box::pin(checks::simulate("--seed 1 --seeds 20"))
-        }),
-    ],
-    concurrent: &[
-        &[
-            t::grows::TEST,
-            t::refusals::TEST,
-            t::restarts::TEST,
-            t::leader_killed::TEST,
-        ],
-        &[t::storage_full::TEST],
-        &[capacity::volumes::TEST],
-        &[t::rbac::TEST],
-        &[capacity::resize::TEST],
-        &[t::groups::TEST],
-        &[t::copied::TEST],
-        &[t::watched::TEST],
-        &[t::metrics::TEST],
-        &[t::volume_lost::FOLLOWER],
-        &[t::ownership::TEST],
-        &[t::admission::QUOTA],
-        &[t::helm_test::TEST],
-        &[t::quarter_hour::TEST],
-        &[t::cel::TEST, t::no_registry::TEST],
-    ],
-    exclusive: &[t::adoption::TEST],
+    ..EMPTY
 };
 
 /// All parts, in the order of `--all`. The first needs a host without a running cluster.
@@ -137,6 +145,7 @@ pub const ALL: &[Part] = &[
         ..EMPTY
     },
     DEFAULT,
+    CI,
     Part {
         name: "compatibility",
         checks: &[
@@ -150,20 +159,17 @@ pub const ALL: &[Part] = &[
             ),
             Check::command("workflows", "e2e/with-tool actionlint"),
             Check::command("kstatus", "e2e/kstatus/run"),
-            Check::command(
-                "traces",
-                "cargo test --quiet {packages} --test it project::traces -- --ignored",
-            ),
-            Check::command(
+            Check::rust_tests("traces", Selection::Ignored("project::traces")),
+            Check::rust_tests(
                 "better-auth",
-                "cargo test --quiet {packages} --test it project::every_better_auth -- --ignored",
+                Selection::Ignored("project::every_better_auth"),
             ),
         ],
         ..EMPTY
     },
     Part {
         name: "simulation",
-        builds_tests: true,
+        build: Some(ALL_TESTS),
         checks: &[
             Check::function("fresh-seeds", |_| {
                 Box::pin(async {
@@ -178,31 +184,27 @@ pub const ALL: &[Part] = &[
             Check::search(
                 "promotions",
                 5,
-                "STANDBY_FIRST_SEED={seed} STANDBY_SEEDS=2 cargo test --quiet {packages} --lib -- standby::a_ standby::only_",
+                "STANDBY_FIRST_SEED={seed} STANDBY_SEEDS=2 cargo test --quiet -p flower-e2e -p flower-sim --lib -- standby::a_ standby::only_",
             ),
             Check::search(
                 "action-plans",
                 5,
-                "WORKFLOW_FIRST_SEED={seed} WORKFLOW_SEEDS=5 cargo test --quiet {packages} --lib workflows::tests::random_plans",
+                "WORKFLOW_FIRST_SEED={seed} WORKFLOW_SEEDS=5 cargo test --quiet -p flower-e2e -p flower-sim --lib workflows::tests::random_plans",
             ),
         ],
         ..EMPTY
     },
     Part {
         name: "injected-bugs",
-        builds_tests: true,
-        checks: &[Check::function("injected_bugs", |_| {
-            Box::pin(rust_tests::execute(Selection::Searches))
-        })],
+        build: Some(ALL_TESTS),
+        checks: &[Check::rust_tests("injected_bugs", Selection::Searches)],
         ..EMPTY
     },
     Part {
         name: "searches",
-        builds_tests: true,
+        build: Some(ALL_TESTS),
         checks: &[
-            Check::function("properties", |_| {
-                Box::pin(rust_tests::execute(Selection::Seeded(fresh_seed())))
-            }),
+            Check::rust_tests("properties", Selection::FreshSeed),
             Check::search(
                 "power_cut",
                 5,
@@ -395,9 +397,13 @@ pub const ALL: &[Part] = &[
         exclusive: &[t::release::CHARTS, t::release::PLAIN],
         ..EMPTY
     },
-    upgrade(&[t::upgrade::FROM_AE76E98]),
+    Part {
+        checks: &[Check::rust_tests("first-release", Selection::FirstRelease)],
+        ..upgrade(&[t::upgrade::FROM_AE76E98])
+    },
     upgrade(&[t::upgrade::FROM_26CF4D7]),
     upgrade(&[t::upgrade::FROM_DDBD74A]),
+    upgrade(&[t::upgrade::FROM_F759853]),
 ];
 
 /// An upgrade test is a part of its own, because it first builds two versions.
@@ -412,7 +418,14 @@ const fn upgrade(test: &'static [Test; 1]) -> Part {
 impl Part {
     /// Its checks.
     pub fn all_checks(&self) -> impl Iterator<Item = &'static Check> {
-        self.checks.iter().chain(self.background)
+        [
+            self.checks,
+            self.during_start,
+            self.afterwards,
+            self.background,
+        ]
+        .into_iter()
+        .flatten()
     }
 
     /// Its cluster tests.

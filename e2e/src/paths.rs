@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+pub use flower_e2e_setup::folders::{program_cache, root, target};
 
 /// The state folder and its layout.
 #[derive(Debug, Clone)]
@@ -70,28 +71,4 @@ pub fn write_atomically(path: &Path, content: &[u8]) -> Result<()> {
     let part = path.with_extension("part");
     std::fs::write(&part, content).with_context(|| format!("writing {}", part.display()))?;
     std::fs::rename(&part, path).with_context(|| format!("writing {}", path.display()))
-}
-
-/// The workspace's root.
-pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .parent()
-        .map_or_else(|| ".".into(), Path::to_path_buf)
-}
-
-/// Cargo's target folder, which is also where images and failure reports go.
-pub fn target() -> PathBuf {
-    let dir =
-        std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
-    if dir.is_absolute() {
-        dir
-    } else {
-        root().join(dir)
-    }
-}
-
-/// The folder of the Kubernetes programs' builds.
-pub fn program_cache() -> PathBuf {
-    let home = std::env::var_os("HOME").map_or_else(|| PathBuf::from("/root"), PathBuf::from);
-    home.join(".cache/flower/kube")
 }

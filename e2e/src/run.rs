@@ -1,10 +1,11 @@
 //! Runs short-lived programs, and includes their output in the error when they fail.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
 use anyhow::{Context, Result, bail};
+use flower_e2e_setup::cargo::package_variables;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
@@ -105,18 +106,6 @@ pub async fn output(command: Command, input: Option<&str>) -> Result<String> {
         bail!("{shown}: {}\n{}", output.status, excerpts.join("\n"));
     }
     Ok(stdout)
-}
-
-/// The package variables that cargo sets for this program. Build scripts watch the same names, so
-/// inheriting them would make a nested cargo rebuild many crates, and the next cargo run too.
-fn package_variables() -> impl Iterator<Item = OsString> {
-    let of_package = |name: &OsString| {
-        let name = name.to_string_lossy();
-        let ours = ["CARGO_PKG_", "CARGO_MANIFEST_"];
-        ours.iter().any(|prefix| name.starts_with(prefix))
-            || ["CARGO_BIN_NAME", "CARGO_CRATE_NAME"].contains(&&*name)
-    };
-    std::env::vars_os().map(|(name, _)| name).filter(of_package)
 }
 
 /// The command line as a user would type it.

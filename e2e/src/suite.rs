@@ -152,8 +152,9 @@ fn list(part: &Part, options: &Options) -> String {
 async fn run_part(context: &Context, options: &Options, part: &Part) -> Vec<Row> {
     let mut rows = Vec::new();
     // With names, a check builds only what it needs.
-    if part.builds_tests && options.filter.is_empty() {
-        let build = &parts::TEST_BUILD;
+    if let Some(build) = &part.build
+        && options.filter.is_empty()
+    {
         rows.push(Row::timed(build.name, build.run(context)).await);
         if rows[0].outcome == Outcome::Failed {
             return rows;
@@ -162,7 +163,11 @@ async fn run_part(context: &Context, options: &Options, part: &Part) -> Vec<Row>
     let foreground = async {
         let mut rows = run_checks(context, options, part.checks).await;
         let schedule = Schedule::new(part, |name| options.wants(name));
-        rows.extend(schedule.run(context, options.jobs.get()).await);
+        let during_start = run_checks(context, options, part.during_start);
+        let (during_start, started) = tokio::join!(during_start, schedule.start(context));
+        rows.extend(during_start);
+        rows.extend(schedule.run(context, started, options.jobs.get()).await);
+        rows.extend(run_checks(context, options, part.afterwards).await);
         rows
     };
     let background = run_checks(context, options, part.background);

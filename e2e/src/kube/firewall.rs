@@ -14,7 +14,7 @@ const NAME: &str = "kube-router";
 
 /// Starts enforcing NetworkPolicies. All nodes share one address, so one process covers them.
 pub async fn up(paths: &Paths) -> Result<()> {
-    programs::build_if(|program| program == NAME).await?;
+    programs::install(NAME).await?;
     // kube-router accepts pod traffic ahead of the filter rules that keep it on this machine.
     network::isolate("mangle").await?;
     let fixed = "--run-firewall=true --run-router=false --run-service-proxy=false \

@@ -32,8 +32,45 @@ pub const SEAWEEDFS: Test = Test {
     run: |fixture| Box::pin(async { run(fixture, S3::seaweedfs().await?).await }),
 };
 
+/// The shortest path from a backup to a restored cluster.
+pub const RESTORE: Test = Test {
+    name: "backup-restored",
+    description: "a cluster is backed up and its namespace deleted; a new cluster restores every write and its receipt from the snapshot and the log",
+    run: |fixture| Box::pin(restore(fixture)),
+};
+
 /// A client number that no workload uses.
 const MISTAKE: u32 = 99;
+
+async fn restore(fixture: Fixture) -> Result<String> {
+    let server = S3::s3s().await?;
+    let flower = Flower::new(&fixture, "db");
+    let store = server.store(&fixture).await?;
+    flower
+        .apply(json!({"replicas": 1, "backup": {"store": store}}))
+        .await?;
+    flower.ready().await?;
+    let work = Workload::start(&flower, 2, Duration::from_millis(100)).await?;
+    work.wait_for_writes().await?;
+    request(&flower, "manual").await?;
+    reaches(&fixture, "manual", &["Completed"]).await?;
+    // Only the archived log has the writes from here on.
+    work.wait_for_writes().await?;
+    let history = work.finish().await?;
+    ensure!(!mistake(&flower).await?, "the first call was a replay");
+    step("archiving", archived(&flower, Timestamp::now())).await?;
+
+    let emptied = Fixture::open(&fixture.cluster, &fixture.namespace);
+    let fixture = step("deleting the namespace", emptied).await?;
+    let store = server.store(&fixture).await?;
+    flower
+        .apply(json!({"replicas": 3, "restore": {"store": store}}))
+        .await?;
+    step("restore", flower.ready()).await?;
+    history.verify(&Caller::of(&flower).await?).await?;
+    ensure!(mistake(&flower).await?, "the last receipt was not restored");
+    Ok(format!("{} writes restored", history.acknowledged()))
+}
 
 async fn run(fixture: Fixture, mut server: S3) -> Result<String> {
     let flower = Flower::new(&fixture, "db");

@@ -1,0 +1,112 @@
+//! The entry point of `cargo e2e`. The harness takes many minutes to compile, so this program
+//! installs the tools meanwhile, and then replaces itself with the harness.
+
+use std::ffi::OsString;
+use std::io::Result;
+use std::os::unix::{fs::MetadataExt as _, process::CommandExt as _};
+use std::path::Path;
+use std::process::{Command, ExitCode};
+
+use flower_e2e_setup::folders::{on_path, root};
+use flower_e2e_setup::{cargo, debian, programs, step};
+
+/// The commands whose needs are known in advance. For others, the harness installs tools on demand.
+#[derive(Debug, PartialEq, Eq, Clone, Copy)]
+enum Task {
+    Up,
+    DefaultTests,
+}
+
+fn task(args: &[OsString]) -> Option<Task> {
+    let (command, options) = args.split_first()?;
+    let only = |allowed: &[&str]| {
+        let mut options = options.iter();
+        options.all(|option| allowed.iter().any(|name| option == name))
+    };
+    match command.to_str()? {
+        "up" if only(&["--only-kubernetes"]) => Some(Task::Up),
+        "test" if only(&["--require-kubernetes", "--all"]) => Some(Task::DefaultTests),
+        _ => None,
+    }
+}
+
+fn main() -> ExitCode {
+    let args: Vec<_> = std::env::args_os().skip(1).collect();
+    if let Some(task) = task(&args)
+        && !prepare(task)
+    {
+        eprintln!("error: the build failed; correct the errors above and run the command again");
+        return ExitCode::FAILURE;
+    }
+    let mut harness = cargo_command();
+    harness.args(["run", "--package=flower-e2e", "--"]);
+    eprintln!("error: cannot run cargo: {}", harness.args(args).exec());
+    ExitCode::FAILURE
+}
+
+fn cargo_command() -> Command {
+    let mut command = Command::new("cargo");
+    for name in cargo::package_variables() {
+        command.env_remove(name);
+    }
+    command
+}
+
+/// Builds and installs side by side, and returns whether the build succeeded.
+fn prepare(task: Task) -> bool {
+    let mut build = cargo_command();
+    build.args(["build", "--timings"]).args(cargo::packages());
+    let mut installers: Vec<fn() -> Result<()>> = Vec::new();
+    if task == Task::DefaultTests {
+        build.args(cargo::DEFAULT_TARGETS);
+        installers.push(test_tools);
+    }
+    if may_run_kubernetes() {
+        installers.push(|| debian::install(&debian::missing()));
+        installers.push(programs::install_cluster);
+    }
+    std::thread::scope(|scope| {
+        for install in installers {
+            scope.spawn(move || {
+                if let Err(error) = install() {
+                    eprintln!("warning: {error}\nThis is tried again when it is needed.");
+                }
+            });
+        }
+        build.status().is_ok_and(|status| status.success())
+    })
+}
+
+/// Whether installing Kubernetes is worthwhile. The harness checks the host in full.
+fn may_run_kubernetes() -> bool {
+    std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
+        && cfg!(target_arch = "x86_64")
+        && Path::new("/dev/loop-control").exists()
+        && on_path("go")
+}
+
+fn test_tools() -> Result<()> {
+    let mut npm = Command::new(root().join("node/tests/npm/install"));
+    step::run("npm packages", &mut npm)?;
+    if on_path("micromamba") {
+        let mut nextest = Command::new(root().join("e2e/with-tool"));
+        step::run("nextest", nextest.args(["cargo-nextest", "--version"]))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_commands_that_need_the_tools_install_them() {
+        let of = |line: &str| task(&Vec::from_iter(line.split_whitespace().map(Into::into)));
+        assert_eq!(of("test"), Some(Task::DefaultTests));
+        assert_eq!(of("test --require-kubernetes"), Some(Task::DefaultTests));
+        assert_eq!(of("up"), Some(Task::Up));
+        for line in ["", "down", "up --help", "test --list", "test links"] {
+            assert_eq!(of(line), None, "{line}");
+        }
+    }
+}
