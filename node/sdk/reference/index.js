@@ -162,14 +162,11 @@ export class Reference {
         indexes[`${name}.${index}`] = this.rows.entries(name, index).map(({ sort }) => sort);
       }
     }
-    const cells = [...this.stored.values()].map((cell) => {
+    const cells = [...this.stored.keys()].sort().map((id) => {
+      const cell = this.stored.get(id);
       const { of: { name }, key, outcome, height, deps } = cell;
       const [root, hollow] = [this.#isRoot(cell), isGone(cell)];
       return { name, key, root, hollow, height, outcome, deps: [...deps.keys()].sort() };
-    });
-    cells.sort((a, b) => {
-      const [left, right] = [a, b].map(({ name, key }) => `${name}${JSON.stringify(key)}`);
-      return left < right ? -1 : left > right ? 1 : 0;
     });
     const values = {};
     for (const of of this.app.values.values()) {

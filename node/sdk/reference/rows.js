@@ -57,9 +57,12 @@ export class Rows {
   }
   #sort(name, index) {
     const on = index === undefined ? [] : this.tables.get(name).indexes.get(index);
-    const found = [...this.byTable.get(name).values()].flatMap((row) =>
-      keysOf(row, on).map((key) => ({ sort: [...key, row.id], row })),
-    );
+    const found = [];
+    for (const row of this.byTable.get(name).values()) {
+      const values = on.map((field) => row[field] ?? null);
+      const keys = values.some(Array.isArray) ? keysOf(row, on) : [values];
+      for (const key of keys) found.push({ sort: [...key, row.id], row });
+    }
     return found.sort((a, b) => compareLists(a.sort, b.sort));
   }
   insert(name, given, id) {

@@ -13,6 +13,7 @@ function below(cell, found = new Set()) {
 }
 
 function isDiamond(cell, changed) {
+  if (cell.deps.size < 2 || changed.size === 0) return false;
   const counted = new Map();
   for (const read of cell.deps.values()) {
     for (const id of below(read)) counted.set(id, (counted.get(id) ?? 0) + 1);

@@ -110,8 +110,8 @@ impl Case {
     pub fn execute(&self) -> Result<Tally, String> {
         let bundle = self.app.text();
         let reference = Reference::new(&bundle);
-        let mut reused = TestDb::new(&bundle, self.bug, u32::MAX)?;
-        let mut fresh = TestDb::new(&bundle, self.bug, 9)?;
+        let mut reused = TestDb::new(&bundle, self.bug)?;
+        let mut fresh = TestDb::empty(Arc::clone(&reused.deployment), 9);
         let mut states: VecDeque<(Arc<MemoryView>, Patch)> = VecDeque::new();
         let mut tally = Tally::default();
         for step in &self.steps {

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use flower_api::{Revision, wire::Problem};
+use flower_api::{Revision, manifest::Manifest, wire::Problem};
 use flower_engine::{
     CallError, Deadline, Deployment, Isolate, Limits, Patch, PatchBuilder, ReadSet, Stamp, View,
     ViewError,
-    deploy::{self, BatchEnd, BatchTask, InjectedBug},
+    deploy::{self, BatchEnd, BatchTask, InjectedBug, Layout},
     inspect,
     view::MemoryView,
 };
@@ -15,13 +15,20 @@ use serde_json::{Value, json};
 
 use super::steps::Step;
 
+/// Number of backfill batches after which their isolate is replaced. A node keeps it between
+/// batches, but a backfill must also be able to continue in a fresh one.
+const BATCHES_PER_ISOLATE: u32 = 4;
+
 /// An application loaded into the engine.
 pub struct TestDb {
     pub deployment: Arc<Deployment>,
-    isolate: Isolate,
+    /// Loaded by the first call that needs it.
+    isolate: Option<Isolate>,
     /// Number of calls after which the isolate is replaced.
     fresh_after: u32,
     calls: u32,
+    /// The isolate of the current backfill, and the number of batches that it has evaluated.
+    backfill: Option<(Isolate, u32)>,
     pub view: Arc<MemoryView>,
     /// Whether the application was deployed, rather than only loaded.
     pub deployed: bool,
@@ -38,36 +45,41 @@ pub struct EngineOutcome {
 
 impl TestDb {
     /// Loads a bundle, optionally with an injected bug.
-    pub fn new(bundle: &str, bug: Option<InjectedBug>, fresh_after: u32) -> Result<Self, String> {
-        let limits = Limits::default();
-        let manifest = inspect(bundle, &limits, &Deadline::never()).map_err(|e| e.to_string())?;
-        let mut deployment = Deployment::fresh(bundle, manifest);
+    pub fn new(bundle: &str, bug: Option<InjectedBug>) -> Result<Self, String> {
+        let mut deployment = Deployment::fresh(bundle, manifest(bundle)?);
         deployment.planted = bug;
-        let deployment = Arc::new(deployment);
-        let isolate = isolate(&deployment)?;
-        Ok(Self {
+        Ok(Self::empty(Arc::new(deployment), u32::MAX))
+    }
+
+    /// An empty database that replaces its isolate every `fresh_after` calls.
+    pub fn empty(deployment: Arc<Deployment>, fresh_after: u32) -> Self {
+        Self {
             deployment,
-            isolate,
+            isolate: None,
             fresh_after,
             calls: 0,
+            backfill: None,
             view: Arc::default(),
             deployed: false,
-        })
+        }
     }
 
     /// Deploys a bundle to an empty database.
     pub fn deployed(bundle: &str, revision: u64) -> Result<Self, String> {
-        let mut db = Self::new(bundle, None, u32::MAX)?;
+        let mut db = Self::new(bundle, None)?;
         db.deployed = true;
-        db.begin(bundle, revision)?;
+        db.plan(bundle, db.deployment.manifest.clone(), revision)?;
         db.take_over()?;
         Ok(db)
     }
 
     /// Starts a deployment. Returns whether it needs a backfill.
     pub fn begin(&mut self, bundle: &str, revision: u64) -> Result<bool, String> {
-        let manifest = inspect(bundle, &Limits::default(), &Deadline::never());
-        let manifest = manifest.map_err(|e| e.to_string())?;
+        self.backfill = None;
+        self.plan(bundle, manifest(bundle)?, revision)
+    }
+
+    fn plan(&mut self, bundle: &str, manifest: Manifest, revision: u64) -> Result<bool, String> {
         let revision = Revision(revision);
         let planned = deploy::plan_deployment(&*self.view, bundle, manifest, None, revision);
         let planned = planned.map_err(|e| e.to_string())?;
@@ -75,14 +87,19 @@ impl TestDb {
         Ok(planned.building)
     }
 
-    /// Runs the next backfill batch in a fresh isolate.
+    /// Runs the next backfill batch.
     pub fn page(&mut self, rows: u64, revision: u64) -> Result<BatchEnd, String> {
         let view: Arc<dyn View> = Arc::clone(&self.view) as _;
         let stamp = stamp(revision);
         let mut evaluate = |task: BatchTask| {
-            let loaded = Isolate::new(Arc::clone(&task.deployment), &Limits::default());
-            let mut isolate = loaded.map_err(|e| ViewError(e.to_string()))?;
-            isolate.build(&task, stamp, &Deadline::never())
+            let (mut isolate, batches) = match self.backfill.take() {
+                Some((isolate, batches)) if batches < BATCHES_PER_ISOLATE => (isolate, batches),
+                _ => (isolate(&task.deployment).map_err(ViewError)?, 0),
+            };
+            isolate.set_layout(Layout::of(&task.deployment))?;
+            let batch = isolate.build(&task, stamp, &Deadline::never());
+            self.backfill = batch.is_ok().then_some((isolate, batches + 1));
+            batch
         };
         let page = deploy::run_batch(&view, rows, None, stamp.revision, &mut evaluate);
         let page = page.map_err(|e| e.to_string())?.ok_or("no build")?;
@@ -98,7 +115,7 @@ impl TestDb {
         }
         let current = deploy::current(&*self.view).map_err(|e| e.to_string())?;
         self.deployment = current.ok_or("nothing is deployed")?;
-        self.isolate = isolate(&self.deployment)?;
+        self.isolate = None;
         Ok(())
     }
 
@@ -117,16 +134,20 @@ impl TestDb {
         step: &Step,
         view: Arc<MemoryView>,
     ) -> Result<EngineOutcome, String> {
-        if self.calls >= self.fresh_after || self.isolate.must_recycle() {
-            self.isolate = isolate(&self.deployment)?;
-            self.calls = 0;
-        }
+        let isolate = match self.isolate.take() {
+            Some(isolate) if self.calls < self.fresh_after && !isolate.must_recycle() => isolate,
+            _ => {
+                self.calls = 0;
+                isolate(&self.deployment)?
+            }
+        };
+        let isolate = self.isolate.insert(isolate);
         self.calls += 1;
         let stamp = stamp(step.revision);
         let (args, deadline) = (step.args(), Deadline::never());
         let done = match step.query {
-            true => self.isolate.query("ask", &args, view, stamp, &deadline),
-            false => self.isolate.mutate("step", &args, view, stamp, &deadline),
+            true => isolate.query("ask", &args, view, stamp, &deadline),
+            false => isolate.mutate("step", &args, view, stamp, &deadline),
         };
         match done {
             Ok(done) => {
@@ -140,7 +161,7 @@ impl TestDb {
             }
             Err(CallError::Storage(error)) => Err(error.to_string()),
             Err(CallError::Fault(problem) | CallError::Refused(problem)) => Ok(EngineOutcome {
-                response: new_response(&problem, self.isolate.thrown()),
+                response: new_response(&problem, isolate.thrown()),
                 patch: None,
                 reads: None,
             }),
@@ -159,6 +180,10 @@ fn stamp(revision: u64) -> Stamp {
         revision: Revision(revision),
         seed: revision,
     }
+}
+
+fn manifest(bundle: &str) -> Result<Manifest, String> {
+    inspect(bundle, &Limits::default(), &Deadline::never()).map_err(|e| e.to_string())
 }
 
 fn isolate(deployment: &Arc<Deployment>) -> Result<Isolate, String> {
