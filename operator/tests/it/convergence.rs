@@ -166,7 +166,7 @@ impl Run {
             let new_pods = pods(group);
             for ordinal in worked.into_iter().map(|ordinal| ordinal as usize) {
                 let is_restarted =
-                    new_pods[ordinal] != old_pods[ordinal] && !new_pods[ordinal].is_null();
+                    new_pods[ordinal] != old_pods[ordinal] && new_pods[ordinal].is_some();
                 assert!(
                     may_restart || !is_restarted,
                     "pod {ordinal} restarted: {status:#?}"
@@ -216,10 +216,8 @@ impl Run {
     }
 }
 
-fn pods(group: &TestEnv) -> [Value; 7] {
-    let uid =
-        |at| group.api.get(&group.pod_key(at as u32)).unwrap_or_default()["metadata"]["uid"].take();
-    std::array::from_fn(uid)
+fn pods(group: &TestEnv) -> [Option<String>; 7] {
+    std::array::from_fn(|at| group.api.uid(&group.pod_key(at as u32)))
 }
 
 async fn converges(acts: &[Act], image: &'static str) {

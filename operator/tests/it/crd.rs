@@ -4,6 +4,10 @@
 use std::{fs, path::PathBuf};
 
 use flower_operator::crd::{FlowerCluster, generate};
+use kube::{
+    CustomResourceExt,
+    core::cel::{Validator, compile_schema},
+};
 use serde_json::{Value, json};
 
 use super::support::{IMAGE, flower_cluster};
@@ -154,12 +158,17 @@ fn rules_accept_and_refuse() {
     let cases: Vec<Case> =
         serde_yaml_ng::from_str(include_str!("../cel.yaml")).expect("a list of cases");
     assert!(cases.len() > 20);
+    // `validate_cel` would generate the schema and compile its rules again for each case.
+    let schema = json!(FlowerCluster::crd().spec.versions[0].schema);
+    let rules = compile_schema(&schema["openAPIV3Schema"]);
+    let validator = Validator::new();
     for case in cases {
         let object = defaulted(&case.name, case.spec.clone());
-        let by_rule = match &case.old {
-            None => object.validate_cel(),
-            Some(old) => object.validate_cel_update(&defaulted(&case.name, old.clone())),
-        };
+        let old = case
+            .old
+            .clone()
+            .map(|old| json!(defaulted(&case.name, old)));
+        let by_rule = validator.validate_compiled(&rules, &json!(object), old.as_ref());
         let about = &case.case;
         assert_eq!(by_rule.is_ok(), case.accepted, "CEL, {about}: {by_rule:?}");
         if case.old.is_none() {

@@ -1,6 +1,9 @@
 //! An in-memory API server, as a tower service, with only the features that the operator uses. A
 //! no-op write keeps the resourceVersion, a spec change increments the generation, the status is a
 //! subresource, and every request is logged.
+//!
+//! JSON goes through the `FromStr` and `Display` of `Value`, which are compiled with serde_json and
+//! so optimized. Its generic functions would be compiled with these tests, which are not.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -22,6 +25,9 @@ use super::policy::Change;
 /// An object's path below `/api/` or `/apis/`, such as
 /// `apps/v1/namespaces/shop/statefulsets/db-g0`.
 type Key = String;
+
+/// A status code and a JSON body.
+type Reply = (u16, String);
 
 /// A pseudo status code: the request is accepted but never answered.
 pub const NEVER: u16 = 0;
@@ -84,16 +90,18 @@ impl ApiServer {
                     .await
                     .map(|all| all.to_bytes())
                     .unwrap_or_default();
-                let sent = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
+                let sent = std::str::from_utf8(&bytes)
+                    .ok()
+                    .and_then(|text| text.parse().ok());
+                let sent = sent.unwrap_or(Value::Null);
                 let query = parts.uri.query().unwrap_or_default();
                 let (code, body) = if query.contains("watch=true") {
                     (200, state.lock().watch(parts.uri.path(), query))
                 } else {
-                    let (code, reply) = state.lock().serve(&parts, sent);
+                    let (code, text) = state.lock().serve(&parts, sent);
                     if code == NEVER {
                         std::future::pending::<()>().await;
                     }
-                    let text = serde_json::to_vec(&reply).unwrap_or_default();
                     (code, Full::new(Bytes::from(text)).boxed_unsync())
                 };
                 let response = Response::builder()
@@ -117,17 +125,38 @@ impl ApiServer {
     pub fn get(&self, key: &str) -> Option<Value> {
         self.0.lock().objects.get(key).cloned()
     }
+    /// Reads from an object without copying all of it.
+    pub fn read<T>(&self, key: &str, read: impl FnOnce(&Value) -> T) -> Option<T> {
+        self.0.lock().objects.get(key).map(read)
+    }
+    pub fn contains(&self, key: &str) -> bool {
+        self.0.lock().objects.contains_key(key)
+    }
+    pub fn uid(&self, key: &str) -> Option<String> {
+        self.read(key, |object| {
+            object["metadata"]["uid"].as_str().map(str::to_owned)
+        })?
+    }
 }
 
-fn failure(code: u16, reason: &str, message: &str) -> (u16, Value) {
-    let status = json!({
+fn failure(code: u16, reason: &str, message: &str) -> Reply {
+    (code, failure_status(code, reason, message).to_string())
+}
+
+fn failure_status(code: u16, reason: &str, message: &str) -> Value {
+    json!({
         "apiVersion": "v1", "kind": "Status", "status": "Failure",
         "code": code, "reason": reason, "message": message, "metadata": {},
-    });
-    (code, status)
+    })
 }
 
 impl State {
+    /// The objects whose keys start with `prefix`.
+    pub fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a Key, &'a Value)> {
+        let rest = self.objects.range(prefix.to_owned()..);
+        rest.take_while(move |(key, _)| key.starts_with(prefix))
+    }
+
     /// Streams all later changes to the collection, which the client has already listed.
     fn watch(&mut self, path: &str, query: &str) -> UnsyncBoxBody<Bytes, Infallible> {
         self.log.push(LoggedRequest {
@@ -155,12 +184,12 @@ impl State {
                 && watch.labels.iter().all(|(label, value)| {
                     object["metadata"]["labels"][label].as_str() == Some(value)
                 });
-            let event = json!({ "type": kind, "object": object });
-            !watch.events.is_closed() && (!wanted || watch.events.unbounded_send(event).is_ok())
+            let event = || json!({ "type": kind, "object": object });
+            !watch.events.is_closed() && (!wanted || watch.events.unbounded_send(event()).is_ok())
         });
     }
 
-    fn serve(&mut self, parts: &http::request::Parts, sent: Value) -> (u16, Value) {
+    fn serve(&mut self, parts: &http::request::Parts, sent: Value) -> Reply {
         let method = parts.method.to_string();
         let path = parts.uri.path().to_owned();
         self.log.push(LoggedRequest {
@@ -186,12 +215,19 @@ impl State {
             "GET" if !is_object(&key) => self.list(&key, parts.uri.query().unwrap_or_default()),
             "GET" => self.objects.get(&key).map_or_else(
                 || failure(404, "NotFound", &key),
-                |object| (200, object.clone()),
+                |object| (200, object.to_string()),
             ),
             "POST" if key.ends_with("/eviction") => {
                 let (code, response) = self.delete(key.trim_end_matches("/eviction"), &sent);
                 let done = json!({ "apiVersion": "v1", "kind": "Status", "status": "Success", "metadata": {} });
-                (code, if code == 200 { done } else { response })
+                (
+                    code,
+                    if code == 200 {
+                        done.to_string()
+                    } else {
+                        response
+                    },
+                )
             }
             "POST"
                 if parts
@@ -201,14 +237,13 @@ impl State {
             {
                 match &self.rejection {
                     _ if self.terminating => {
-                        let (code, mut status) =
-                            failure(403, "Forbidden", "it is being terminated");
+                        let mut status = failure_status(403, "Forbidden", "it is being terminated");
                         status["details"] =
                             json!({ "causes": [{ "reason": "NamespaceTerminating" }] });
-                        (code, status)
+                        (403, status.to_string())
                     }
                     Some(why) => failure(403, "Forbidden", why),
-                    None => (201, sent),
+                    None => (201, sent.to_string()),
                 }
             }
             "POST" => self.create(&key, sent),
@@ -222,7 +257,7 @@ impl State {
         }
     }
 
-    fn resize(&mut self, key: &str, sent: &Value) -> (u16, Value) {
+    fn resize(&mut self, key: &str, sent: &Value) -> Reply {
         let Some(mut pod) = self.objects.get(key).cloned() else {
             return failure(404, "NotFound", key);
         };
@@ -230,10 +265,10 @@ impl State {
             &mut pod["spec"]["containers"][0],
             &sent["spec"]["containers"][0],
         );
-        (200, self.store(key, pod))
+        (200, self.store(key, pod).to_string())
     }
 
-    fn discovery(&self, key: &str) -> (u16, Value) {
+    fn discovery(&self, key: &str) -> Reply {
         if !self.groups.iter().any(|group| group == key) {
             return failure(404, "NotFound", key);
         }
@@ -244,19 +279,23 @@ impl State {
                 "kind": "PodMonitor", "verbs": ["get"],
             }],
         });
-        (200, list)
+        (200, list.to_string())
     }
 
-    fn list(&mut self, key: &str, query: &str) -> (u16, Value) {
+    fn list(&mut self, key: &str, query: &str) -> Reply {
         let wanted = selector(query);
         let named = selector_terms(query, "fieldSelector");
         // `apps/v1/statefulsets` is the collection in all namespaces.
         let (group, plural) = key.rsplit_once('/').unwrap_or(("", key));
         let everywhere = format!("{group}/namespaces/");
         let of_plural = format!("/{plural}");
+        let prefix = if key.contains("/namespaces/") {
+            key
+        } else {
+            group
+        };
         let items: Vec<&Value> = self
-            .objects
-            .iter()
+            .below(prefix)
             .filter(|(at, _)| {
                 let (collection, _) = at.rsplit_once('/').unwrap_or_default();
                 let anywhere = at.starts_with(&everywhere) && collection.ends_with(&of_plural);
@@ -280,16 +319,18 @@ impl State {
         };
         let start = number("continue").unwrap_or(0).min(items.len());
         let end = number("limit").map_or(items.len(), |limit| items.len().min(start + limit));
-        self.largest_page = self.largest_page.max(end - start);
         let next = (end < items.len()).then(|| end.to_string());
-        let list = json!({
-            "kind": "List", "apiVersion": "v1",
-            "metadata": { "resourceVersion": self.version.to_string(), "continue": next }, "items": items[start..end],
-        });
+        let metadata = json!({ "resourceVersion": self.version.to_string(), "continue": next });
+        let page: Vec<String> = items[start..end].iter().map(ToString::to_string).collect();
+        self.largest_page = self.largest_page.max(page.len());
+        let list = format!(
+            r#"{{"kind":"List","apiVersion":"v1","metadata":{metadata},"items":[{}]}}"#,
+            page.join(",")
+        );
         (200, list)
     }
 
-    fn create(&mut self, key: &str, object: Value) -> (u16, Value) {
+    fn create(&mut self, key: &str, object: Value) -> Reply {
         let name = object["metadata"]["name"]
             .as_str()
             .unwrap_or("generated")
@@ -298,15 +339,15 @@ impl State {
         if self.objects.contains_key(&key) {
             return failure(409, "AlreadyExists", &key);
         }
-        (201, self.store(&key, object))
+        (201, self.store(&key, object).to_string())
     }
 
     /// Stores an object. A new one gets a uid, a generation and a creation time, and a changed one
     /// gets a new version.
-    pub fn store(&mut self, key: &str, mut object: Value) -> Value {
-        let before = self.objects.get(key).cloned();
+    pub fn store(&mut self, key: &str, mut object: Value) -> &Value {
+        let before = self.objects.get(key);
         let metadata = object["metadata"].as_object_mut().expect("metadata");
-        match &before {
+        match before {
             None => {
                 self.uid += 1;
                 let uid = json!(format!("uid-{}", self.uid));
@@ -324,25 +365,25 @@ impl State {
                 }
             }
         }
-        if before.as_ref() == Some(&object) {
-            return object;
+        if before == Some(&object) {
+            return &self.objects[key];
         }
         self.version += 1;
         object["metadata"]["resourceVersion"] = json!(self.version.to_string());
-        if let Some(before) = &before
+        if let Some(before) = before
             && before.get("spec") != object.get("spec")
         {
             let generation = before["metadata"]["generation"].as_i64().unwrap_or(1) + 1;
             object["metadata"]["generation"] = json!(generation);
         }
-        self.objects.insert(key.to_owned(), object.clone());
         let kind = if before.is_some() {
             "MODIFIED"
         } else {
             "ADDED"
         };
         self.notify(key, kind, &object);
-        object
+        self.objects.insert(key.to_owned(), object);
+        &self.objects[key]
     }
 
     /// Removes an object at once.
@@ -353,7 +394,7 @@ impl State {
         }
     }
 
-    fn replace(&mut self, key: &str, sent: Value) -> (u16, Value) {
+    fn replace(&mut self, key: &str, sent: Value) -> Reply {
         let Some(base) = key.strip_suffix("/status") else {
             return failure(405, "MethodNotAllowed", "only the status is replaced");
         };
@@ -365,10 +406,10 @@ impl State {
             return failure(409, "Conflict", "the object has been modified");
         }
         object["status"] = sent["status"].clone();
-        (200, self.store(base, object))
+        (200, self.store(base, object).to_string())
     }
 
-    fn patch(&mut self, key: &str, parts: &http::request::Parts, sent: &Value) -> (u16, Value) {
+    fn patch(&mut self, key: &str, parts: &http::request::Parts, sent: &Value) -> Reply {
         let kind = parts
             .headers
             .get("content-type")
@@ -418,11 +459,11 @@ impl State {
                     restarted;
             }
         }
-        (200, self.store(key, object))
+        (200, self.store(key, object).to_string())
     }
 
     /// The response to the dry run of an update.
-    fn admit(&self, key: &str, new: Value) -> (u16, Value) {
+    fn admit(&self, key: &str, new: Value) -> Reply {
         let old = self.objects.get(key).filter(|_| self.deletion_policy);
         let change = old.map(|old| Change {
             old,
@@ -432,11 +473,11 @@ impl State {
         });
         match change.and_then(|change| change.denial()) {
             Some(why) => failure(403, "Forbidden", &why),
-            None => (200, new),
+            None => (200, new.to_string()),
         }
     }
 
-    fn delete(&mut self, key: &str, sent: &Value) -> (u16, Value) {
+    fn delete(&mut self, key: &str, sent: &Value) -> Reply {
         let Some(object) = self.objects.get(key).cloned() else {
             return failure(404, "NotFound", key);
         };
@@ -450,7 +491,7 @@ impl State {
             // Claim protection delays the deletion until no pod uses the claim.
             let mut object = object;
             object["metadata"]["deletionTimestamp"] = json!("2026-01-02T03:04:07Z");
-            return (200, self.store(key, object));
+            return (200, self.store(key, object).to_string());
         }
         if sent["propagationPolicy"] == "Orphan" {
             for child in self.objects.values_mut() {
@@ -460,7 +501,7 @@ impl State {
             }
         }
         self.remove(key);
-        (200, object)
+        (200, object.to_string())
     }
 
     /// Whether the pod of a claim `data-<pod>` exists.

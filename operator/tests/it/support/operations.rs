@@ -214,7 +214,7 @@ impl Fleet {
     pub async fn run(&mut self, seconds: u64) {
         for _ in 0..seconds / 2 {
             self.report();
-            let result = reconciliation::run(&self.env.ctx, &self.env.object().metadata).await;
+            let result = reconciliation::run(&self.env.ctx, &self.env.metadata()).await;
             assert!(
                 result
                     .as_ref()

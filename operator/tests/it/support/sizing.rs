@@ -38,17 +38,22 @@ impl TestEnv {
 
     /// Applies requested sizes, as the kubelet and a volume resizer would.
     pub(super) fn resize(&self, ordinal: u32) {
-        self.change(&pod(ordinal), |pod| {
-            let resources = pod["spec"]["containers"][0]["resources"].clone();
-            if let Some(container) = pod.pointer_mut("/status/containerStatuses/0") {
-                container["resources"] = resources;
-            }
-        });
-        if self
-            .api
-            .get(&claim(ordinal))
-            .is_some_and(|claim| claim["spec"].is_object())
-        {
+        let is_pod_stale = |pod: &Value| {
+            let container = &pod["status"]["containerStatuses"][0];
+            let resources = &pod["spec"]["containers"][0]["resources"];
+            container.is_object() && container.get("resources") != Some(resources)
+        };
+        if self.api.read(&pod(ordinal), is_pod_stale) == Some(true) {
+            self.change(&pod(ordinal), |pod| {
+                pod["status"]["containerStatuses"][0]["resources"] =
+                    pod["spec"]["containers"][0]["resources"].clone();
+            });
+        }
+        let is_claim_stale = |claim: &Value| {
+            let requests = &claim["spec"]["resources"]["requests"];
+            claim["spec"].is_object() && claim["status"].get("capacity") != Some(requests)
+        };
+        if self.api.read(&claim(ordinal), is_claim_stale) == Some(true) {
             self.change(&claim(ordinal), |claim| {
                 claim["status"]["capacity"] = claim["spec"]["resources"]["requests"].clone()
             });

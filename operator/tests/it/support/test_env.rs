@@ -12,6 +12,7 @@ use flower_operator::{
     metrics::Metrics,
 };
 use k8s_openapi::jiff::Timestamp;
+use kube::api::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::{IMAGE, apiserver::ApiServer, fake::Fake, flower_cluster};
@@ -95,6 +96,11 @@ impl TestEnv {
         let object = self.api.get(ROOT).expect("the FlowerCluster");
         serde_json::from_value(object).expect("a FlowerCluster")
     }
+    /// Its metadata.
+    pub fn metadata(&self) -> ObjectMeta {
+        let metadata = self.api.read(ROOT, |object| object["metadata"].clone());
+        serde_json::from_value(metadata.expect("the FlowerCluster")).expect("metadata")
+    }
     /// Its status.
     pub fn status(&self) -> FlowerClusterStatus {
         self.object().status.unwrap_or_default()
@@ -167,8 +173,7 @@ impl TestEnv {
 
     /// Reconciles once.
     pub async fn reconcile(&self) -> End {
-        let object = self.object();
-        reconciliation::run(&self.ctx, &object.metadata)
+        reconciliation::run(&self.ctx, &self.metadata())
             .await
             .unwrap_or_else(|error| panic!("a pass failed: {error}"))
     }
@@ -211,33 +216,22 @@ impl TestEnv {
 
     fn pods(&mut self) {
         let number = self.number;
-        let set = self.api.get(&format!(
-            "apps/v1/namespaces/shop/statefulsets/orders-g{number}"
-        ));
-        let replicas = set
-            .as_ref()
-            .and_then(|set| set["spec"]["replicas"].as_u64())
-            .unwrap_or(0);
+        let set = format!("apps/v1/namespaces/shop/statefulsets/orders-g{number}");
+        let has_set = self.api.contains(&set);
+        let replicas = self.api.read(&set, |set| set["spec"]["replicas"].as_u64());
+        let replicas = replicas.flatten().unwrap_or(0);
+        let present = self.ordinals();
         let mut state = self.api.0.lock();
-        let present: Vec<(u32, String)> = state
-            .objects
-            .keys()
-            .filter_map(|key| {
-                let ordinal =
-                    key.strip_prefix(&format!("v1/namespaces/shop/pods/orders-g{number}-"))?;
-                Some((ordinal.parse().ok()?, key.clone()))
-            })
-            .collect();
-        for (ordinal, key) in &present {
+        for ordinal in present {
+            let key = self.pod_key(ordinal);
             let orphaned =
-                set.is_none() && state.objects[key]["metadata"]["ownerReferences"] == json!([]);
-            if !orphaned && u64::from(*ordinal) >= replicas {
-                state.remove(key);
+                !has_set && state.objects[&key]["metadata"]["ownerReferences"] == json!([]);
+            if !orphaned && u64::from(ordinal) >= replicas {
+                state.remove(&key);
             }
         }
         let claims: Vec<String> = state
-            .objects
-            .iter()
+            .below("v1/namespaces/")
             .filter(|(key, claim)| {
                 key.contains("/persistentvolumeclaims/")
                     && claim["metadata"].get("deletionTimestamp").is_some()
@@ -252,23 +246,26 @@ impl TestEnv {
         }
         drop(state);
         self.processes();
-        let Some(set) = set else { return };
+        if !has_set {
+            return;
+        }
         for ordinal in 0..u32::try_from(replicas).expect("few") {
             self.pod(&set, ordinal);
         }
         self.processes();
     }
 
-    fn pod(&mut self, set: &Value, ordinal: u32) {
+    fn pod(&mut self, set_key: &str, ordinal: u32) {
         let number = self.number;
         let pod = format!("v1/namespaces/shop/pods/orders-g{number}-{ordinal}");
         let claim =
             format!("v1/namespaces/shop/persistentvolumeclaims/data-orders-g{number}-{ordinal}");
-        if self.api.get(&pod).is_some() {
+        if self.api.contains(&pod) {
             return;
         }
+        let set = self.api.get(set_key).expect("the StatefulSet");
         let labels = set["spec"]["template"]["metadata"]["labels"].clone();
-        if self.api.get(&claim).is_none() {
+        if !self.api.contains(&claim) {
             let mut spec = set["spec"]["volumeClaimTemplates"][0]["spec"].clone();
             if spec["storageClassName"].is_null() {
                 spec["storageClassName"] = json!("elastic");
@@ -314,19 +311,16 @@ impl TestEnv {
     /// Processes follow pods, and directories follow claims.
     fn processes(&mut self) {
         let number = self.number;
-        let running: BTreeMap<String, (String, String)> = self
+        let running: BTreeMap<String, String> = self
             .ordinals()
             .into_iter()
             .filter_map(|ordinal| {
-                let pod = self.api.get(&format!(
-                    "v1/namespaces/shop/pods/orders-g{number}-{ordinal}"
-                ))?;
-                let ip = pod["status"]["podIP"].as_str()?.to_owned();
-                let uid = pod["metadata"]["uid"].as_str()?.to_owned();
-                let claim = self.api.get(&format!(
+                let ip = |pod: &Value| pod["status"]["podIP"].as_str().map(str::to_owned);
+                let ip = self.api.read(&self.pod_key(ordinal), ip)??;
+                let claim = self.api.uid(&format!(
                     "v1/namespaces/shop/persistentvolumeclaims/data-orders-g{number}-{ordinal}"
                 ))?;
-                Some((ip, (uid, claim["metadata"]["uid"].as_str()?.to_owned())))
+                Some((ip, claim))
             })
             .collect();
         let mut group = self.nodes.0.lock();
@@ -344,7 +338,7 @@ impl TestEnv {
                 self.volumes.insert(claim, node);
             }
         }
-        for (address, (_, claim)) in running {
+        for (address, claim) in running {
             let known = self.volumes.get(&claim).cloned();
             match (group.nodes.contains_key(&address), known) {
                 (true, _) => {}
@@ -373,9 +367,6 @@ impl TestEnv {
             let claim = format!(
                 "v1/namespaces/shop/persistentvolumeclaims/data-orders-g{number}-{ordinal}"
             );
-            let Some(mut pod) = self.api.get(&key) else {
-                continue;
-            };
             let node = self
                 .nodes
                 .0
@@ -383,11 +374,7 @@ impl TestEnv {
                 .nodes
                 .get(&self.address(ordinal))
                 .cloned();
-            if let (Some(node), Some(claim)) = (&node, self.api.get(&claim)) {
-                let uid = claim["metadata"]["uid"]
-                    .as_str()
-                    .unwrap_or_default()
-                    .to_owned();
+            if let (Some(node), Some(uid)) = (&node, self.api.uid(&claim)) {
                 self.volumes.insert(uid, node.clone());
             }
             let ready = node.is_some_and(|node| {
@@ -397,25 +384,24 @@ impl TestEnv {
                     .is_some_and(|known| known.members.contains_key(&node.member));
                 node.up && !node.broken && member
             });
-            if pod["status"]["containerStatuses"].is_array() {
-                pod["status"]["containerStatuses"][0]["ready"] = json!(ready);
-                self.api.put(&key, pod);
+            let is_stale = |pod: &Value| {
+                let containers = &pod["status"]["containerStatuses"];
+                containers.is_array() && containers[0]["ready"] != ready
+            };
+            if self.api.read(&key, is_stale) == Some(true) {
+                self.change(&key, |pod| {
+                    pod["status"]["containerStatuses"][0]["ready"] = json!(ready);
+                });
             }
         }
     }
 
     fn ordinals(&self) -> Vec<u32> {
-        let number = self.number;
-        self.api
-            .0
-            .lock()
-            .objects
-            .keys()
-            .filter_map(|key| {
-                key.strip_prefix(&format!("v1/namespaces/shop/pods/orders-g{number}-"))?
-                    .parse()
-                    .ok()
-            })
+        let prefix = format!("v1/namespaces/shop/pods/orders-g{}-", self.number);
+        let state = self.api.0.lock();
+        state
+            .below(&prefix)
+            .filter_map(|(key, _)| key[prefix.len()..].parse().ok())
             .collect()
     }
 
@@ -426,8 +412,9 @@ impl TestEnv {
 
     /// The image of one of this group's pods.
     pub fn image(&self, ordinal: u32) -> Option<String> {
-        let pod = self.api.get(&self.pod_key(ordinal))?;
-        Some(pod["spec"]["containers"][0]["image"].as_str()?.to_owned())
+        self.api.read(&self.pod_key(ordinal), |pod| {
+            Some(pod["spec"]["containers"][0]["image"].as_str()?.to_owned())
+        })?
     }
 
     /// This group's pod template.
@@ -447,7 +434,7 @@ impl TestEnv {
             .map_or(Vec::new(), |one| one.voters.concat());
         let works = |ordinal: &u32| {
             let node = group.nodes.get(&self.address(*ordinal));
-            self.api.get(&self.pod_key(*ordinal)).is_some()
+            self.api.contains(&self.pod_key(*ordinal))
                 && node.is_some_and(|node| node.up && voters.contains(&node.member))
         };
         ((0..7).filter(works).collect(), voters.len())
