@@ -443,8 +443,8 @@ impl Driver {
         self.bucket.deliver();
         self.faults.turn(&mut self.sim, &self.kube);
         if self.steps.is_multiple_of(KUBELET_EVERY) {
-            let nodes = self.sim.registry.running().into_iter();
-            let views = nodes.filter_map(|(_, live)| Some(live.consensus?.view()));
+            let nodes = self.sim.registry.shared().into_iter();
+            let views = nodes.filter_map(|(_, live)| Some(live.consensus.as_ref()?.view()));
             self.revisions.extend(views.map(|view| view.revision()));
             if let Some(why) = self.observer.look_at_ends(&self.sim, &self.kube) {
                 return Err(why);

@@ -191,7 +191,7 @@ impl Scenario {
 
 /// A partition's state on a host.
 fn state(sim: &Simulation, host: &str, name: &str) -> Option<State> {
-    let view = sim.registry.live(host)?.consensus?.view();
+    let view = sim.registry.consensus(host)?.view();
     let tenancy = Partition::new(name).unwrap().tenancy(&*view).unwrap();
     Some(tenancy?.state)
 }

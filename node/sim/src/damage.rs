@@ -158,7 +158,7 @@ impl Run {
     }
 
     fn is_damaged(&self, host: &str) -> bool {
-        let node = self.sim.registry.live(host).and_then(|live| live.consensus);
+        let node = self.sim.registry.consensus(host);
         node.is_some_and(|node| node.view().damage().is_some())
     }
 

@@ -110,8 +110,8 @@ fn a_wiped_node_is_asked_for_its_vote(seed: u64) -> Result<(), String> {
     stage.reach(&behind, &[&leader, &lost]);
     stage.sim.start(&lost);
     let elected = stage.pass(Duration::from_secs(15), |sim| {
-        let live = sim.registry.live(&behind);
-        live.is_some_and(|live| live.consensus.is_some_and(|c| c.elected().is_some()))
+        let consensus = sim.registry.consensus(&behind);
+        consensus.is_some_and(|consensus| consensus.elected().is_some())
     })?;
     if elected {
         return Err(format!(

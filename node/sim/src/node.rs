@@ -127,7 +127,7 @@ pub struct Registry(Arc<Mutex<BTreeMap<String, Entry>>>);
 
 #[derive(Default)]
 struct Entry {
-    live: Option<Live>,
+    live: Option<Arc<Live>>,
     exit: Option<Exit>,
     starts: u64,
 }
@@ -138,10 +138,21 @@ impl Registry {
     }
     /// The node that runs on a host, once its data is open.
     pub fn live(&self, name: &str) -> Option<Live> {
-        self.all().get(name)?.live.clone()
+        self.all().get(name)?.live.as_deref().cloned()
+    }
+    /// Like [`Registry::live`], for its consensus alone, which is much cheaper to clone.
+    pub fn consensus(&self, name: &str) -> Option<Consensus> {
+        self.all().get(name)?.live.as_ref()?.consensus.clone()
     }
     /// All running nodes.
     pub fn running(&self) -> Vec<(String, Live)> {
+        let nodes = self.shared().into_iter();
+        nodes
+            .map(|(name, live)| (name, Live::clone(&live)))
+            .collect()
+    }
+    /// Like [`Registry::running`], without cloning the nodes, which is too slow for every step.
+    pub(crate) fn shared(&self) -> Vec<(String, Arc<Live>)> {
         let all = self.all();
         all.iter()
             .filter_map(|(name, entry)| Some((name.clone(), entry.live.clone()?)))
@@ -168,7 +179,7 @@ impl Registry {
         entry.starts
     }
     fn set_live(&self, name: &str, live: Live) {
-        self.all().entry(name.to_owned()).or_default().live = Some(live);
+        self.all().entry(name.to_owned()).or_default().live = Some(Arc::new(live));
     }
     fn set_exit(&self, name: &str, exit: Exit) {
         self.all().entry(name.to_owned()).or_default().exit = Some(exit);

@@ -244,7 +244,7 @@ impl Simulation {
             let states: Vec<_> = hosts
                 .iter()
                 .map(|name| {
-                    let view = sim.registry.live(name)?.consensus?.view();
+                    let view = sim.registry.consensus(name)?.view();
                     Some((view.applied()?, view.checksum()))
                 })
                 .collect::<Option<_>>()?;
@@ -259,7 +259,7 @@ impl Simulation {
 
     /// The leader's host, if there is exactly one leader.
     pub fn leader(&self) -> Option<String> {
-        let mut leaders = self.registry.running().into_iter().filter(|(_, live)| {
+        let mut leaders = self.registry.shared().into_iter().filter(|(_, live)| {
             let consensus = live.consensus.as_ref();
             consensus.is_some_and(|c| c.leadership().borrow().is_some())
         });
@@ -269,7 +269,7 @@ impl Simulation {
 
     /// The latest term in which a running node was elected and still considers itself the leader.
     pub fn term(&self) -> Option<u64> {
-        let running = self.registry.running();
+        let running = self.registry.shared();
         let terms = running
             .iter()
             .map(|(_, live)| live.consensus.as_ref()?.elected());
@@ -279,7 +279,7 @@ impl Simulation {
     /// The sender and receiver of a snapshot in transfer: the receiver has an incoming file, and
     /// the sender reports the transfer.
     pub fn snapshot_transfer(&self) -> Option<(String, String)> {
-        let running = self.registry.running();
+        let running = self.registry.shared();
         let mut receivers = running.iter().filter(|(name, _)| {
             let arriving = self.places[name].disk.len(FileName::Incoming);
             arriving.is_ok_and(|bytes| bytes.is_some())

@@ -193,10 +193,7 @@ impl Stage {
     pub fn catches_up(&mut self, host: &str) -> Result<(), String> {
         let host = host.to_owned();
         let caught = self.pass(Duration::from_secs(120), |sim| {
-            let applied = |name: &str| {
-                let live = sim.registry.live(name)?;
-                Some(live.consensus?.view().applied()?.index)
-            };
+            let applied = |name: &str| Some(sim.registry.consensus(name)?.view().applied()?.index);
             let leader = sim.leader();
             leader.is_some_and(|leader| {
                 applied(&host).is_some() && applied(&host) == applied(&leader)

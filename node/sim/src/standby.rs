@@ -305,7 +305,7 @@ impl Run {
             move |sim| {
                 bucket.deliver();
                 let has_read = |host: &String| {
-                    let view = sim.registry.live(host)?.consensus?.view();
+                    let view = sim.registry.consensus(host)?.view();
                     Some(
                         flower_engine::partition::Successor::of(&*view)
                             .unwrap()

@@ -109,7 +109,7 @@ fn drive(sim: &mut Simulation, plan: &Plan, groups: &[Vec<String>]) -> Result<()
     }
     for mut hosts in groups.iter().cloned() {
         let is_damaged = |host: &String| {
-            let node = sim.registry.live(host).and_then(|live| live.consensus);
+            let node = sim.registry.consensus(host);
             node.is_some_and(|node| node.view().damage().is_some())
         };
         if hosts.iter().any(is_damaged) {

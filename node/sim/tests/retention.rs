@@ -47,8 +47,8 @@ fn overwrite(stage: &mut Stage) {
     }
 }
 
-fn purged(live: Live) -> Option<u64> {
-    Some(live.consensus?.report().positions.purged)
+fn purged(live: &Live) -> Option<u64> {
+    Some(live.consensus.as_ref()?.report().positions.purged)
 }
 
 /// The leader's volume has room for the log, but not for all the data that is overwritten while the
@@ -87,11 +87,11 @@ fn parts(seed: u64) -> Result<(), String> {
     let mut stage = Stage::with(seed, NodeLimits::small_log());
     let (leader, _) = slow_snapshot(&mut stage)?;
     let live = stage.sim.node(&leader);
-    let first = purged(live.clone()).unwrap_or(0);
+    let first = purged(&live).unwrap_or(0);
     let (last, most) = (Cell::new(first), Cell::new(0));
     overwrite(&mut stage);
     stage.pass(Duration::from_secs(60), |_| {
-        let now = purged(live.clone()).unwrap_or(0);
+        let now = purged(&live).unwrap_or(0);
         most.set(most.get().max(now - last.replace(now)));
         false
     })?;

@@ -44,7 +44,7 @@ impl Observer {
     pub fn look(&mut self, sim: &Simulation) -> Option<String> {
         self.steps += 1;
         let steps = self.steps;
-        sim.registry.running().into_iter().find_map(|(host, live)| {
+        sim.registry.shared().into_iter().find_map(|(host, live)| {
             let place = sim.places.get(&host);
             let volume = place.map_or(0, |place| place.volumes);
             if let Some(why) = &live.broken
@@ -63,9 +63,9 @@ impl Observer {
     pub fn look_at_ends(&mut self, sim: &Simulation, kube: &Kube) -> Option<String> {
         let running: BTreeMap<String, MemberId> = sim
             .registry
-            .running()
+            .shared()
             .into_iter()
-            .filter_map(|(host, live)| Some((host, live.consensus.and(live.member)?)))
+            .filter_map(|(host, live)| Some((host, live.consensus.as_ref().and(live.member)?)))
             .collect();
         let now = sim.elapsed();
         let voters = self.members.voters();

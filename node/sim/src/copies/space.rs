@@ -65,7 +65,7 @@ fn a_move_that_runs_out_of_space_stops_early_and_frees_its_copy() {
         scenario.sim.until("the copy is discarded", |sim| {
             let free = sim.places[FOLLOWER].disk.space().unwrap().free;
             assert!(free > 2 * RESERVE - 8 * MIB, "{free} bytes are free");
-            let view = sim.registry.live(FOLLOWER)?.consensus?.view();
+            let view = sim.registry.consensus(FOLLOWER)?.view();
             let is_gone = state(sim, FOLLOWER, "acme")? == State::Elsewhere;
             (is_gone && view.totals().stored_bytes() < MIB / 8).then_some(())
         });

@@ -183,15 +183,15 @@ async fn remove_group(cluster: Cluster) {
 fn leader(sim: &Simulation, group: usize) -> Option<&'static str> {
     let leads = |host: &&str| {
         sim.registry
-            .live(host)
-            .and_then(|live| live.consensus?.elected())
+            .consensus(host)
+            .and_then(|consensus| consensus.elected())
             .is_some()
     };
     GROUPS[group].into_iter().find(leads)
 }
 
 fn state(sim: &Simulation, host: &str, tenant: &str) -> Option<State> {
-    let view = sim.registry.live(host)?.consensus?.view();
+    let view = sim.registry.consensus(host)?.view();
     Some(
         Partition::new(tenant)
             .unwrap()
@@ -236,8 +236,7 @@ fn interrupt(sim: &mut Simulation, rng: &mut StdRng, stage: fn(&State) -> bool) 
 /// Waits until one group serves the tenant and the other holds nothing of it.
 fn check_storage(sim: &mut Simulation, tenant: &str) {
     let partition = Partition::new(tenant).unwrap();
-    let view =
-        |sim: &Simulation, host| Some(partition.view(sim.registry.live(host)?.consensus?.view()));
+    let view = |sim: &Simulation, host| Some(partition.view(sim.registry.consensus(host)?.view()));
     let owner = sim.until("the move is finished or undone", |sim| {
         let active = |host| matches!(state(sim, host, tenant), Some(State::Active(_)));
         let gone = |host| {
