@@ -17,7 +17,9 @@ use crate::common::{
 const APP: &str = r#"
 import { mutation, query, t, table } from "@flower/sdk";
 table("rows", { n: t.int(), text: t.text() }, { indexes: { byN: ["n"] } });
-const noise = (length) => Array.from({ length: length / 10 }, () => Math.random().toString(36).slice(2, 12)).join("");
+// Integers convert to text much faster than fractions.
+const word = () => Math.floor((1 + Math.random()) * 36 ** 10).toString(36).slice(1);
+const noise = (length) => Array.from({ length: length / 10 }, word).join("");
 export const fill = mutation({ args: { n: t.int() } }, (tx, { n }) => {
   for (let i = 0; i < 500; i++) tx.rows.insert({ n, text: noise(600) });
 });

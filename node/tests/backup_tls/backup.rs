@@ -28,6 +28,7 @@ pub const APP: &str = include_str!("app.js");
 pub struct Fixture {
     pub s3: S3,
     pub dir: tempfile::TempDir,
+    interval_ms: &'static str,
 }
 
 impl Fixture {
@@ -36,6 +37,15 @@ impl Fixture {
         Self {
             s3: S3::start(dir.path()),
             dir,
+            interval_ms: "200",
+        }
+    }
+
+    /// For tests that wait for snapshots to expire, which takes an idle group 30 intervals.
+    pub fn with_shortest_interval() -> Self {
+        Self {
+            interval_ms: "100",
+            ..Self::new()
         }
     }
 
@@ -44,7 +54,7 @@ impl Fixture {
             ["--backup-url", URL],
             ["--backup-endpoint", &self.s3.endpoint],
             ["--backup-credentials-dir", &self.s3.credentials],
-            ["--backup-interval-ms", "200"],
+            ["--backup-interval-ms", self.interval_ms],
             ["--backup-schedule", "0 0 29 2 *"],
             ["--snapshot-after-log-bytes", "1Mi"],
         ]

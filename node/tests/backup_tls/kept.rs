@@ -94,7 +94,7 @@ fn bad_requests_leave_the_pin_alone(node: &Node, at_ms: u64) {
 
 #[test]
 fn a_pin_outlasts_the_window_until_it_is_released() {
-    let fixture = Fixture::new();
+    let fixture = Fixture::with_shortest_interval();
     let keys = fixture.path("keys");
     fs::write(&keys, "5a".repeat(32)).unwrap();
     let settings = [&SHORT_RETENTION[..], &["--backup-keys-file", &keys]].concat();
@@ -175,7 +175,7 @@ pub fn files(dir: &Path) -> Vec<String> {
 
 #[test]
 fn a_damaged_kept_snapshot_is_reported_and_never_deleted_unasked() {
-    let fixture = Fixture::new();
+    let fixture = Fixture::with_shortest_interval();
     let mut node = fixture.group(&["a"], &SHORT_RETENTION).remove(0);
     run(&node, &["backup", "pin", "brief", "--for", "2s"]);
     node.stop();
@@ -219,7 +219,8 @@ fn a_damaged_kept_snapshot_is_reported_and_never_deleted_unasked() {
 
 #[test]
 fn a_pin_during_moves_restores_every_partition_once() {
-    let (fixture, none) = (Fixture::new(), json!({}));
+    let fixture = Fixture::with_shortest_interval();
+    let none = json!({});
     let start = |name: &str, group: &str, more: &[&str]| {
         let own = ["--group", group, "--join-cluster", "true"];
         Node::start(fixture.dir.path(), name, &[&own, more].concat())
