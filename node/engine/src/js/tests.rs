@@ -44,11 +44,15 @@ pub(super) fn database(source: &str) -> TestDb {
 
 pub(super) fn database_with(source: &str, limits: Limits) -> TestDb {
     let manifest = inspect(source, &limits, &Deadline::never()).unwrap();
-    let deployment = Arc::new(Deployment::fresh(source, manifest));
+    database_of(&Arc::new(Deployment::fresh(source, manifest)), &limits)
+}
+
+/// An empty database with a new isolate. It takes half the time of also inspecting the bundle.
+fn database_of(deployment: &Arc<Deployment>, limits: &Limits) -> TestDb {
     TestDb {
         view: MemoryView::default(),
-        isolate: Isolate::new(Arc::clone(&deployment), &limits).unwrap(),
-        deployment,
+        isolate: Isolate::new(Arc::clone(deployment), limits).unwrap(),
+        deployment: Arc::clone(deployment),
         revision: 0,
         now_ms: 1_700_000_000_000,
         deadline: Deadline::never(),

@@ -36,7 +36,8 @@ fn fail_everywhere(mut run: impl FnMut(u64) -> bool) -> u64 {
 
 /// Runs `f` with all allocations from the nth on failing, then drops the isolate and checks for
 /// leaks.
-fn fail_at(mut db: TestDb, n: u64, why: Stop) -> (Result<Evaluated, CallError>, bool) {
+fn fail_at(app: &Arc<Deployment>, n: u64, why: Stop) -> (Result<Evaluated, CallError>, bool) {
+    let mut db = database_of(app, &Limits::default());
     db.isolate.meter().fail_from(Some((n, why)));
     let result = db.mutate_raw("f", "{}");
     let recycle = db.isolate.must_recycle();
@@ -49,13 +50,14 @@ fn fail_at(mut db: TestDb, n: u64, why: Stop) -> (Result<Evaluated, CallError>, 
 
 #[test]
 fn any_allocation_may_fail() {
+    let app = database(BUSY).deployment;
     for (why, setting) in [
         (Stop::Heap, "FLOWER_LIMIT_HEAP"),
         // Large allocations are denied after the deadline.
         (Stop::Time, "FLOWER_LIMIT_WALL_MS"),
     ] {
         let failed = fail_everywhere(|n| {
-            let (result, recycle) = fail_at(database(BUSY), n, why);
+            let (result, recycle) = fail_at(&app, n, why);
             let failed = result.is_err();
             if failed {
                 assert_eq!(problem(result).setting.as_deref(), Some(setting), "{n}");
@@ -92,7 +94,8 @@ const GREEDY: &[&str] = &[
 fn any_large_allocation_may_fail() {
     for body in GREEDY {
         println!("{body}");
-        fail_everywhere(|n| fail_at(function(body), n, Stop::Time).0.is_err());
+        let app = function(body).deployment;
+        fail_everywhere(|n| fail_at(&app, n, Stop::Time).0.is_err());
     }
 }
 
@@ -136,8 +139,9 @@ fn the_heap_does_not_grow_from_call_to_call() {
 /// Garbage collection can coincide with the failure, in a range that the other tests skip.
 #[test]
 fn each_single_allocation_may_fail() {
+    let app = database(BUSY).deployment;
     let failing = (0..)
-        .find(|&n| fail_at(database(BUSY), n, Stop::Heap).0.is_ok())
+        .find(|&n| fail_at(&app, n, Stop::Heap).0.is_ok())
         .expect("one that no longer fails");
     assert!(failing > 100, "only {failing} allocations could fail");
 }
@@ -146,9 +150,10 @@ fn each_single_allocation_may_fail() {
 /// Varies the number of earlier small allocations, so that some call runs out at the critical
 /// point.
 fn when_the_time_is_up(body: &str) {
+    let app = function(body).deployment;
     let mut ended = 0;
     for n in 0..200 {
-        let mut db = function(body);
+        let mut db = database_of(&app, &Limits::default());
         db.deadline = Deadline::new(Arc::new(AtomicBool::new(true)));
         let result = db.mutate_raw("f", &json!({ "n": n }).to_string());
         if result.is_err() {
