@@ -149,7 +149,7 @@ impl Load {
         mut clients: Vec<Client>,
         duration: Duration,
     ) -> Result<Values> {
-        self.fill_cache(&mut clients[0]).await?;
+        self.fill_cache(&mut clients).await?;
         let warm_up = self.drive(&mut clients, duration / 10).await?;
 
         let counters = group.counters(executor, &mut clients).await?;
@@ -186,11 +186,13 @@ impl Load {
         Ok(values)
     }
 
-    /// Fills the query cache, if the calls are meant to hit it.
-    async fn fill_cache(self, client: &mut Client) -> Result<()> {
+    /// Fills the query cache, if the calls are meant to hit it. The clients take turns, because
+    /// a server closes connections that send no request.
+    async fn fill_cache(self, clients: &mut [Client]) -> Result<()> {
         if self.operation == Operation::CachedRead {
             // A large cache admits a result only when its query is repeated.
             for key in (0..self.keys).flat_map(|key| [key; 2]) {
+                let client = &mut clients[key as usize % clients.len()];
                 client.call(&Call::new(self.operation, key)).await?;
             }
         }

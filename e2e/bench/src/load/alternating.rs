@@ -24,7 +24,7 @@ impl Load {
         let mut executors = Vec::new();
         for (group, clients) in &mut sides {
             executors.push(self.nodes(group).await?.executor);
-            self.fill_cache(&mut clients[0]).await?;
+            self.fill_cache(clients).await?;
         }
         let mut counters = Vec::new();
         let warm_up = self.take_turns(&mut sides, duration / 5).await?;
