@@ -37,10 +37,15 @@ pub async fn check() -> Result<String> {
     problems.extend(unselected.iter().map(describe));
 
     let scheduled = parts::ALL.iter().flat_map(Part::tests);
-    let scheduled: BTreeSet<_> = scheduled.map(|test| test.name).collect();
+    let mut scheduled: BTreeSet<_> = scheduled.map(|test| test.name).collect();
+    let cluster_tests = scheduled.len();
     for (path, text) in &sources {
-        let found = if path.ends_with(".rs") {
-            rust_problems(path, text, &compiled, &scheduled)
+        let found = if is_undeclared_module(path, text, &sources) {
+            vec!["its tests are not compiled; declare its module".to_owned()]
+        } else if path.ends_with(".rs") {
+            rust_problems(path, text, &compiled, &mut scheduled)
+        } else if path.ends_with(".go") && !path.starts_with("e2e/kstatus/") {
+            vec!["only the Go tests in e2e/kstatus run".to_owned()]
         } else if is_unused_script(path, text, &sources) {
             vec!["nothing runs its tests; start it from a Rust test".to_owned()]
         } else {
@@ -56,12 +61,12 @@ pub async fn check() -> Result<String> {
     Ok(format!(
         "{} Rust tests and {} cluster tests, each in a part",
         compiled.len(),
-        scheduled.len()
+        cluster_tests
     ))
 }
 
 async fn sources() -> Result<Sources> {
-    let args = "ls-files -z --cached --others --exclude-standard *.rs *.mjs *.js *.ts";
+    let args = "ls-files -z --cached --others --exclude-standard *.rs *.mjs *.js *.ts *_test.go";
     let args: Vec<_> = args.split(' ').collect();
     let listed = run_in(&root(), &[], "git", &args).await?;
     let paths = listed
@@ -75,11 +80,28 @@ async fn sources() -> Result<Sources> {
     paths.map(read).collect()
 }
 
+/// Whether a Rust file has tests, but its parent module does not declare it.
+fn is_undeclared_module(path: &str, text: &str, sources: &Sources) -> bool {
+    let module = path.strip_suffix("/mod.rs").or(path.strip_suffix(".rs"));
+    let Some((folder, name)) = module.and_then(|module| module.rsplit_once('/')) else {
+        return false;
+    };
+    let parents = [".rs", "/main.rs", "/lib.rs", "/mod.rs"].map(|end| format!("{folder}{end}"));
+    let parents: Vec<_> = parents.iter().filter_map(|it| sources.get(it)).collect();
+    let is_root =
+        ["main", "lib"].contains(&name) || (parents.is_empty() && folder.ends_with("/tests"));
+    let declaration = format!("mod {name};");
+    !is_root
+        && !test_functions(text).is_empty()
+        && !parents.iter().any(|text| text.contains(&declaration))
+}
+
+/// Removes the file's cluster tests from `scheduled`, so that a second one of a name is reported.
 fn rust_problems(
     path: &str,
     text: &str,
     compiled: &BTreeSet<Listed>,
-    scheduled: &BTreeSet<&str>,
+    scheduled: &mut BTreeSet<&str>,
 ) -> Vec<String> {
     let mut problems = Vec::new();
     let within = |folder: &str| Path::new(path).starts_with(folder);
@@ -87,7 +109,7 @@ fn rust_problems(
         problems.push("no part runs documentation tests; write a unit test".to_owned());
     }
     if within("e2e/src/tests") {
-        let missing = cluster_tests(text).filter(|name| !scheduled.contains(name));
+        let missing = cluster_tests(text).filter(|name| !scheduled.remove(*name));
         problems.extend(missing.map(|name| format!("the cluster test {name} is in no part")));
     }
     if TOOL_FOLDERS.into_iter().any(within) {
@@ -103,7 +125,7 @@ fn rust_problems(
         };
         if !compiled.iter().any(matches) {
             problems.push(format!(
-                "{function} is not compiled; declare its module, or enable its target's tests"
+                "{function} is not compiled; check its `cfg` and its target's `test` setting"
             ));
         }
     }
@@ -114,8 +136,8 @@ fn rust_problems(
 fn test_functions(text: &str) -> Vec<&str> {
     let mut names = Vec::new();
     let mut lines = text.lines().map(str::trim);
-    while lines.any(|line| line == "#[test]" || line.starts_with("#[tokio::test")) {
-        let rest = lines.find_map(|line| line.trim_start_matches("async ").strip_prefix("fn "));
+    while lines.any(|line| line.starts_with("#[test]") || line.starts_with("#[tokio::test")) {
+        let rest = lines.find_map(|line| Some(line.split("//").next()?.split_once("fn ")?.1));
         names.extend(rest.and_then(|rest| rest.split('(').next()));
     }
     names.retain(|name| !name.starts_with('$'));
@@ -134,13 +156,16 @@ fn has_doc_test(text: &str) -> bool {
         comment.trim().strip_prefix("```")
     });
     let rust = ["", "rust", "no_run", "should_panic", "compile_fail"];
-    fences.step_by(2).any(|language| rust.contains(&language))
+    fences
+        .step_by(2)
+        .any(|tags| tags.split(',').any(|tag| rust.contains(&tag)))
 }
 
-/// Whether a script uses Node's test runner, but no Rust file names it and no script imports it.
+/// Whether a script uses Node's test runner, but no test or part names it.
 fn is_unused_script(path: &str, text: &str, sources: &Sources) -> bool {
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
-    if !text.contains("\"node:test\"") || (folder == BROWSER_TESTS && name.ends_with(".test.mjs")) {
+    let has_tests = text.contains("\"node:test\"") || text.contains("'node:test'");
+    if !has_tests || (folder == BROWSER_TESTS && name.ends_with(".test.mjs")) {
         return false;
     }
     let mut mentions = ['"', '/']
@@ -149,8 +174,14 @@ fn is_unused_script(path: &str, text: &str, sources: &Sources) -> bool {
     if let Some(nested) = path.strip_prefix(&format!("{BROWSER_TESTS}/")) {
         mentions.push(format!("\"{}\"", nested.trim_end_matches(".test.mjs")));
     }
-    let mut others = sources.iter().filter(|(other, _)| *other != path);
+    let mut others = sources
+        .iter()
+        .filter(|(other, _)| *other != path && may_start_tests(other));
     !others.any(|(_, text)| mentions.iter().any(|mention| text.contains(mention)))
+}
+
+fn may_start_tests(path: &str) -> bool {
+    path.contains("/tests/") || path == "e2e/src/parts.rs"
 }
 
 #[cfg(test)]
@@ -163,7 +194,7 @@ mod tests {
             folder: root().join("node/store"),
             name: "log::appends".into(),
         };
-        rust_problems(path, text, &[compiled].into(), &["grows"].into()).join("\n")
+        rust_problems(path, text, &[compiled].into(), &mut ["grows"].into()).join("\n")
     }
 
     #[test]
@@ -171,7 +202,7 @@ mod tests {
         let appends = "#[test]\nfn appends() {}\nfn helper() {}";
         assert_eq!(problems("node/store/tests/log.rs", appends), "");
         assert!(problems("node/sim/tests/log.rs", appends).starts_with("appends is not compiled"));
-        let reads = "#[tokio::test(start_paused = true)]\nasync fn reads() {}";
+        let reads = "#[tokio::test(start_paused = true)]\npub async fn reads() {}";
         assert!(problems("node/store/tests/new.rs", reads).starts_with("reads is not compiled"));
     }
 
@@ -184,6 +215,14 @@ mod tests {
     }
 
     #[test]
+    fn a_module_must_be_declared_by_its_parent() {
+        let sources = Sources::from([("a/src/main.rs".into(), "mod b;".into())]);
+        let undeclared = |path| is_undeclared_module(path, "#[test] // c\nfn c() {}", &sources);
+        assert!(undeclared("a/src/c.rs") && undeclared("a/src/c/b.rs"));
+        assert!(!undeclared("a/src/b.rs") && !undeclared("a/tests/c.rs"));
+    }
+
+    #[test]
     fn only_rust_blocks_are_documentation_tests() {
         assert!(has_doc_test("/// ```\n/// assert!(true);\n/// ```"));
         assert!(!has_doc_test("//! ```text\n//! a\n//! ```"));
@@ -191,7 +230,7 @@ mod tests {
 
     #[test]
     fn a_script_must_be_named_in_full() {
-        let sources = Sources::from([("a.rs".into(), "node_test(\"ab.mjs\")".into())]);
+        let sources = Sources::from([("node/tests/a.rs".into(), "node_test(\"ab.mjs\")".into())]);
         let unused = |path| is_unused_script(path, "import \"node:test\";", &sources);
         assert!(!unused("node/tests/ab.mjs"));
         assert!(unused("node/tests/b.mjs"));

@@ -168,7 +168,7 @@ pub struct Listed {
 /// The start of a nextest command line. Installs nextest if it is missing.
 async fn nextest(subcommand: &str) -> Result<String> {
     let version = output(command(&format!("{NEXTEST} --version")), None).await;
-    version.map_err(|why| Unavailable(format!("needs nextest: {why:#}")))?;
+    version.map_err(|why| Unavailable(format!("nextest is unavailable: {why:#}")))?;
     Ok(format!(
         "{NEXTEST} {subcommand} --config-file=e2e/nextest.toml --color=never"
     ))
@@ -224,13 +224,16 @@ pub async fn execute(name: &str, selection: Selection) -> Result<String> {
     // Installs the npm packages now, outside any test's time limit.
     run(root().join("node/tests/npm/install"), &[] as &[&str]).await?;
     let environment = selection.environment().await?;
-    let Ok(nextest) = nextest("run").await else {
-        note("nextest is not on the PATH and micromamba cannot install it; using `cargo test`");
-        for args in selection.cargo_test_args() {
-            let line = format!("{environment} cargo test --quiet --no-fail-fast {args}");
-            output(command(&line), None).await?;
+    let nextest = match nextest("run").await {
+        Ok(nextest) => nextest,
+        Err(why) => {
+            note(&format!("using `cargo test`, because {why:#}"));
+            for args in selection.cargo_test_args() {
+                let line = format!("{environment} cargo test --quiet --no-fail-fast {args}");
+                output(command(&line), None).await?;
+            }
+            return Ok("with `cargo test`, which has no time limits".to_owned());
         }
-        return Ok("with `cargo test`, which has no time limits".to_owned());
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = match selection {

@@ -45,7 +45,7 @@ pub struct Options {
     /// Run the `release-` tests on the files in this folder, instead of building them
     #[arg(long, value_name = "DIR")]
     dist: Option<PathBuf>,
-    /// Run only the checks and tests whose name contains one of these
+    /// Run only the checks and tests whose name contains one of these [default: the part `default`]
     filter: Vec<String>,
 }
 
@@ -92,7 +92,9 @@ pub async fn run(paths: &Paths, options: &Options) -> Result<bool> {
         let start = Instant::now();
         rows.extend(run_part(&context, options, part).await);
         let took = seconds(start.elapsed());
-        heading(&format!("The part {} took {took}", part.name));
+        if options.filter.is_empty() {
+            heading(&format!("The part {} took {took}", part.name));
+        }
     }
     for row in &mut rows {
         if options.require_kubernetes && row.outcome == Outcome::Skipped {
@@ -125,7 +127,10 @@ fn names(part: &Part) -> impl Iterator<Item = &'static str> {
 fn check_name(word: &str, selected: &[&Part]) -> Result<()> {
     let matches = |part: &Part| names(part).any(|name| name.contains(word));
     let part = parts::ALL.iter().find(|part| part.name == word);
-    if selected.iter().any(|part| matches(part)) {
+    // A part's name, such as `ci`, can occur by chance within the names of unrelated tests.
+    let by_chance = part.is_some_and(|part| !matches(part))
+        && !parts::ALL.iter().flat_map(names).any(|name| name == word);
+    if !by_chance && selected.iter().any(|part| matches(part)) {
         if part.is_some_and(|part| names(part).any(|name| !name.contains(word))) {
             heading(&format!(
                 "'{word}' selects tests by name; use `--part {word}` for the whole part"
@@ -207,6 +212,7 @@ mod tests {
         };
         assert!(check_name("grow", &[&parts::DEFAULT]).is_ok());
         assert!(error("backups").ends_with("use `--part backups`"));
+        assert!(check_name("ci", &Vec::from_iter(parts::ALL)).is_err());
         assert!(error("cordon").ends_with("the part nodes has one"));
         assert!(error("grwos").ends_with("shows the names"));
     }

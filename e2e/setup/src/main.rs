@@ -21,11 +21,16 @@ fn task(args: &[OsString]) -> Option<Task> {
     let (command, options) = args.split_first()?;
     let only = |allowed: &[&str]| {
         let mut options = options.iter();
-        options.all(|option| allowed.iter().any(|name| option == name))
+        options.all(|option| {
+            let option = option.to_string_lossy();
+            option
+                .split('=')
+                .all(|word| allowed.contains(&word) || word.parse::<u32>().is_ok())
+        })
     };
     match command.to_str()? {
         "up" if only(&["--only-kubernetes"]) => Some(Task::Up),
-        "test" if only(&["--require-kubernetes", "--all"]) => Some(Task::DefaultTests),
+        "test" if only(&["--require-kubernetes", "--all", "--jobs"]) => Some(Task::DefaultTests),
         _ => None,
     }
 }
@@ -35,7 +40,6 @@ fn main() -> ExitCode {
     if let Some(task) = task(&args)
         && !prepare(task)
     {
-        eprintln!("error: the build failed; correct the errors above and run the command again");
         return ExitCode::FAILURE;
     }
     let mut harness = cargo_command();
@@ -64,6 +68,10 @@ fn prepare(task: Task) -> bool {
     if may_run_kubernetes() {
         installers.push(|| debian::install(&debian::missing()));
         installers.push(programs::install_cluster);
+    } else {
+        eprintln!(
+            "warning: the local Kubernetes cannot run here; it needs root, Go, loop devices and x86-64"
+        );
     }
     std::thread::scope(|scope| {
         for install in installers {
@@ -73,7 +81,13 @@ fn prepare(task: Task) -> bool {
                 }
             });
         }
-        build.status().is_ok_and(|status| status.success())
+        if !build.status().is_ok_and(|status| status.success()) {
+            eprintln!(
+                "error: the build failed; correct the errors above and try again. Installations that have begun finish first."
+            );
+            return false;
+        }
+        true
     })
 }
 
@@ -104,6 +118,7 @@ mod tests {
         let of = |line: &str| task(&Vec::from_iter(line.split_whitespace().map(Into::into)));
         assert_eq!(of("test"), Some(Task::DefaultTests));
         assert_eq!(of("test --require-kubernetes"), Some(Task::DefaultTests));
+        assert_eq!(of("test --jobs 2"), Some(Task::DefaultTests));
         assert_eq!(of("up"), Some(Task::Up));
         for line in ["", "down", "up --help", "test --list", "test links"] {
             assert_eq!(of(line), None, "{line}");
