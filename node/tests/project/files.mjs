@@ -326,3 +326,22 @@ await test("the test helper has a store, and its clock expires files and links",
   await node.advance(3_600_000);
   await assert.rejects(node.client.download("drafts", id), { code: "unknown-file" });
 });
+
+await test("file rules and the queries of actions share no module state between users", async (t) => {
+  const source = `import { action, files, query } from "@flower/sdk";
+    let first;
+    const isAda = (caller) => (first ??= caller.id) === "ada";
+    files("payslips", { maxBytes: 100, upload: isAda, read: isAda });
+    export const remember = query({ internal: true }, (db, { id }) => (first ??= id));
+    export const whoami = action({ allow: "users" }, (ctx, { round }) => ctx.query(remember, { id: ctx.caller.id, round }));`;
+  const dev = await start(project(t, { "app.js": source }).path("app.js"));
+  t.after(dev.stop);
+  const [ada, bob] = await Promise.all(["ada", "bob"].map((sub) => user(t, dev.url, sub)));
+  for (let round = 0; round < 5; round++) {
+    const id = await ada.upload("payslips", sample(9));
+    await assert.rejects(bob.upload("payslips", sample(9)), { code: "forbidden" });
+    assert.deepEqual(await bytesOf(ada.download("payslips", id)), sample(9));
+    await assert.rejects(bob.download("payslips", id), { code: "forbidden" });
+    assert.deepEqual([await ada.action("whoami", { round }), await bob.action("whoami", { round })], ["ada", "bob"]);
+  }
+});

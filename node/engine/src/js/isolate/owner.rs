@@ -35,8 +35,9 @@ impl Isolate {
             },
             caller: caller.clone(),
         };
-        // Two calls without an identity may come from different people.
-        let is_known = !matches!(caller, Caller::Anonymous | Caller::AnyUser);
+        // Two calls without an identity may come from different people. That includes the
+        // application's own calls, which serve actions, endpoints, file rules and timers.
+        let is_known = !matches!(caller, Caller::Anonymous | Caller::AnyUser | Caller::Action);
         let is_clean = (self.owner.as_ref()).is_none_or(|last| is_known && *last == owner);
         if !is_clean && !self.engine.reset() {
             let why = "this isolate cannot be reset; replace it when `must_recycle` says so";

@@ -116,6 +116,22 @@ fn select(name: &str, filter: Filter) -> Selection {
 }
 
 #[test]
+fn a_timer_shares_no_module_state() {
+    let mut w = app("
+        let first;
+        const ring = timer('ring', { args: { n: t.int() } }, (tx, { n }) => { tx.log.insert({ n: first ??= n }); });
+        export const set = mutation((tx, { n }) => { first = 0; ring.set(tx, { n }); });
+        export const peek = query(() => first ?? null);");
+    for n in [1, 2] {
+        w.mutate("set", json!({ "n": n }));
+    }
+    w.fire_next("ring");
+    w.fire_next("ring");
+    assert_eq!(w.query("peek", json!({})), Value::Null);
+    assert_eq!(w.query("log", json!({})), json!([1, 2]));
+}
+
+#[test]
 fn a_timer_fires_once_unless_replaced_or_cancelled() {
     let mut w = app(JOBS);
     w.job(json!(["ring", "set", {"n": 1}, {"key": "a", "afterMs": 10}]));

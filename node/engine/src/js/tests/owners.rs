@@ -87,6 +87,7 @@ fn state_lasts_only_while_the_partition_and_the_user_stay_the_same() {
         ("_", user("bob"), true),
         ("_", Caller::Anonymous, false),
         ("_", Caller::AnyUser, false),
+        ("_", Caller::Action, false),
         ("_", Caller::Admin, true),
     ];
     for (partition, caller, lasts) in owners {
