@@ -72,6 +72,33 @@ async function checked(respond, failures) {
   }
 }
 
+/** The tasks that a request does not await. An endpoint ends with its response, so they must settle first. */
+function backgroundTasks() {
+  /** @type {Promise<unknown>[]} */
+  const tasks = [];
+  return {
+    /** @type {<T>(task: Promise<T>) => Promise<T>} */
+    waitUntil(task) {
+      tasks.push(task.catch((error) => console.warn(`a mail or background task failed: ${error}`)));
+      return task;
+    },
+    async settled() {
+      while (tasks.length > 0) await tasks.shift();
+    },
+  };
+}
+
+/**
+ * The shared context has asked a `trustedOrigins` function only without a request.
+ * @type {(context: Unchecked, origin: string, request: Request) => Promise<boolean>}
+ */
+async function isTrusted(context, origin, request) {
+  if (context.isTrustedOrigin(origin)) return true;
+  const { trustedOrigins } = context.options;
+  if (typeof trustedOrigins !== "function") return false;
+  return context.isTrustedOrigin.call({ trustedOrigins: (await trustedOrigins(request)).filter(Boolean) }, origin);
+}
+
 /** @type {(response: Response, origin: string, request: Request) => Response} */
 function withCors(response, origin, request) {
   const { headers } = response;
@@ -112,14 +139,15 @@ export function flowerAuth(given = {}) {
     if (body.byteLength > MAX_BODY_BYTES) return refusal(413, "BODY_TOO_LARGE", `The request exceeds ${MAX_BODY_BYTES} bytes`);
     const headers = new Headers(request.headers);
     headers.set(ADDRESS_HEADER, ctx.clientAddress ?? "");
-    const inner = new Request(ctx.publicUrl + pathname + search, { method: request.method, headers, body: body.byteLength > 0 ? body : null });
+    const inner = () => new Request(ctx.publicUrl + pathname + search, { method: request.method, headers, body: body.byteLength > 0 ? body : null });
 
     const node = nodeFor(ctx, store);
-    const instance = betterAuth(await optionsFor(options, { ctx, route: pathname.slice(options.path.length), node, ...settings(ctx) }));
-    const respond = async () => (request.method === "OPTIONS" ? new Response(null, { status: 204 }) : instance.handler(inner));
+    const { waitUntil, settled } = backgroundTasks();
+    const instance = betterAuth(await optionsFor(options, { ctx, route: pathname.slice(options.path.length), node, waitUntil, ...settings(ctx) }));
+    const respond = async () => (request.method === "OPTIONS" ? new Response(null, { status: 204 }) : instance.handler(inner()).finally(settled));
     const response = await checked(respond, node.failures);
     const origin = headers.get("origin");
-    return origin && (await instance.$context).isTrustedOrigin(origin) ? withCors(response, origin, request) : response;
+    return origin && (await isTrusted(await instance.$context, origin, inner())) ? withCors(response, origin, request) : response;
   });
 
   const sessions = store.modelOf(schema.session.modelName);

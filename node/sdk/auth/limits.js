@@ -66,8 +66,9 @@ export const addressLimits = (store) => ({
  * counts before it is checked, so that concurrent ones cannot exceed the limit.
  * @param {Store & Pick<Context, "hashPassword" | "verifyPassword">} node
  * @param {Limit} limit
+ * @param {(data: { password: string, hash: string }) => Promise<boolean>} [ownVerify] The application's own check.
  */
-export function limitedPasswords(node, limit) {
+export function limitedPasswords(node, limit, ownVerify) {
   /** @type {string | undefined} */
   let counted;
 
@@ -105,11 +106,19 @@ export function limitedPasswords(node, limit) {
     async verify({ password, hash }) {
       // Other routes, such as a change of password, count by the stored hash.
       const key = counted ?? (await count(await keyOf("hash", hash)));
-      const matches = await node.verifyPassword(normalized(password), hash);
+      const matches = await (ownVerify ? ownVerify({ password, hash }) : node.verifyPassword(normalized(password), hash));
       if (matches) await node.write({ op: "forgive", key });
       return matches;
     },
-    /** @param {string} email */
-    unlock: async (email) => node.write({ op: "forgive", key: await keyOf("email", email.toLowerCase()) }),
+    /**
+     * Clears an account's counts under all its names.
+     * @param {Record<string, unknown>} user
+     */
+    async unlock(user) {
+      for (const field of ACCOUNT_FIELDS.values()) {
+        const name = user[field];
+        if (typeof name === "string") await node.write({ op: "forgive", key: await keyOf(field, name.toLowerCase()) });
+      }
+    },
   };
 }

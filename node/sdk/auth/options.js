@@ -98,14 +98,17 @@ function isNeeded({ id, options }, route) {
  * @param {string} request.secret
  * @param {import("./tokens.js").SigningKey} request.key
  * @param {import("./adapter.js").Store & Pick<Context, "hashPassword" | "verifyPassword">} request.node
+ * @param {<T>(task: Promise<T>) => Promise<T>} request.waitUntil Keeps the request open until a task has settled.
  * @returns {Promise<BetterAuthOptions>}
  */
-export async function optionsFor(options, { ctx, route, secret, key, node }) {
-  const mail = mailer(node, secret, options.mailLimit);
-  const { hash, verify, unlock, plugin: accountLimit } = limitedPasswords(node, options.accountLimit);
+export async function optionsFor(options, { ctx, route, secret, key, node, waitUntil }) {
+  const schedule = mailer(node, secret, options.mailLimit);
+  /** @type {typeof schedule} */
+  const mail = (message) => waitUntil(schedule(message));
   const configured = (await options.configure?.(ctx, { mail })) ?? {};
   checkLibraryOptions(configured);
   const own = merge(options.library, configured);
+  const { hash, verify, unlock, plugin: accountLimit } = limitedPasswords(node, options.accountLimit, own.emailAndPassword?.password?.verify);
   // A plugin from `configure` replaces one with the same id.
   const plugins = new Map([options.library, configured].flatMap(({ plugins = [] }) => plugins.map((plugin) => [plugin.id, plugin])));
   /** @type {BetterAuthOptions} */
@@ -114,7 +117,7 @@ export async function optionsFor(options, { ctx, route, secret, key, node }) {
       enabled: false,
       requireEmailVerification: true,
       revokeSessionsOnPasswordReset: true,
-      password: { hash, verify },
+      password: { hash },
       sendResetPassword: own.emailAndPassword?.enabled ? (link) => mail(resetMail(link)) : undefined,
     },
     emailVerification: { sendOnSignIn: true, sendVerificationEmail: (link) => mail(verificationMail(link)) },
@@ -126,6 +129,7 @@ export async function optionsFor(options, { ctx, route, secret, key, node }) {
     advanced: { database: { joins: true } },
   };
   const { trustedOrigins = [], rateLimit, emailAndPassword } = own;
+  const inBackground = own.advanced?.backgroundTasks?.handler;
   /** @type {BetterAuthOptions} */
   const fixed = {
     baseURL: String(ctx.publicUrl),
@@ -136,14 +140,18 @@ export async function optionsFor(options, { ctx, route, secret, key, node }) {
     trustedOrigins: isDevKey(key) && Array.isArray(trustedOrigins) ? [...trustedOrigins, ...DEV_ORIGINS] : trustedOrigins,
     emailAndPassword: {
       enabled: emailAndPassword?.enabled ?? false,
+      password: { verify },
       async onPasswordReset(data, request) {
-        await unlock(data.user.email);
+        await unlock(data.user);
         await emailAndPassword?.onPasswordReset?.(data, request);
       },
     },
     // The first rule that matches applies, so the application's come first.
     rateLimit: { customStorage: addressLimits(node), customRules: { ...rateLimit?.customRules, ...ADDRESS_RULES, ...rateLimit?.customRules } },
-    advanced: { ipAddress: { ipAddressHeaders: [ADDRESS_HEADER] } },
+    advanced: {
+      ipAddress: { ipAddressHeaders: [ADDRESS_HEADER] },
+      backgroundTasks: inBackground ? { handler: (task) => inBackground(waitUntil(task)) } : undefined,
+    },
   };
   return merge(defaults, own, fixed);
 }

@@ -3,9 +3,25 @@
 import { flowerAuth } from "@flower/auth";
 import { mutation, query, t, variable } from "@flower/sdk";
 import { genericOAuth } from "better-auth/plugins/generic-oauth";
+import { magicLink } from "better-auth/plugins/magic-link";
 import { username } from "better-auth/plugins/username";
 
 const mailUrl = variable("MAIL_URL", { optional: true });
+const customized = variable("CUSTOMIZED", { optional: true });
+
+/** Options that replace Flower's defaults with functions of the application. */
+const customOptions = (ctx, mail) => ({
+  emailAndPassword: {
+    password: { verify: async ({ password }) => password === "the custom password" },
+    async sendResetPassword({ user, url }) {
+      await ctx.hashPassword("a step that outlasts the handler");
+      await mail({ kind: "late", to: user.email, subject: "", text: url });
+    },
+  },
+  advanced: { backgroundTasks: { handler: () => {} } },
+  trustedOrigins: (request) => [request?.headers.get("origin") === "https://acme.example" ? "https://acme.example" : null],
+  plugins: [magicLink({ sendMagicLink: ({ email, url }) => void mail({ kind: "magic", to: email, subject: "", text: url }) })],
+});
 
 const logins = flowerAuth({
   emailAndPassword: { enabled: true },
@@ -15,11 +31,12 @@ const logins = flowerAuth({
   accountLimit: { window: 900, max: 3 },
   rateLimit: { customRules: { "/request-password-reset": { window: 60, max: 8 } } },
   claims: (_ctx, { user }) => ({ partition: user.team ? ["_", user.team] : undefined, sub: "ignored" }),
-  configure: (_ctx, { mail }) => ({
+  configure: (ctx, { mail }) => ({
     // Too large for a job. better-auth catches the error.
     emailAndPassword: { onExistingUserSignUp: ({ user }) => mail({ kind: "large", to: user.email, subject: "", text: "x".repeat(40_000) }) },
     socialProviders: { github: { clientId: "github-id", clientSecret: "github-secret" } },
     plugins: [genericOAuth({ config: [{ providerId: "sso", clientId: "app", discoveryUrl: "https://sso.example/discovery", disableProviderLogout: true }] })],
+    ...(customized.get(ctx) && customOptions(ctx, mail)),
   }),
   async sendMail(ctx, mail) {
     const url = mailUrl.get(ctx);

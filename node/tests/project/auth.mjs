@@ -116,6 +116,7 @@ test("logins", async (t) => {
     await visitor().request("/request-password-reset", { email: dora.email });
     await visitor().request("/reset-password", { token: new URL(await lastLink()).pathname.split("/").at(-1), newPassword: PASSWORD });
     for (let round = 0; round < 4; round++) await dora.signIn({ email: dora.email, password: PASSWORD });
+    assert.equal((await visitor().request("/sign-in/username", { username: "Dora", password: PASSWORD })).status, 200);
 
     await app.advance(900_000);
     assert.equal((await signIn(visitor(), "nobody@example.com", "wrong guess")).status, 401);
@@ -192,6 +193,33 @@ test("logins", async (t) => {
 
   await t.test("a write that has failed is never reported as done", async () => {
     assert.equal((await visitor().request("/sign-up/email", { email: "ann@example.com", password: PASSWORD, name: "Ann" })).status, 500);
+  });
+
+  await t.test("with functions of the application", async (t) => {
+    const { email } = await user("zoe");
+    app.setVariables({ CUSTOMIZED: "true" });
+
+    await t.test("only wrong passwords count", async () => {
+      for (let round = 0; round < 4; round++) assert.equal((await signIn(visitor(), email, "the custom password")).status, 200);
+      assert.deepEqual(await statuses([0, 1, 2, 3].map(() => signIn(visitor(), email, PASSWORD))), [401, 401, 401, 429]);
+    });
+
+    await t.test("a mail that is not awaited is sent", async () => {
+      for (const [route, kind] of [["/sign-in/magic-link", "magic"], ["/request-password-reset", "late"]]) {
+        assert.equal((await visitor().request(route, { email })).status, 200);
+        assert.equal((await mails(app)).at(-1).kind, kind);
+      }
+    });
+
+    await t.test("an origin that is trusted for its request can read the response", async () => {
+      for (const [origin, allowed] of [["https://acme.example", "true"], ["https://evil.example", null]]) {
+        for (const method of ["OPTIONS", "GET"]) {
+          const { headers } = await fetch(`${app.url}/api/auth/get-session`, { method, headers: { origin, "access-control-request-method": "GET" } });
+          assert.equal(headers.get("access-control-allow-credentials"), allowed, `${method} from ${origin}`);
+        }
+      }
+    });
+    app.setVariables({ CUSTOMIZED: undefined });
   });
 
   await t.test("a deleted user leaves no rows, and expired rows go", async () => {
