@@ -29,7 +29,7 @@ pub struct Ratio {
     pub interval: Option<[f64; 2]>,
 }
 
-/// What a ratio says about the candidate.
+/// The result of comparing the candidate with the baseline.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
