@@ -24,7 +24,6 @@ mod origin;
 mod partition;
 pub mod plan;
 mod promotion;
-pub(crate) mod providers;
 mod restorable;
 mod restore;
 mod retention;

@@ -2,7 +2,7 @@
 //!
 //! Each module imports only those after it: `server`, `http`, `actions`, `service`, `files`,
 //! `cluster`, `backup`, `capacity`, `group`, `users`, `partition`, `consensus`, `workers`, `metrics`, `net`,
-//! `env`, `host`, `config`, `log`.
+//! `objects`, `env`, `host`, `config`, `log`.
 
 #[macro_use]
 #[doc(hidden)]
@@ -21,6 +21,7 @@ pub mod host;
 pub mod http;
 pub mod metrics;
 pub mod net;
+mod objects;
 pub mod partition;
 pub mod server;
 pub mod service;

@@ -1,9 +1,7 @@
 //! Requests to the file store. Each has a time limit, and keys are relative to the store's URL.
 
 use std::{
-    fs::DirBuilder,
     ops::Range,
-    os::unix::fs::DirBuilderExt,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -11,26 +9,24 @@ use std::{
     time::Duration,
 };
 
-use anyhow::Context;
 use bytes::Bytes;
 use flower_api::{
-    backup::{self, Provider},
+    backup,
     files::{code, store_error},
     wire::Problem,
 };
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use object_store::{
-    ClientConfigKey::Timeout,
-    GetOptions, GetRange, MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt,
-    aws::AmazonS3ConfigKey,
-    azure::AzureConfigKey,
-    gcp::GoogleConfigKey,
-    local::LocalFileSystem,
+    ObjectMeta,
     path::{Path, PathPart},
 };
 use prometheus::IntCounter;
 
-use crate::{backup::providers, env::Env, group::Group};
+use crate::{
+    env::Env,
+    group::Group,
+    objects::{self, Client, Purpose},
+};
 
 /// The time limit of a request that moves little data.
 const SHORT: Duration = Duration::from_secs(20);
@@ -38,8 +34,6 @@ const SHORT: Duration = Duration::from_secs(20);
 const MEDIUM: Duration = Duration::from_secs(60);
 /// The same for one that makes the store copy or assemble a whole file.
 const LONG: Duration = Duration::from_secs(1_800);
-/// The client's own limit, which includes reading a body.
-const CLIENT_TIMEOUT: &str = "1h";
 
 pub(super) type Result<T> = std::result::Result<T, StoreError>;
 
@@ -88,7 +82,7 @@ impl From<ObjectMeta> for Entry {
         Self {
             name: meta.location.filename().unwrap_or_default().to_owned(),
             size: meta.size,
-            modified_ms: meta.last_modified.timestamp_millis().max(0) as u64,
+            modified_ms: objects::modified_ms(&meta),
         }
     }
 }
@@ -97,7 +91,7 @@ impl From<ObjectMeta> for Entry {
 pub(super) struct Items<T> {
     store: Store,
     key: String,
-    stream: BoxStream<'static, object_store::Result<T>>,
+    stream: BoxStream<'static, objects::Result<T>>,
 }
 
 impl<T> Items<T> {
@@ -110,59 +104,23 @@ impl<T> Items<T> {
 /// A client of the store. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Store {
-    client: Arc<dyn ObjectStore>,
-    prefix: Path,
+    client: Arc<Client>,
     env: Env,
     errors: IntCounter,
     has_failed: Arc<AtomicBool>,
 }
 
-fn connect(location: &backup::Store) -> anyhow::Result<(Arc<dyn ObjectStore>, Path)> {
-    let (provider, bucket, prefix) = location.check().map_err(anyhow::Error::msg)?;
-    let client: Arc<dyn ObjectStore> = match provider {
-        Provider::S3 => {
-            let builder = providers::s3(location, bucket)?;
-            let timeout = AmazonS3ConfigKey::Client(Timeout);
-            Arc::new(builder.with_config(timeout, CLIENT_TIMEOUT).build()?)
-        }
-        Provider::Gcs => {
-            let builder = providers::gcs(location)?.with_bucket_name(bucket);
-            let timeout = GoogleConfigKey::Client(Timeout);
-            Arc::new(builder.with_config(timeout, CLIENT_TIMEOUT).build()?)
-        }
-        Provider::Azure => {
-            let builder = providers::azure(location)?.with_container_name(bucket);
-            let timeout = AzureConfigKey::Client(Timeout);
-            Arc::new(builder.with_config(timeout, CLIENT_TIMEOUT).build()?)
-        }
-        Provider::Directory => {
-            // The client creates world-readable files, so the directory keeps other users out.
-            let dir = format!("/{prefix}");
-            let created = DirBuilder::new().recursive(true).mode(0o770).create(&dir);
-            created.with_context(|| format!("cannot create {dir}"))?;
-            let client = LocalFileSystem::new_with_prefix(&dir)?.with_fsync(true);
-            return Ok((Arc::new(client), Path::default()));
-        }
-    };
-    let prefix = Path::parse(prefix).context("invalid path in the file store's URL")?;
-    Ok((client, prefix))
-}
-
 impl Store {
     /// Reads the credentials and builds a client. Sends no request.
     pub async fn open(group: &Group, location: &backup::Store) -> Result<Self> {
-        let (location, errors) = (location.clone(), &group.file_metrics.store_errors);
-        let connected = tokio::task::spawn_blocking(move || connect(&location)).await;
-        let (client, prefix) =
-            connected
-                .unwrap_or_else(|gone| Err(gone.into()))
-                .map_err(|why| {
-                    errors.inc();
-                    StoreError::new(store_error(&format!("{why:#}")))
-                })?;
+        let errors = &group.file_metrics.store_errors;
+        let connected = Client::connect(location.clone(), Purpose::Files).await;
+        let client = connected.map_err(|why| {
+            errors.inc();
+            StoreError::new(store_error(&format!("{why:#}")))
+        })?;
         Ok(Self {
             client,
-            prefix,
             env: group.env.clone(),
             errors: errors.clone(),
             has_failed: Arc::default(),
@@ -175,7 +133,7 @@ impl Store {
 
     fn path(&self, key: &str) -> Path {
         let parts = key.split('/').map(PathPart::from);
-        self.prefix.parts().chain(parts).collect()
+        self.client.root.parts().chain(parts).collect()
     }
 
     async fn request<T>(
@@ -183,68 +141,73 @@ impl Store {
         verb: &str,
         key: &str,
         limit: Duration,
-        request: impl Future<Output = object_store::Result<T>>,
+        request: impl Future<Output = objects::Result<T>>,
     ) -> Result<T> {
-        let (why, is_not_found) = match self.env.within(limit, request).await {
+        let why = match self.env.within(limit, request).await {
             Some(Ok(response)) => return Ok(response),
-            Some(Err(error)) => {
-                let is_not_found = matches!(error, object_store::Error::NotFound { .. });
-                (format!("{:#}", anyhow::Error::new(error)), is_not_found)
-            }
-            None => (format!("no response within {limit:?}"), false),
+            Some(Err(error)) => error.to_string(),
+            None => format!("cannot {verb} {key} in the file store: no response within {limit:?}"),
         };
-        if !is_not_found {
-            self.errors.inc();
-            self.has_failed.store(true, Relaxed);
-        }
-        // The rest of an S3 error can echo the request, including its session token.
-        let why = why.split("</Message>").next().unwrap_or_default();
-        Err(StoreError {
-            why: format!("cannot {verb} {key} in the file store: {why:.700}"),
-            is_not_found,
-        })
+        self.errors.inc();
+        self.has_failed.store(true, Relaxed);
+        Err(StoreError::new(why))
     }
 
     pub async fn put(&self, key: &str, bytes: Vec<u8>) -> Result<()> {
         let path = self.path(key);
         let put = self.client.put(&path, bytes.into());
-        self.request("write", key, MEDIUM, put).await.map(drop)
+        self.request("write", key, MEDIUM, put).await
     }
 
-    /// Begins an upload in parts.
-    pub async fn begin(&self, key: &str) -> Result<Multipart> {
-        let path = self.path(key);
-        let begin = self.client.put_multipart(&path);
-        Ok(Multipart {
-            upload: Some(self.request("write", key, SHORT, begin).await?),
+    /// An upload in parts.
+    pub fn multipart(&self, key: &str) -> Multipart {
+        Multipart {
+            upload: Some(self.client.multipart(self.path(key))),
             store: self.clone(),
             key: key.to_owned(),
-        })
+        }
     }
 
     /// The size of a whole object, and the bytes of a range that is not empty.
     pub async fn read(&self, key: &str, range: Range<u64>) -> Result<(u64, Items<Bytes>)> {
-        let options = GetOptions {
-            range: Some(GetRange::Bounded(range)),
-            ..GetOptions::default()
-        };
         let path = self.path(key);
-        let get = self.client.get_opts(&path, options);
+        let get = self.client.get(&path, Some(range));
         let found = self.request("read", key, SHORT, get).await?;
-        Ok((found.meta.size, self.items(key, found.into_stream())))
+        let found = found.ok_or_else(|| StoreError {
+            why: format!("{key} is missing from the file store"),
+            is_not_found: true,
+        })?;
+        let size = found.meta.size;
+        let failed = self.client.failed("read", &path);
+        let body = found.into_stream().map_err(failed);
+        Ok((size, self.items(key, body.boxed())))
     }
 
-    /// A whole small object, if it exists.
+    /// A whole small object; `None` only if it is certainly absent.
     pub async fn get(&self, key: &str) -> Result<Option<Bytes>> {
         let path = self.path(key);
-        let get = async { self.client.get(&path).await?.bytes().await };
-        optional(self.request("read", key, SHORT, get).await)
+        let get = async {
+            let Some(found) = self.client.get(&path, None).await? else {
+                return Ok(None);
+            };
+            let bytes = found.bytes().await;
+            bytes.map(Some).map_err(self.client.failed("read", &path))
+        };
+        self.request("read", key, SHORT, get).await
     }
 
+    /// `None` only if the object is certainly absent.
     pub async fn head(&self, key: &str) -> Result<Option<Entry>> {
         let path = self.path(key);
         let found = self.request("read", key, SHORT, self.client.head(&path));
-        Ok(optional(found.await)?.map(Entry::from))
+        Ok(found.await?.map(Entry::from))
+    }
+
+    /// Like [`Store::head`], but it trusts a 404, which saves a listing.
+    pub async fn probe(&self, key: &str) -> Result<Option<Entry>> {
+        let path = self.path(key);
+        let found = self.request("read", key, SHORT, self.client.probe(&path));
+        Ok(found.await?.map(Entry::from))
     }
 
     pub async fn copy(&self, from: &str, to: &str) -> Result<()> {
@@ -257,25 +220,23 @@ impl Store {
     pub async fn delete(&self, key: &str) -> Result<()> {
         let path = self.path(key);
         let deleted = self.request("delete", key, SHORT, self.client.delete(&path));
-        optional(deleted.await).map(drop)
+        deleted.await
     }
 
     /// The objects below a folder, in any order.
     pub fn list(&self, folder: &str) -> Items<Entry> {
-        let listed = self.client.list(Some(&self.path(folder)));
+        let listed = self.client.list(&self.path(folder), None);
         self.items(folder, listed.map_ok(Entry::from).boxed())
     }
 
     /// The names of the folders directly below one.
     pub async fn folders(&self, folder: &str) -> Result<Vec<String>> {
         let path = self.path(folder);
-        let list = self.client.list_with_delimiter(Some(&path));
-        let listed = self.request("list", folder, LONG, list).await?;
-        let names = listed.common_prefixes.iter().filter_map(Path::filename);
-        Ok(names.map(str::to_owned).collect())
+        let list = self.client.folders(&path);
+        self.request("list", folder, LONG, list).await
     }
 
-    fn items<T>(&self, key: &str, stream: BoxStream<'static, object_store::Result<T>>) -> Items<T> {
+    fn items<T>(&self, key: &str, stream: BoxStream<'static, objects::Result<T>>) -> Items<T> {
         Items {
             store: self.clone(),
             key: key.to_owned(),
@@ -284,24 +245,17 @@ impl Store {
     }
 }
 
-fn optional<T>(result: Result<T>) -> Result<Option<T>> {
-    match result {
-        Err(error) if error.is_not_found => Ok(None),
-        other => other.map(Some),
-    }
-}
-
 /// An upload in parts. Dropping it before it is complete frees the parts.
 pub(super) struct Multipart {
     store: Store,
     key: String,
-    upload: Option<Box<dyn MultipartUpload>>,
+    upload: Option<objects::Multipart>,
 }
 
 impl Multipart {
     pub async fn put(&mut self, part: Vec<u8>) -> Result<()> {
         let upload = self.upload.as_mut().expect("an unfinished upload");
-        let put = upload.put_part(part.into());
+        let put = upload.put(part.into());
         self.store.request("write", &self.key, MEDIUM, put).await
     }
 

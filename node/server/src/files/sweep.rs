@@ -223,7 +223,7 @@ impl Run<'_> {
 
     /// An object is in several marks, so it may be gone already.
     async fn delete(&self, key: String) -> Result<()> {
-        if self.store.head(&key).await?.is_some() {
+        if self.store.probe(&key).await?.is_some() {
             self.store.delete(&key).await?;
             self.outcome.lock().deleted += 1;
         }

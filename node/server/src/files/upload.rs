@@ -362,7 +362,7 @@ impl Files {
             let (bytes, _memory) = self.load(part).await?;
             return Ok(store.put(key, bytes).await?);
         }
-        let mut multipart = store.begin(key).await?;
+        let mut multipart = store.multipart(key);
         while part.len() > 0 {
             let send = async {
                 let (bytes, _memory) = self.load(part).await?;

@@ -45,7 +45,7 @@ fn token(store: &Store, name: &str, required: bool) -> Result<Option<String>> {
     Ok(value)
 }
 
-fn options(store: &Store) -> Result<ClientOptions> {
+fn options(store: &Store, timeout: Duration) -> Result<ClientOptions> {
     files::install_provider();
     let endpoint = store.endpoint.as_deref();
     let endpoint = endpoint.map(|url| reqwest::Url::parse(&url.replace(BUCKET_PLACEHOLDER, "0")));
@@ -53,6 +53,7 @@ fn options(store: &Store) -> Result<ClientOptions> {
     let http = endpoint.is_some_and(|url| url.scheme() == "http");
     // Loading the system's CAs fails in an image that has none.
     let mut options = ClientOptions::new()
+        .with_timeout(timeout)
         .with_allow_http(http)
         .with_no_system_certificates(http && !store.workload_identity);
     if let Some(bytes) = read(store, "ca.crt")? {
@@ -77,7 +78,7 @@ fn set<B>(builder: B, with: fn(B, String) -> B, value: Option<String>) -> B {
     value.into_iter().fold(builder, with)
 }
 
-pub(crate) fn s3(store: &Store, bucket: &str) -> Result<AmazonS3Builder> {
+pub(super) fn s3(store: &Store, bucket: &str, timeout: Duration) -> Result<AmazonS3Builder> {
     use AmazonS3Builder as B;
     let mut b = store
         .workload_identity
@@ -101,10 +102,11 @@ pub(crate) fn s3(store: &Store, bucket: &str) -> Result<AmazonS3Builder> {
     }
     let endpoint = endpoint.map(|url| url.replace(BUCKET_PLACEHOLDER, bucket));
     b = set(b, B::with_endpoint, endpoint).with_bucket_name(bucket);
-    Ok(b.with_client_options(options(store)?).with_retry(retry()))
+    Ok(b.with_client_options(options(store, timeout)?)
+        .with_retry(retry()))
 }
 
-pub(crate) fn gcs(store: &Store) -> Result<GoogleCloudStorageBuilder> {
+pub(super) fn gcs(store: &Store, timeout: Duration) -> Result<GoogleCloudStorageBuilder> {
     use GoogleCloudStorageBuilder as B;
     let mut b = store
         .workload_identity
@@ -113,10 +115,11 @@ pub(crate) fn gcs(store: &Store) -> Result<GoogleCloudStorageBuilder> {
     let key = credential(store, "GOOGLE_SERVICE_ACCOUNT_KEY", true)?;
     b = set(b, B::with_service_account_key, key);
     b = set(b, |b, url| b.with_base_url(&url), store.endpoint.clone());
-    Ok(b.with_client_options(options(store)?).with_retry(retry()))
+    Ok(b.with_client_options(options(store, timeout)?)
+        .with_retry(retry()))
 }
 
-pub(crate) fn azure(store: &Store) -> Result<MicrosoftAzureBuilder> {
+pub(super) fn azure(store: &Store, timeout: Duration) -> Result<MicrosoftAzureBuilder> {
     use MicrosoftAzureBuilder as B;
     let mut b = store
         .workload_identity
@@ -133,5 +136,6 @@ pub(crate) fn azure(store: &Store) -> Result<MicrosoftAzureBuilder> {
         token(store, "AZURE_STORAGE_ACCOUNT_KEY", true)?,
     );
     b = set(b, B::with_endpoint, store.endpoint.clone());
-    Ok(b.with_client_options(options(store)?).with_retry(retry()))
+    Ok(b.with_client_options(options(store, timeout)?)
+        .with_retry(retry()))
 }
