@@ -127,6 +127,11 @@ fn end_users_are_authenticated_and_isolated() {
 }
 
 #[test]
+fn writes_keep_their_user_and_stale_tokens_are_renewed() {
+    cluster_script("user-changes.mjs");
+}
+
+#[test]
 fn an_ordered_client_commits_in_call_order() {
     cluster_script("ordered.mjs");
 }

@@ -2,7 +2,8 @@
 
 /**
  * Returns a `userToken` function for `connect`. It caches the token, and resolves to null for a
- * user who is signed out. Make a new one, and a new client, when a user signs in or out.
+ * user who is signed out. Make a new one, and a new client, when a user signs in or out. If someone
+ * else signs in from another tab, the client's calls and watches fail with `user-changed`.
  * @param url Where the login routes are served; `/api/auth` by default.
  */
 export function sessionToken(

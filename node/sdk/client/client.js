@@ -52,6 +52,10 @@ const POLL_MS = 1_000;
 /** Marks a signed-out user, whom `flower dev` would otherwise give full access. */
 const ANONYMOUS = "Anonymous";
 const TOKEN_REJECTED = ["token-expired", "unauthenticated"];
+/** The `setting` of a refusal because the token does not grant the partition. */
+const PARTITION_CLAIM = "FLOWER_JWT_PARTITION_CLAIM";
+/** How many failed mutations keep their user, for a retry with their key. */
+const FAILED_KEYS = 1_000;
 
 /** A clock that is behind the leader's by more is wrong. */
 const CLOCK_BEHIND_MS = 60_000;
@@ -265,6 +269,12 @@ class MalformedToken extends TypeError {}
 /** Errors of requests whose token function failed, as it may while the device is offline. */
 const tokenFailures = new WeakSet();
 
+/** The cause of a request's error when the token is that of another user. */
+class UserChanged extends Error {}
+
+/** @param {FlowerError} error */
+const isUnsent = (error) => error.code === NOT_MADE || error.cause instanceof UserChanged;
+
 /** Statuses below 500 that a proxy also sends while it is busy or being reconfigured. */
 const TEMPORARY = [404, 408, 421, 425, 429, 499];
 
@@ -430,6 +440,125 @@ class Router {
   }
 }
 
+/**
+ * Identifies the user of a token: "" for an anonymous caller, and one value for all that are not JWTs.
+ * @param {unknown} token
+ */
+function userOf(token) {
+  if (!token) return "";
+  try {
+    return `user ${JSON.parse(atob(token.split(".")[1].replaceAll("-", "+").replaceAll("_", "/"))).sub}`;
+  } catch {
+    return "service";
+  }
+}
+
+/**
+ * @typedef {object} Owner The user who made a write.
+ * @property {{ id?: string }} user Without an id until the client has seen a token.
+ * @property {Promise<void>} [deciding] Present while `user` may still be replaced.
+ * @property {Promise<unknown>} [token] The token for an attempt that starts at once.
+ */
+
+/** Follows the users that a token function returns, and keeps each write with the one who made it. */
+class Users {
+  #ask;
+  #onChange;
+  /** @type {string | undefined} The user of the latest token. */
+  #last;
+  /** @type {{ id?: string }} Receives the user of the next token. */
+  #next = {};
+  #isSingle;
+  /** @type {string | undefined} The first user of a function with `singleUser`. */
+  #only;
+  /** Whether the function had to wait for the last write's token, and how many such calls are under way. */
+  #isSlow = false;
+  #asking = 0;
+  /** @type {Map<string, Owner>} */
+  #failed = new Map();
+
+  /**
+   * @param {() => unknown} ask
+   * @param {boolean} isSingle
+   * @param {(user: string) => void} onChange
+   */
+  constructor(ask, isSingle, onChange) {
+    this.#ask = ask;
+    this.#isSingle = isSingle;
+    this.#onChange = onChange;
+  }
+
+  /**
+   * The owner of a write that is made now. A token that takes time to arrive may be that of someone
+   * who has signed in since, so only an immediate one overrules the last known user.
+   * @param {{ key?: string, queued?: boolean }} [write] `queued` if it waits before its first attempt.
+   * @returns {Owner}
+   */
+  owner({ key, queued } = {}) {
+    if (this.#failed.has(key)) return { user: this.#failed.get(key).user };
+    const last = this.#only && this.#last ? this.#only : this.#last;
+    const owner = { user: last ? { id: last } : this.#next };
+    if (queued && this.#isSlow && this.#asking > 0) return owner;
+    this.#asking++;
+    const token = new Promise((resolve) => resolve(this.#ask()));
+    if (!queued) owner.token = token;
+    owner.deciding = new Promise((resolve) => {
+      const decide = (isSlow) => {
+        if (owner.deciding) this.#isSlow = isSlow;
+        owner.deciding = undefined;
+        resolve(clearTimeout(timer));
+      };
+      const timer = setTimeout(decide, 0, true);
+      const received = (value) => {
+        if (owner.deciding) owner.user = { id: userOf(value) };
+        decide(false);
+        this.#saw(userOf(value));
+      };
+      const failed = () => {
+        if (last === "") owner.user = { id: last };
+        decide(false);
+      };
+      token.then(received, failed).finally(() => this.#asking--);
+    });
+    return owner;
+  }
+
+  /**
+   * @param {string} key
+   * @param {Owner} owner
+   */
+  rememberFailure(key, owner) {
+    this.#failed.set(key, owner);
+    if (this.#failed.size > FAILED_KEYS) this.#failed.delete(this.#failed.keys().next().value);
+  }
+
+  /**
+   * Throws unless a request may be sent with this token.
+   * @param {unknown} token
+   * @param {Owner} [owner]
+   */
+  check(token, owner) {
+    const user = userOf(token);
+    this.#saw(user);
+    const isStranger = user && this.#only && user !== this.#only;
+    if (!isStranger && (owner === undefined || owner.user.id === user)) return;
+    const [code, message] = user
+      ? ["user-changed", "another user has signed in, and the call was not sent as them; reload the page or create a new client"]
+      : ["unauthenticated", "the user who made the call is no longer signed in; sign in again"];
+    throw new FlowerError(message, { code, cause: new UserChanged() });
+  }
+
+  /** @param {string} user */
+  #saw(user) {
+    const before = this.#last;
+    this.#last = user;
+    this.#next.id = user;
+    this.#next = {};
+    if (this.#isSingle) this.#only ||= user;
+    if (before !== undefined && before !== user) this.#onChange(user);
+  }
+}
+
 class Client {
   #urls;
   #router;
@@ -444,6 +573,8 @@ class Client {
   #userToken;
   /** @type {{ token: unknown, since: number, hung: AbortController } | undefined} A refresh that requests share. */
   #refreshing;
+  /** @type {Users | undefined} Only a token function can change the user. */
+  #users;
   #fetch;
   #closing = new AbortController();
   #watcher;
@@ -475,6 +606,10 @@ class Client {
     this.#partition = partitionName(partition);
     this.#token = token;
     if ("userToken" in options) this.#userToken = typeof userToken === "function" ? userToken : () => userToken;
+    if (typeof (userToken ?? token) === "function") {
+      const ask = () => (userToken ? (this.#refreshing?.token ?? this.#userToken({ refresh: false })) : this.#token());
+      this.#users = new Users(ask, userToken?.singleUser === true, (user) => this.#userChanged(user));
+    }
     this.#fetch = (...request) => fetch(...request);
     this.#watcher = new Watcher({
       send: (...request) => this.#send(...request),
@@ -523,6 +658,14 @@ class Client {
     this.#update({ status: reached ? "connected" : "reconnecting" });
   }
 
+  /** @param {string} user */
+  #userChanged(user) {
+    for (const client of [this, ...this.#others.values()]) {
+      client.#overlay.keepUser(user);
+      client.#watcher.reopen();
+    }
+  }
+
   /** @param {string} name */
   partition(name) {
     const root = this.#root;
@@ -568,7 +711,7 @@ class Client {
     try {
       return await this.#persist({ timeoutMs, signal }, (state) => {
         if (state.stop.aborted) throw cancelled(state.stop, state);
-        return this.#attempts(() => request, { ...state, once: true });
+        return this.#attempts(() => request, { ...state, once: true, owner: this.#root.#users?.owner() });
       });
     } finally {
       this.#actions.ended++;
@@ -585,7 +728,7 @@ class Client {
     const onCommit = (committed) => (revision = committed);
     try {
       // Queued before any callback runs, so that a mutation that a callback makes comes after it.
-      const result = this.#mutate(name, args, { key, timeoutMs, signal, onCommit }, this.#outbox);
+      const result = this.#mutate(name, args, { key, timeoutMs, signal, onCommit, layer }, this.#outbox);
       if (layer) this.#overlay.publish();
       return await result;
     } finally {
@@ -594,12 +737,21 @@ class Client {
     }
   }
 
-  async #mutate(name, args, { key, timeoutMs, signal, onCommit }, outbox) {
+  async #mutate(name, args, { key, timeoutMs, signal, onCommit, layer }, outbox) {
     const body = encodeArgs(name, args);
-    return this.#persist({ timeoutMs, signal }, (state) => {
-      const mutation = { ...state, name, body, key: key ?? uuidv7(), renewable: key === undefined, onCommit };
-      if (outbox) return outbox.add(mutation, timeoutMs !== undefined);
-      return this.#attempts(() => mutationRequest(mutation), mutation);
+    return this.#persist({ timeoutMs, signal }, async (state) => {
+      const users = this.#root.#users;
+      const owner = state.stop.aborted ? undefined : users?.owner({ key, queued: outbox?.isBusy });
+      if (layer) layer.owner = owner;
+      const mutation = { ...state, name, body, key: key ?? uuidv7(), renewable: key === undefined, onCommit, owner };
+      try {
+        if (outbox) return await outbox.add(mutation, timeoutMs !== undefined);
+        return await this.#attempts(() => mutationRequest(mutation), mutation);
+      } catch (error) {
+        // Another user may well choose the same key, unless it is a random one.
+        if (owner && /^[\da-f-]{14}[47][\da-f-]{21}$/.test(mutation.key)) users.rememberFailure(mutation.key, owner);
+        throw error;
+      }
     });
   }
 
@@ -634,7 +786,8 @@ class Client {
   }
 
   async upload(kind, body, options) {
-    return (await this.#files()).upload(kind, body, options);
+    const owner = this.#root.#users?.owner({ queued: true });
+    return (await this.#files()).upload(kind, body, options, owner);
   }
 
   async download(kind, id, options) {
@@ -735,24 +888,36 @@ class Client {
 
   /**
    * @param {boolean} refresh
-   * @param {{ signal: AbortSignal, tokenMs?: number }} request
+   * @param {{ signal: AbortSignal, tokenMs?: number, owner?: Owner }} request
    */
   async #authorization(refresh, request) {
+    const { owner } = request;
+    const asked = owner?.token;
+    if (asked) owner.token = undefined;
+    if (owner?.deciding) await owner.deciding;
     if (this.#userToken === undefined) {
-      const token = typeof this.#token === "function" ? await this.#awaitToken(this.#token(), request) : this.#token;
+      const token = typeof this.#token === "function" ? await this.#awaitToken(asked ?? this.#token(), request) : this.#token;
+      this.#users?.check(token, owner);
       return token && `Bearer ${token}`;
     }
     if (refresh) this.#refreshing ??= { token: this.#userToken({ refresh }), since: Date.now(), hung: new AbortController() };
-    const token = await (this.#refreshing ? this.#awaitRefresh(request) : this.#awaitToken(this.#userToken({ refresh }), request));
+    const token = await (this.#refreshing ? this.#awaitRefresh(request) : this.#awaitToken(asked ?? this.#userToken({ refresh }), request));
     // A node without authentication would give any other value full access.
     if (token && !(typeof token === "string" && /^[\w-]+\.[\w-]+\.[\w-]*$/.test(token.trim()))) {
       throw new MalformedToken("userToken must be a JWT, or null for an anonymous caller");
     }
+    this.#users?.check(token, owner);
     return token ? `Bearer ${token}` : ANONYMOUS;
   }
 
-  /** Sends a request, and once more if its user token is rejected. `path` is relative to `base`, or else the partition. */
-  async #send(request, refresh = false) {
+  /**
+   * Sends a request, and again with a fresh user token if its own is rejected or lacks the partition.
+   * `path` is relative to `base`, or else the partition.
+   */
+  async #send(request, refreshes = 0) {
+    const refresh = refreshes > 0;
+    // A refresh that is already under way may predate the change that made the node refuse.
+    const mayRefresh = !request.streamed && (!refresh || (refreshes === 1 && this.#root.#refreshing !== undefined));
     const { method, base = `/v1/p/${this.#partition}`, path, headers, body, signal } = request;
     const all = { "content-type": "application/json", ...headers };
     let url;
@@ -764,6 +929,7 @@ class Client {
       new Headers(all);
       url = `${this.#router.url()}${base}${path}`;
     } catch (cause) {
+      if (cause?.cause instanceof UserChanged) throw cause;
       const why = `could not build the request: ${cause?.message ?? cause}`;
       const error = new FlowerError(why, { code: NOT_MADE, cause });
       if (asking && !(cause instanceof MalformedToken)) tokenFailures.add(error);
@@ -772,9 +938,9 @@ class Client {
     const response = await (request.fetch ?? this.#fetch)(url, { method, headers: all, body, signal });
     this.#root.#answered = true;
     this.#router.learn(response);
-    if (response.status === 401 && !refresh && this.#root.#userToken && all.authorization !== ANONYMOUS) {
+    if ([401, 403].includes(response.status) && mayRefresh && this.#root.#userToken && all.authorization !== ANONYMOUS) {
       const problem = await problemOf(response.clone());
-      if (TOKEN_REJECTED.includes(problem?.code) && problem.outcome !== "unknown") return this.#send(request, true);
+      if (needsFreshToken(problem)) return this.#send(request, refreshes + 1);
     }
     return response;
   }
@@ -812,7 +978,7 @@ class Client {
       const attempt = linked([stop], once ? ACTION_MS : mutates ? ATTEMPT_MS : left);
       const tokenMs = doubt ? ATTEMPT_MS : Math.max(left, TOKEN_MIN_MS);
       try {
-        const response = await send({ ...request(), signal: attempt.signal, tokenMs });
+        const response = await send({ owner: state.owner, ...request(), signal: attempt.signal, tokenMs });
         const result = response.ok ? parseJson(await response.text()) : undefined;
         if (result !== undefined) {
           this.#reached(true);
@@ -857,7 +1023,7 @@ class Client {
         }
       } catch (failed) {
         if (failed === error) throw failed;
-        const unsent = failed.code === NOT_MADE;
+        const unsent = isUnsent(failed);
         if (unsent) {
           // Never sent; of an attempt before it that says nothing.
           failed.key = key;
@@ -904,6 +1070,7 @@ class Client {
  * @property {boolean} [renewable] Whether the client chose the key, and may choose another.
  * @property {boolean} [once] Whether it has no receipt, and so must not be repeated while in doubt.
  * @property {(revision: number) => void} [onCommit]
+ * @property {Owner} [owner]
  *
  * @typedef {CallState & { name: string, body: string, key: string }} Mutation
  */
@@ -922,6 +1089,9 @@ function cancelled(stop, { key, doubt }, cause = stop.reason) {
   const outcome = doubt ? "unknown" : "not-applied";
   return new FlowerError("the call was cancelled", { code: givenUp(stop), outcome, key, cause });
 }
+
+/** Whether a request had no effect, and another token may be accepted. */
+const needsFreshToken = (problem) => (TOKEN_REJECTED.includes(problem?.code) || problem?.setting === PARTITION_CLAIM) && problem.outcome !== "unknown";
 
 /** Whether an error response shows a node that is in service. */
 const isServed = (problem) => problem !== undefined && !(problem.retryable && problem.status >= 500);
@@ -945,6 +1115,11 @@ class Outbox {
 
   constructor(client) {
     this.#client = client;
+  }
+
+  /** Whether a new call has to wait for another. */
+  get isBusy() {
+    return this.#calls.length > 0;
   }
 
   /**
@@ -1011,7 +1186,7 @@ class Outbox {
 
   /** Returns false if that must be tried again before the next call. */
   async #cancel(entry) {
-    const { name, body, key } = entry;
+    const { name, body, key, owner } = entry;
     const next = this.#calls.find((other) => !other.settled);
     // The application is retrying the call, and nothing else can commit in between.
     if (next.key === key && next === this.#calls.slice(1).find((other) => other.doubt || !other.settled)) {
@@ -1019,7 +1194,7 @@ class Outbox {
       return true;
     }
     const stop = this.#client.signal;
-    const cancel = { name: CANCEL, body: `{"name":${JSON.stringify(name)},"args":${body}}`, key, stop };
+    const cancel = { name: CANCEL, body: `{"name":${JSON.stringify(name)},"args":${body}}`, key, stop, owner };
     try {
       // Being in doubt, it is retried throughout an outage.
       await this.#client.run({ ...cancel, begun: Date.now(), timeoutMs: TIMEOUT_MS, doubt: true });
@@ -1045,6 +1220,7 @@ class Outbox {
       // The node would reject the whole batch for one invalid name or key.
       const valid = /^[\w$.-]{1,128}$/.test(entry.name) && /^[!-~]{1,255}$/.test(entry.key);
       if (entry.settled || !valid || !(chars <= BATCH_CHARS) || batch.length === BATCH_CALLS) break;
+      if (entry.owner?.deciding || entry.owner?.user.id !== this.#calls[0].owner?.user.id) break;
       batch.push(entry);
     }
     return batch;
@@ -1055,14 +1231,15 @@ class Outbox {
     const { response } = first;
     first.response = undefined;
     if (response) return response;
+    if (first.owner) await Promise.all(this.#calls.slice(0, BATCH_CALLS).map(({ owner }) => owner.deciding));
     const batch = Date.now() < this.#unbatchedUntil ? [] : this.#batch();
     return (batch.length > 1 && (await this.#sendBatch(batch, request))) || this.#client.send(request);
   }
 
   /** Returns the first call's response, or undefined if the batch was rejected as a whole. */
-  async #sendBatch(batch, { signal, tokenMs }) {
+  async #sendBatch(batch, { signal, tokenMs, owner }) {
     const calls = batch.map(({ name, key, body }) => `{"name":"${name}","key":${JSON.stringify(String(key))},"args":${body}}`);
-    const request = { method: "POST", path: "/mutations", body: `{"calls":[${calls.join(",")}]}`, signal, tokenMs };
+    const request = { method: "POST", path: "/mutations", body: `{"calls":[${calls.join(",")}]}`, signal, tokenMs, owner };
     const others = batch.slice(1);
     let doubt = true;
     for (const entry of others) entry.inFlight = true;
@@ -1080,12 +1257,12 @@ class Outbox {
       const responses = results.map(batchResponse);
       doubt = false;
       for (const [at, entry] of others.entries()) entry.response = responses[at + 1];
-      // The last call may have met an expired token, which a request of its own would renew.
-      if (results.at(-1).status !== 401 || results.at(-1).problem?.outcome === "unknown") return responses[0];
+      // The last call may have met an outdated token, which a request of its own would renew.
+      if (!needsFreshToken(results.at(-1).problem)) return responses[0];
       batch[results.length - 1].response = undefined;
       return results.length > 1 ? responses[0] : undefined;
     } catch (error) {
-      doubt = error.code !== NOT_MADE && !neverSent(error);
+      doubt = !isUnsent(error) && !neverSent(error);
       throw error;
     } finally {
       for (const entry of others) Object.assign(entry, { inFlight: false, doubt: entry.doubt || doubt });
@@ -1191,6 +1368,7 @@ class StreamTurn {
  * @property {number} serial
  * @property {Map<string, (result: unknown, args: object) => unknown>} updates By query name.
  * @property {number} [revision] Its commit, once that is known.
+ * @property {Owner} [owner]
  *
  * @typedef {object} Snapshot A result from the node.
  * @property {string} text
@@ -1277,11 +1455,20 @@ class Overlay {
   }
 
   /**
+   * Removes the updates of all other users.
+   * @param {string} user
+   */
+  keepUser(user) {
+    this.#layers = this.#layers.filter(({ owner }) => !owner || owner.deciding || owner.user.id === user);
+    this.publish();
+  }
+
+  /**
    * @param {View} view
    * @param {FlowerError} error
    */
   fail(view, error) {
-    if (error.problem === undefined || error.problem.retryable) view.error = error;
+    if (error.problem ? error.problem.retryable : error.code !== "user-changed") view.error = error;
     else Object.assign(view, { held: [], base: undefined, error: undefined });
   }
 
@@ -1432,6 +1619,7 @@ class Watcher {
         if (this.#client.signal.aborted) break;
         if (this.#queries.size > 0) this.#client.reached(false);
         const tries = this.#client.answered() ? OUTAGE_TRIES : ABSENT_TRIES;
+        if (error?.cause instanceof UserChanged) least = REFUSED_MS;
         if (error instanceof FlowerError) this.#failed(error);
         else this.#failedAfter(tries, this.#client.unreachable(error));
       }

@@ -3,7 +3,7 @@
 /**
  * @import { CallOptions, DownloadOptions, FileBody, FileUrlOptions, FlowerError, Problem, UploadOptions } from "./client.js"
  * @typedef {(url: string, init: RequestInit) => Promise<Response>} Fetch
- * @typedef {{ method: string, path: string, headers?: Record<string, string>, signal?: AbortSignal, fetch?: Fetch }} Call
+ * @typedef {{ method: string, path: string, headers?: Record<string, string>, signal?: AbortSignal, fetch?: Fetch, owner?: object, streamed?: boolean }} Call
  * @typedef {{ stop: AbortSignal, timeoutMs: number, key?: string, doubt: boolean }} State
  */
 /**
@@ -136,9 +136,10 @@ export class Transfers {
    * @param {string} kind
    * @param {FileBody} body
    * @param {UploadOptions} options
+   * @param {object} [owner] The user as whom all its requests must be sent.
    * @returns {Promise<string>}
    */
-  upload(kind, body, options = {}) {
+  upload(kind, body, options = {}, owner = undefined) {
     const client = this.#client;
     client.checkOptions("upload", options, ["name", "type", "fields", "key", "onProgress", "timeoutMs", "signal"]);
     const source = sourceOf(body);
@@ -148,7 +149,7 @@ export class Transfers {
     if (fields !== undefined) query.set("fields", client.encodeArgs(`an upload to ${kind}`, fields));
     if (file.size !== undefined) query.set("size", String(file.size));
     const headers = { "content-type": type, "idempotency-key": key };
-    const call = { method: "POST", path: `${pathOf("upload", kind)}?${query}`, headers };
+    const call = { method: "POST", path: `${pathOf("upload", kind)}?${query}`, headers, owner };
     const { onProgress } = options;
     const report = onProgress && ((/** @type {number} */ loaded) => onProgress({ loaded, total: file.size }));
     return client.persist(options, async (begun) => {
@@ -186,7 +187,7 @@ export class Transfers {
       if (attempt > 0 || !(blob && blob.size <= CHECK_BYTES)) {
         await client.call({ ...call, path: `${call.path}&check` }, { timeoutMs: state.timeoutMs, signal: state.stop });
       }
-      const response = await client.send({ ...call, signal: state.stop, fetch });
+      const response = await client.send({ ...call, signal: state.stop, fetch, streamed: !blob });
       // Read here, so that a response that is cut off is retried.
       return new Response((await response.text()) || null, response);
     };

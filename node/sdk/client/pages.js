@@ -9,7 +9,7 @@
  * Whether an error comes from an outage and says nothing about the data or the right to see it.
  * @param {FlowerError} error
  */
-export const isTemporary = ({ problem }) => problem === undefined || problem.retryable;
+export const isTemporary = ({ code, problem }) => (problem ? problem.retryable : code !== "user-changed");
 
 /**
  * Whether a cursor belongs to another range than the one that the query now reads.
