@@ -4,15 +4,19 @@
 //! only the group's id is replicated, so backups need no feature level.
 
 mod ancestry;
+mod archive;
 mod archiver;
-mod audit;
+mod base;
 pub mod catalog;
+mod chunk;
 mod clock;
 pub mod copy;
 mod download;
 mod encryption;
 mod fencing;
 mod format;
+mod health;
+mod inventory;
 mod job;
 pub mod kept;
 mod key_history;
@@ -22,45 +26,39 @@ pub mod lineage;
 mod maintenance;
 mod origin;
 mod partition;
+mod parts;
 pub mod plan;
+mod probe;
 mod promotion;
 mod restorable;
 mod restore;
 mod retention;
 mod schedules;
+mod segments;
 pub(crate) mod standby;
 pub mod store;
+mod term;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering::Relaxed},
-};
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
-use anyhow::{Context, Result};
 use flower_api::{
-    ClusterId, admin,
+    admin,
     backup::{self, BackupStatus, Job, MAX_NAME_BYTES, Restore, Schedules, TakeBackup},
     wire::{self, Problem},
 };
-use flower_engine::{
-    Space, View,
-    key::meta,
-    partition::{Successor, removal},
-};
+use flower_engine::{View, partition::Successor};
 use parking_lot::Mutex;
-use rand::rngs::StdRng;
 
 use crate::{
     config::{ArchiveOptions, BackupSettings},
     consensus::{Consensus, Rejoined},
-    env::{Env, ThreadId},
+    env::Env,
     partition::write::route::Router,
 };
-use catalog::Document;
+use archive::Archive;
 pub use encryption::read_keys;
-use format::{HEAD, Head};
 pub(crate) use job::Tracker;
 pub(crate) use kept::files::KeptFiles;
 use leader::Leader;
@@ -69,7 +67,6 @@ pub(crate) use partition::Archived;
 pub(crate) use restore::Mode;
 pub use restore::rejoin_timeline;
 use schedules::Timetable;
-use store::Folder;
 
 /// A node's backups and restore.
 #[derive(Default)]
@@ -93,16 +90,7 @@ impl Backups {
             return Arc::default();
         };
         consensus.retention().retain_log_from(0);
-        let archive = Arc::new(Archive {
-            env: env.clone(),
-            consensus: consensus.clone(),
-            router: router.clone(),
-            settings,
-            options,
-            root: Mutex::default(),
-            salts: Mutex::new(env.seeds.child("backup salts").rng()),
-            uploaded_bytes: AtomicU64::new(0),
-        });
+        let archive = Arc::new(Archive::new(env, consensus, router, settings, options));
         let backups = Arc::new(Self {
             archive: Some(archive.clone()),
             ..Self::default()
@@ -179,14 +167,14 @@ impl Backups {
                 why,
             ));
         }
-        self.required_leader()?.request(call)
+        self.required_leader()?.maintenance.request(call)
     }
 
     /// Replaces, suspends or resets the schedules of the settings.
     pub fn set_schedules(&self, change: Schedules) -> Result<(), Problem> {
         let timetable = Timetable::new(&self.archive()?.settings, change)
             .map_err(|why| Problem::new(400, wire::code::INVALID_ARGS, "Invalid request", why))?;
-        self.required_leader()?.set_timetable(timetable);
+        self.required_leader()?.scheduler.set(timetable);
         Ok(())
     }
 
@@ -200,116 +188,6 @@ impl Backups {
     pub async fn flush(&self) {
         if let Some(leader) = self.leader() {
             leader.flush().await;
-            leader.flush_copy().await;
         }
-    }
-}
-
-/// A node's access to the archive of its own group.
-struct Archive {
-    env: Env,
-    consensus: Consensus,
-    router: Router,
-    settings: BackupSettings,
-    options: ArchiveOptions,
-    root: Mutex<Option<Folder>>,
-    salts: Mutex<StdRng>,
-    uploaded_bytes: AtomicU64,
-}
-
-impl Archive {
-    fn cluster(&self) -> Result<ClusterId> {
-        let cluster = self.consensus.me().cluster();
-        cluster.context("the node has not joined a cluster")
-    }
-
-    async fn root(&self) -> Result<Folder> {
-        if let Some(root) = self.root.lock().clone() {
-            return Ok(root);
-        }
-        let (store, cluster) = (self.settings.store.clone(), self.cluster()?);
-        let root = self
-            .env
-            .run_on(ThreadId::Archive, move || Folder::create(&store, &cluster))
-            .await??;
-        Ok(self.root.lock().insert(root).clone())
-    }
-
-    /// Makes the next request reread the credentials.
-    fn disconnect(&self) {
-        *self.root.lock() = None;
-    }
-
-    /// Every write and deletion goes through this folder.
-    async fn group(&self) -> Result<Folder> {
-        let me = self.consensus.me();
-        let cluster = self.cluster()?;
-        Ok(catalog::group_folder(
-            &self.root().await?,
-            &cluster,
-            me.group,
-        ))
-    }
-
-    /// The number of the current timeline.
-    fn recovery(&self) -> Result<u32> {
-        let recoveries = self.consensus.me().recovery().map_or(0, |last| last.number);
-        Ok(removal::first_timeline(&*self.consensus.view())?.saturating_add(recoveries))
-    }
-
-    async fn timeline(&self) -> Result<Folder> {
-        Ok(catalog::timeline_folder(
-            &self.group().await?,
-            self.recovery()?,
-        ))
-    }
-
-    async fn upload(&self, folder: &Folder, name: &str, bytes: Vec<u8>) -> Result<()> {
-        let size = bytes.len() as u64;
-        folder.put(name, bytes).await?;
-        self.uploaded_bytes.fetch_add(size, Relaxed);
-        Ok(())
-    }
-
-    /// An empty head takes the place of a missing or corrupt one.
-    async fn read_head(&self) -> Result<Head> {
-        let head = Document::read(&self.timeline().await?, HEAD).await?;
-        Ok(head.found().unwrap_or_default())
-    }
-
-    fn is_formed(&self) -> bool {
-        matches!(
-            self.consensus.view().get(Space::Meta, meta::FORMED),
-            Ok(Some(_))
-        )
-    }
-
-    /// A follower keeps unarchived entries in case it becomes the leader. It reads the head only
-    /// when it has log to purge, and until that succeeds.
-    async fn follow(&self) {
-        let mut failing = false;
-        loop {
-            tokio::select! {
-                biased;
-                () = self.env.tick(self.settings.interval) => {}
-                () = self.consensus.retention().archive_wanted(), if !failing => {}
-            }
-            if failing || self.consensus.retention().wants_purge() {
-                let attempt = self.consensus.retention().begin_archive_attempt();
-                let head = self.read_head().await;
-                match &head {
-                    Ok(head) => self.release_log(head),
-                    Err(_) => self.disconnect(),
-                }
-                failing = head.is_err();
-                attempt.finish(!failing);
-            }
-        }
-    }
-
-    fn release_log(&self, head: &Head) {
-        self.consensus
-            .retention()
-            .retain_log_from(head.end().map_or(0, |end| end.index.saturating_add(1)));
     }
 }

@@ -80,7 +80,7 @@ impl CoreBug {
     }
 }
 
-/// A bug that can be injected into indexes, end users, timestamps or backups. These are not
+/// A bug that can be injected into indexes, end users, timestamps, backups or files. These are not
 /// variants of [`CoreBug`], because that released type is exhaustive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -103,6 +103,14 @@ pub enum FeatureBug {
     RestoreOvershoots,
     /// A restore to a time trusts the timestamps of a wrong clock.
     WrongClockTrusted,
+    /// The sweep deletes files that a time in the recovery window refers to.
+    SweepIgnoresWindow,
+    /// The sweep deletes files that a kept snapshot refers to.
+    SweepIgnoresPins,
+    /// A cluster uses a folder of the file store that another one owns.
+    FolderOwnerIgnored,
+    /// A kept snapshot that vanishes from the store is forgotten.
+    MissingPinForgotten,
 }
 
 /// A fix that its regression test can revert.

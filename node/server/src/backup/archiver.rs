@@ -1,38 +1,75 @@
 //! Continuous log archiving. Each round uploads the newly applied entries and then the head.
 
-use std::time::Duration;
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use anyhow::Result;
 use flower_api::limits::MIB;
+use flower_engine::key::meta;
 use flower_store::{
     LogReader, Payload,
     sabotage::{FeatureBug, Fix, is_injected, is_reverted},
 };
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::{
+    Archive,
     catalog::{self, Catalog, Document},
     clock::{ClockRecord, Setback, TOLERANCE_MS},
     format::{self, CLOCK, ChunkWriter, HEAD, Head, LOG, Pair, Point, Run},
+    health::Health,
+    inventory::Inventory,
     key_history,
-    leader::Leader,
-    origin::Refusal,
-    store::Folder,
+    keys::Keys,
+    origin::{Ownership, Refusal},
+    segments::Log,
+    store::{Folder, SHORT_RETRY, retrying},
+    term::Term,
 };
 use crate::{
     consensus::storage::unarchived::ArchiveAttempt,
     env::{Mono, ThreadId},
+    partition::write::prepare,
 };
 
 /// How long a refusal stands before the archive is examined again.
 const REFUSAL_TTL: Duration = Duration::from_secs(60);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a stopping leader waits for a quorum to confirm that the window extends until now.
+const LAST_QUORUM_TIMEOUT: Duration = Duration::from_millis(500);
+/// How often the leader checks whether its clock has gone back.
+const CLOCK_CHECK: Duration = Duration::from_millis(500);
+/// Uploaded segments that are remembered, so that a copy which keeps up needs no listing.
+const RECENT_SEGMENTS: usize = 256;
+
+pub(super) struct Archiver {
+    archive: Arc<Archive>,
+    term: Arc<Term>,
+    ownership: Arc<Ownership>,
+    inventory: Arc<Inventory>,
+    keys: Arc<Keys>,
+    /// Held for a round.
+    cursor: tokio::sync::Mutex<Cursor>,
+    state: Mutex<State>,
+    pub health: Health,
+    pub round_ended: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    caught_up_ms: u64,
+    /// How far the clock has gone back, if the archive does not know it yet.
+    setback: Option<Setback>,
+    recent: VecDeque<(Pair, u64)>,
+}
 
 /// How far uploads have come. It is ahead of the head after an interrupted round.
 #[derive(Default)]
-pub(super) struct Cursor {
+struct Cursor {
     /// The last uploaded entry; `None` in a new archive.
     uploaded: Option<u64>,
     /// Whether the head in memory is known to be the store's. Any failure clears this.
-    pub verified: bool,
+    verified: bool,
     /// The store's clock record, once this term has read it. A failed upload can arrive after a
     /// later one, so from then on the record in memory is the authority.
     stored_clock: Option<ClockRecord>,
@@ -44,13 +81,64 @@ pub(super) struct Cursor {
     heartbeat_at: Mono,
 }
 
-impl Leader {
-    pub(super) async fn keep_archiving(&self) {
+impl Archiver {
+    pub fn new(
+        archive: &Arc<Archive>,
+        term: &Arc<Term>,
+        ownership: &Arc<Ownership>,
+        inventory: &Arc<Inventory>,
+        keys: &Arc<Keys>,
+    ) -> Self {
+        Self {
+            archive: archive.clone(),
+            term: term.clone(),
+            ownership: ownership.clone(),
+            inventory: inventory.clone(),
+            keys: keys.clone(),
+            cursor: tokio::sync::Mutex::default(),
+            state: Mutex::new(State {
+                caught_up_ms: archive.now_ms(),
+                ..State::default()
+            }),
+            health: Health::new("log archiving"),
+            round_ended: Notify::new(),
+        }
+    }
+
+    /// When everything was last known to be recoverable, or else the start of the term.
+    pub fn caught_up_ms(&self) -> u64 {
+        self.state.lock().caught_up_ms
+    }
+
+    /// The last segments that this term has uploaded, with their sizes.
+    pub fn recent_segments(&self) -> Vec<(Pair, u64)> {
+        self.state.lock().recent.clone().into()
+    }
+
+    fn remember(&self, range: Pair, bytes: u64) {
+        let recent = &mut self.state.lock().recent;
+        if recent.len() == RECENT_SEGMENTS {
+            recent.pop_front();
+        }
+        recent.push_back((range, bytes));
+    }
+
+    /// Makes the next round start from what the store holds.
+    pub async fn distrust_head(&self) {
+        self.cursor.lock().await.verified = false;
+    }
+
+    /// Extends the window to the present, which also shows that the archive is this group's.
+    pub async fn confirm(&self) -> Result<()> {
+        retrying(SHORT_RETRY, || self.archive_log(true)).await
+    }
+
+    pub async fn run(&self) {
         loop {
             let next = self.archive.env.tick(self.archive.settings.interval);
             let result = self.archive_log(false).await;
-            self.record("log archiving", &mut self.state.lock().log_error, &result);
-            self.wake.notify_one();
+            self.health.record(&self.archive, &result);
+            self.inventory.changed.notify_one();
             tokio::select! {
                 biased;
                 () = next => {}
@@ -61,14 +149,49 @@ impl Leader {
 
     /// Archives everything applied. Without `force`, an idle group sends no request between
     /// heartbeats.
-    pub(super) async fn archive_log(&self, force: bool) -> Result<()> {
+    pub async fn archive_log(&self, force: bool) -> Result<()> {
         let cursor = &mut *self.cursor.lock().await;
         let attempt = self.archive.consensus.retention().begin_archive_attempt();
         let result = self.run_round(cursor, force, &attempt).await;
         attempt.finish(result.is_ok());
-        self.copier.wake.notify_one();
-        self.state.lock().keys.record(&result);
+        self.round_ended.notify_one();
+        self.keys.record(&result);
         result
+    }
+
+    /// The archive's points alone would miss a clock that is wrong only between two of them, as
+    /// during an outage of the store.
+    pub async fn keep_watching_clock(&self) {
+        let mut previous_ms = 0;
+        loop {
+            let stamp_ms = prepare::number(&*self.archive.consensus.view(), meta::STAMP);
+            let (high_ms, now_ms) = (
+                stamp_ms.unwrap_or(0).max(previous_ms),
+                self.archive.now_ms(),
+            );
+            if let Some(new) = Setback::of(now_ms, high_ms) {
+                let known = &mut self.state.lock().setback;
+                *known = Setback::span([*known, Some(new)]);
+            }
+            previous_ms = now_ms;
+            self.archive.env.tick(CLOCK_CHECK).await;
+        }
+    }
+
+    pub async fn flush(&self) {
+        let env = &self.archive.env;
+        if !self.archive.is_formed() {
+            return;
+        }
+        let give_up_on_quorum = async {
+            env.sleep(LAST_QUORUM_TIMEOUT).await;
+            self.term.stop();
+            env.sleep(FLUSH_TIMEOUT - LAST_QUORUM_TIMEOUT).await;
+        };
+        tokio::select! {
+            _ = self.archive_log(true) => {}
+            () = give_up_on_quorum => {}
+        }
     }
 
     async fn run_round(
@@ -81,17 +204,17 @@ impl Leader {
         if resumed {
             self.resume(cursor).await?;
         } else {
-            let in_use = self.state.lock().catalog.head.keys.last().cloned();
-            self.load_keys(in_use.as_ref().map(|key| &*key.id)).await?;
+            let in_use = self.inventory.catalog().head.keys.last().cloned();
+            self.keys.load(in_use.as_ref().map(|key| &*key.id)).await?;
         }
-        let (began, began_ms) = (self.archive.env.clock.mono(), self.now_ms());
+        let (began, began_ms) = (self.archive.env.clock.mono(), self.archive.now_ms());
         let applied = self.archive.consensus.view().applied().map(|at| at.index);
         let (behind, drilled) = {
-            let state = self.state.lock();
-            let head = &state.catalog.head;
+            let catalog = self.inventory.catalog();
+            let head = &catalog.head;
             (
                 head.end().map(|end| end.index) != applied,
-                head.drill != state.drill,
+                head.drill != self.inventory.drill(),
             )
         };
         if !behind {
@@ -108,16 +231,15 @@ impl Leader {
     }
 
     fn caught_up(&self, at_ms: u64) {
-        let mut state = self.state.lock();
-        if !state.catalog.needs_snapshot() {
-            state.caught_up_ms = at_ms;
+        if !self.inventory.catalog().needs_snapshot() {
+            self.state.lock().caught_up_ms = at_ms;
         }
     }
 
     /// Continues from the head in the store, if the archive is this group's.
     async fn resume(&self, cursor: &mut Cursor) -> Result<()> {
         let now = self.archive.env.clock.mono();
-        if self.succeed().await? {
+        if self.ownership.succeed().await? {
             cursor.refusal = None;
         }
         if let Some((refusal, _)) = cursor.refusal.filter(|(_, until)| now < *until) {
@@ -127,22 +249,21 @@ impl Leader {
         let (head, uploaded) = read_or_rebuild_head(&timeline).await?;
         let clock = catalog::read_clock(&timeline).await?;
         let in_use = head.keys.last().map(|key| &*key.id);
-        self.load_keys(in_use).await?;
-        if let Err(error) = self.claim(head.end()).await {
+        self.keys.load(in_use).await?;
+        if let Err(error) = self.ownership.claim(head.end()).await {
             cursor.refusal = error
                 .downcast_ref::<Refusal>()
                 .map(|refusal| (*refusal, now + REFUSAL_TTL));
             return Err(error);
         }
-        let mut state = self.state.lock();
-        if head.runs != state.catalog.head.runs || head.runs.is_empty() {
+        if head.runs != self.inventory.catalog().head.runs || head.runs.is_empty() {
+            let mut state = self.state.lock();
             cursor.uploaded = uploaded;
             state.caught_up_ms = head.end().map_or(state.caught_up_ms, Point::time_ms);
         }
-        state.drill = state.drill.take().or(head.drill.clone());
-        state.catalog.head = head;
+        self.inventory.set_head(head);
         if cursor.stored_clock.replace(clock.clone()).is_none() {
-            state.catalog.clock = clock;
+            self.inventory.set_clock(clock);
         }
         Ok(())
     }
@@ -174,6 +295,7 @@ impl Leader {
             let range = segment.range;
             let (folder, name) = (timeline.child(LOG), range.segment());
             let chunk = self
+                .keys
                 .seal(&folder, &name, segment.chunk, &mut Vec::new())
                 .await?;
             let bytes = chunk.len() as u64;
@@ -181,7 +303,7 @@ impl Leader {
             if !is_injected(FeatureBug::UploadErrorIgnored) {
                 uploaded?;
             }
-            self.copier.uploaded(range, bytes);
+            self.remember(range, bytes);
             cursor.uploaded = Some(range.1);
             attempt.advance();
         }
@@ -190,16 +312,16 @@ impl Leader {
 
     /// Adds the first key to the head, and stores that before any segment needs the key.
     async fn announce_key(&self, cursor: &Cursor, timeline: &Folder, end: &Point) -> Result<()> {
-        let Some(id) = self.state.lock().keys.first_id() else {
+        let Some(id) = self.keys.first_id() else {
             return Ok(());
         };
-        let mut head = self.state.lock().catalog.head.clone();
+        let mut head = self.inventory.catalog().head.clone();
         if head.use_key(&id, Pair(end.index, end.time_ms())) {
             if cursor.uploaded.is_some_and(|uploaded| uploaded < end.index) {
                 let encoded = format::encode(&head)?;
                 self.archive.upload(timeline, HEAD, encoded).await?;
             }
-            self.state.lock().catalog.head.keys = head.keys;
+            self.inventory.set_head(head);
         }
         Ok(())
     }
@@ -209,8 +331,8 @@ impl Leader {
         let timeline = archive.timeline().await?;
         // Read first, so that only a later point can end its period.
         let setback = self.state.lock().setback;
-        let now_ms = self.now_ms();
-        let end = self.archivable().await?;
+        let now_ms = self.archive.now_ms();
+        let end = self.term.archivable().await?;
         // If the clock was corrected meanwhile, or the leader is stopping, the point may have only
         // the time of a timestamp that stood still. That must not end a period.
         let is_dated =
@@ -221,8 +343,8 @@ impl Leader {
             .await?;
         let heartbeat_ms = archive.settings.heartbeat().as_millis() as u64;
         let (head, mut clock) = {
-            let state = self.state.lock();
-            let (mut head, mut clock) = (state.catalog.head.clone(), state.catalog.clock.clone());
+            let catalog = self.inventory.catalog();
+            let (mut head, mut clock) = (catalog.head.clone(), catalog.clock.clone());
             let all = Setback::span([setback, cursor.setback]);
             if let Some(setback) = all.filter(|_| !is_reverted(Fix::SetbackRecorded)) {
                 clock.open(setback);
@@ -235,15 +357,15 @@ impl Leader {
                     end: end.clone(),
                 }),
             }
-            if let Some(oldest) = state.catalog.manifests.first() {
+            if let Some(oldest) = catalog.manifests.first() {
                 let first = oldest.point.index.min(index);
                 head.runs.retain(|run| run.end.index >= first);
                 head.expire_keys(first);
                 clock.expire(first);
             }
-            head.drill.clone_from(&state.drill);
+            head.drill = self.inventory.drill();
             head.heartbeat_ms = Some(heartbeat_ms);
-            head.groups = self.remaining_groups()?;
+            head.groups = self.archive.remaining_groups()?;
             (head, clock)
         };
         // No head may cover a time before the archive knows that it is ambiguous.
@@ -258,7 +380,7 @@ impl Leader {
             .await?;
         archive.release_log(&head);
         cursor.uploaded = Some(index);
-        self.state.lock().catalog.head = head;
+        self.inventory.set_head(head);
         if is_dated
             && clock.may_settle(&end)
             && let Some(store_ms) = timeline.modified_ms(HEAD).await?
@@ -280,7 +402,7 @@ impl Leader {
             self.archive.upload(timeline, CLOCK, encoded).await?;
             cursor.stored_clock = Some(clock.clone());
         }
-        self.state.lock().catalog.clock = clock.clone();
+        self.inventory.set_clock(clock.clone());
         Ok(())
     }
 }
@@ -300,9 +422,7 @@ async fn read_or_rebuild_head(timeline: &Folder) -> Result<(Head, Option<u64>)> 
         after: first.point.index,
         end: last.point.clone(),
     };
-    let select = |name: &str, size| Some((Pair::parse(name)?, size));
-    let segments = timeline.child(LOG).list(None, select).await?;
-    let chain = catalog::chain(segments, run.end.index);
+    let chain = Log::of(timeline).all(run.end.index, u64::MAX).await?;
     let uploaded = chain.last().map_or(run.end.index, |(range, _)| range.1);
     let head = Head {
         runs: vec![run],

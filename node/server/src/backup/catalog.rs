@@ -92,7 +92,7 @@ impl<T: DeserializeOwned> Document<T> {
 }
 
 /// The contents of one timeline.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Catalog {
     pub(super) head: Head,
     /// When the head was written, by the store's clock.
@@ -295,20 +295,6 @@ pub(super) async fn read_clock(timeline: &Folder) -> Result<ClockRecord> {
         Document::Missing(_) => ClockRecord::default(),
         Document::Corrupt(_) => ClockRecord::unknown(),
     })
-}
-
-/// Picks the segments, with their sizes, that continue the log after `after` as far as it is
-/// unbroken. Those of successive leaders may overlap.
-pub(super) fn chain(mut segments: Vec<(Pair, u64)>, mut after: u64) -> Vec<(Pair, u64)> {
-    segments.sort_unstable();
-    segments.retain(|(Pair(first, last), _)| {
-        let continues = first.saturating_sub(1) <= after && after < *last;
-        if continues {
-            after = *last;
-        }
-        continues
-    });
-    segments
 }
 
 /// The cluster to restore: `source`, or else the only one in the archive other than `new`.

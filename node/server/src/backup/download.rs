@@ -11,16 +11,15 @@ use flower_store::{
     LogRecord, Payload, Received, Receiving, SnapshotError, Verified,
     sabotage::{FeatureBug, is_injected},
 };
-use futures::{StreamExt, stream};
-use tokio::sync::Semaphore;
+use futures::StreamExt;
 
 use super::{
     catalog::format_time,
+    chunk::{Chunk, Damaged},
     clock::Bound,
-    encryption::KeyError,
-    format::{LOG, PARTS, Point, read_chunk},
+    format::{LOG, PARTS, Point},
     plan::Plan,
-    store::{Folder, Object},
+    segments::Log,
 };
 use crate::{
     consensus::storage::space,
@@ -28,9 +27,6 @@ use crate::{
 };
 
 const PAGE_CACHE_BYTES: u64 = 8 * MIB;
-/// Segments that are downloaded ahead of the replay, and their total size.
-const SEGMENTS_AHEAD: usize = 32;
-const BYTES_AHEAD: u64 = 8 * MIB;
 
 /// The warning for an archive that ends without a state checksum.
 pub(super) const UNCOMPARED: &str = "the source's state file was damaged, so the restored state \
@@ -40,11 +36,6 @@ pub(super) const UNCOMPARED: &str = "the source's state file was damaged, so the
 /// The warning for plaintext where the caller has keys.
 const UNAUTHENTICATED: &str = "the snapshot is not encrypted, so the keys do not prove that the \
     source wrote it. That is expected only for a time before encryption was enabled";
-
-/// A missing or corrupt object.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(super) struct Damaged(String);
 
 /// A state with the guard that reserves its file. They move to the disk thread together, so that
 /// after a cancellation the file is removed before the guard is released.
@@ -130,6 +121,7 @@ impl Plan {
                 })?);
                 Ok(())
             };
+            check_space(env, 0).await?;
             state = chunk.feed(env, state, accept).await?;
         }
         match state {
@@ -147,18 +139,7 @@ impl Plan {
         mut state: Guarded<G>,
         progress: &(dyn Fn(u64) + Sync),
     ) -> Result<Guarded<G>> {
-        let (log, budget) = (
-            &self.timeline.child(LOG),
-            &Semaphore::new(BYTES_AHEAD as usize),
-        );
-        let fetch = |at: usize| async move {
-            let (range, size) = self.segments[at];
-            let permit = budget.acquire_many(size.min(BYTES_AHEAD) as u32).await?;
-            anyhow::Ok((Chunk::fetch(log, range.segment()).await?, permit))
-        };
-        let mut chunks = stream::iter(0..self.segments.len())
-            .map(fetch)
-            .buffered(SEGMENTS_AHEAD);
+        let mut segments = Log::of(&self.timeline).read(self.segments.clone());
         let (target, end) = (self.target, self.end.index);
         let trusted_after = match target {
             Target::TimeMs(at) => self.clock.last_before(at),
@@ -166,9 +147,10 @@ impl Plan {
         };
         let mut bound = None;
         while bound.is_none()
-            && let Some(fetched) = chunks.next().await
+            && let Some(fetched) = segments.next().await
         {
-            let (chunk, _permit) = fetched?;
+            let segment = fetched?;
+            let chunk = segment.chunk;
             progress(chunk.object.bytes.len() as u64);
             let stored_ms = chunk.object.modified_ms;
             let apply = move |((state, _), bound): &mut (Guarded<G>, Option<Bound>),
@@ -189,6 +171,7 @@ impl Plan {
                 }
                 Ok(())
             };
+            check_space(env, 0).await?;
             (state, bound) = chunk.feed(env, (state, bound), apply).await?;
         }
         self.check_end(&state.0, bound.as_ref())?;
@@ -217,50 +200,6 @@ impl Plan {
             ),
             _ => Ok(()),
         }
-    }
-}
-
-/// A downloaded snapshot part or log segment.
-pub(super) struct Chunk {
-    folder: Folder,
-    name: String,
-    object: Object,
-}
-
-impl Chunk {
-    pub async fn fetch(folder: &Folder, name: String) -> Result<Self> {
-        let path = folder.path(&name);
-        let missing = || Damaged(format!("{path} is missing from the backup store"));
-        let object = folder.get(&name).await?.ok_or_else(missing)?;
-        Ok(Self {
-            folder: folder.clone(),
-            name,
-            object,
-        })
-    }
-
-    /// Passes each frame to `visit` on the disk thread.
-    pub async fn feed<S: Send + 'static>(
-        self,
-        env: &Env,
-        mut state: S,
-        visit: impl Fn(&mut S, &[u8]) -> Result<()> + Send + 'static,
-    ) -> Result<S> {
-        check_space(env, 0).await?;
-        let work = move || {
-            let chunk = self.folder.decrypt(&self.name, self.object.bytes);
-            match chunk.and_then(|chunk| read_chunk(&chunk, |frame| visit(&mut state, frame))) {
-                Ok(()) => Ok(state),
-                Err(error) if error.is::<flower_store::Fatal>() || error.is::<KeyError>() => {
-                    Err(error)
-                }
-                Err(error) => {
-                    let path = self.folder.path(&self.name);
-                    bail!(Damaged(format!("{path} is corrupt: {error}")))
-                }
-            }
-        };
-        env.run_on(ThreadId::Backup, work).await?
     }
 }
 
@@ -298,7 +237,7 @@ pub(super) fn compare(state: &Verified, live: &Point) -> Result<()> {
 }
 
 /// Stops short of the reserve, below which a drill would make the leader refuse mutations.
-async fn check_space(env: &Env, more_bytes: u64) -> Result<()> {
+pub(super) async fn check_space(env: &Env, more_bytes: u64) -> Result<()> {
     if let Some(disk) = space::look(env)
         .await
         .filter(|disk| disk.capacity_bytes > 0)

@@ -1,6 +1,6 @@
 //! Stops a group's writes once its archive says that a standby has been promoted.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow};
 use flower_api::{ClusterId, backup, features::FeatureLevel, wire::Problem};
@@ -11,10 +11,13 @@ use flower_engine::{
 };
 
 use super::{
-    Backups,
+    Archive, Backups,
+    archiver::Archiver,
+    base::Base,
     catalog::Document,
     format::ORIGIN,
-    leader::Leader,
+    health::Health,
+    origin::Ownership,
     promotion::{Promotion, Promotions},
 };
 use crate::partition::write::prepare;
@@ -27,26 +30,38 @@ impl Backups {
     pub(crate) async fn cancel_promotion(&self) -> Result<(), Problem> {
         self.check_enabled()?;
         let leader = self.required_leader()?;
-        leader.cancel_promotion().await.map_err(|error| {
+        leader.promotions.cancel().await.map_err(|error| {
             let (code, why) = (backup::STORE_UNAVAILABLE, format!("{error:#}"));
             Problem::new(502, code, "Backup store unavailable", why).retryable()
         })
     }
 }
 
-impl Leader {
-    pub(super) async fn keep_watching_promotions(&self) {
+pub(super) struct PromotionWatch {
+    archive: Arc<Archive>,
+    ownership: Arc<Ownership>,
+    archiver: Arc<Archiver>,
+    pub health: Health,
+}
+
+impl PromotionWatch {
+    pub fn new(base: &Base) -> Self {
+        Self {
+            archive: base.archive.clone(),
+            ownership: base.ownership.clone(),
+            archiver: base.archiver.clone(),
+            health: Health::new("checking for a promoted standby"),
+        }
+    }
+
+    pub async fn run(&self) {
         loop {
             let next = self
                 .archive
                 .env
                 .tick(self.archive.settings.probe_interval() / 4);
             let result = self.obey_promotion().await;
-            self.record(
-                "checking for a promoted standby",
-                &mut self.state.lock().promotion_error,
-                &result,
-            );
+            self.health.record(&self.archive, &result);
             next.await;
         }
     }
@@ -64,7 +79,7 @@ impl Leader {
                 .await?
                 .found();
             // The promotion of another cluster with the same id does not concern this one.
-            if wanted.is_some() && origin.is_some() && origin != self.origin()? {
+            if wanted.is_some() && origin.is_some() && origin != self.ownership.origin()? {
                 return Ok(());
             }
             let command = partition::Command::SetSuccessor(wanted.clone());
@@ -88,12 +103,12 @@ impl Leader {
         }
         if wanted != stored {
             // The archiver reports a failure.
-            let _ = self.archive_log(false).await;
+            let _ = self.archiver.archive_log(false).await;
         }
         Ok(())
     }
 
-    async fn cancel_promotion(&self) -> Result<()> {
+    async fn cancel(&self) -> Result<()> {
         let archive = &self.archive;
         let promotions = Promotions::of(&archive.root().await?, &archive.cluster()?);
         let stored = Successor::of(&*archive.consensus.view())?.map(|one| Promotion {

@@ -1,14 +1,18 @@
 //! The leader's use of its key file: it rereads it each round, and uploads nothing without it.
 
-use anyhow::{Result, ensure};
+use std::sync::Arc;
+
+use anyhow::Result;
 use flower_api::backup::encryption::{EncryptionStatus, Key, NeededKey};
+use parking_lot::Mutex;
 use rand::Rng;
 
 use super::{
+    Archive,
     catalog::{self, Catalog},
     encryption::{self, KeyError},
+    inventory::Inventory,
     key_history,
-    leader::{Leader, State},
     store::Folder,
 };
 use crate::env::{Mono, ThreadId};
@@ -16,9 +20,14 @@ use crate::env::{Mono, ThreadId};
 /// The probe intervals after which the keys of finished timelines are listed again.
 const SURVEY_PROBES: u32 = 30;
 
-/// A leader's encryption state.
-#[derive(Default)]
 pub(super) struct Keys {
+    archive: Arc<Archive>,
+    inventory: Arc<Inventory>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
     /// The contents of the key file; empty without a valid one.
     loaded: Vec<Key>,
     error: Option<String>,
@@ -27,39 +36,49 @@ pub(super) struct Keys {
 }
 
 impl Keys {
+    pub fn new(archive: &Arc<Archive>, inventory: &Arc<Inventory>) -> Self {
+        Self {
+            archive: archive.clone(),
+            inventory: inventory.clone(),
+            state: Mutex::default(),
+        }
+    }
+
     /// The id of the key that encrypts.
     pub fn first_id(&self) -> Option<String> {
-        self.loaded.first().map(|key| key.id().to_string())
+        Some(self.state.lock().loaded.first()?.id().to_string())
     }
 
     /// Notes whether a round of archiving has failed for lack of a key.
-    pub fn record(&mut self, round: &Result<()>) {
+    pub fn record(&self, round: &Result<()>) {
         let error = round.as_ref().err().filter(|error| error.is::<KeyError>());
-        self.error = error.map(|error| format!("{error:#}"));
+        self.state.lock().error = error.map(|error| format!("{error:#}"));
     }
-}
 
-impl State {
     /// Whether the newest snapshot needs another key than the first, or is plaintext.
     pub fn has_outdated_key(&self) -> bool {
-        let newest = self.catalog.manifests.last();
-        (self.keys.first_id().zip(newest)).is_some_and(|(id, newest)| newest.keys != [id])
+        let catalog = self.inventory.catalog();
+        let newest = catalog.manifests.last();
+        (self.first_id().zip(newest)).is_some_and(|(id, newest)| newest.keys != [id])
     }
 
     /// The keys of the current timeline; none until it has been listed.
     fn current_keys(&self) -> Vec<NeededKey> {
-        match self.audited {
-            true => self.catalog.needed_keys(),
+        match self.inventory.is_audited() {
+            true => self.inventory.catalog().needed_keys(),
             false => Vec::new(),
         }
     }
 
-    pub fn encryption(&self) -> Option<EncryptionStatus> {
-        let keys = &self.keys;
+    pub fn status(&self) -> Option<EncryptionStatus> {
+        let keys = self.state.lock();
         if keys.loaded.is_empty() && keys.error.is_none() {
             return None;
         }
-        let surveyed = keys.surveyed.clone().filter(|_| self.audited);
+        let surveyed = keys
+            .surveyed
+            .clone()
+            .filter(|_| self.inventory.is_audited());
         let update = |surveyed| key_history::merge([surveyed, self.current_keys()].concat());
         Some(EncryptionStatus {
             keys: keys.loaded.iter().map(|key| key.id().to_string()).collect(),
@@ -67,31 +86,16 @@ impl State {
             error: keys.error.clone(),
         })
     }
-}
-
-impl Leader {
-    pub(super) fn encrypts(&self) -> bool {
-        self.archive.settings.store.keys_file.is_some()
-    }
-
-    /// Fails if this node would add plaintext to an archive that `is_encrypted`.
-    pub(super) fn refuse_plaintext(&self, is_encrypted: bool) -> Result<()> {
-        let why = "the archive is encrypted, but FLOWER_BACKUP_KEYS_FILE (spec.backup.encryption) \
-                   is not set on this node; set it again. To back up without encryption, change \
-                   the backup URL to a new prefix";
-        ensure!(self.encrypts() || !is_encrypted, KeyError(why.into()));
-        Ok(())
-    }
 
     /// Rereads the key file. `in_use` is the id of the key that the archive has last used.
-    pub(super) async fn load_keys(&self, in_use: Option<&str>) -> Result<()> {
-        if !self.encrypts() {
-            return self.refuse_plaintext(in_use.is_some());
+    pub async fn load(&self, in_use: Option<&str>) -> Result<()> {
+        if !self.archive.encrypts() {
+            return self.archive.refuse_plaintext(in_use.is_some());
         }
         let root = self.archive.root().await?;
         let reload = move || root.keyring().map_or(Ok(Vec::new()), |ring| ring.reload());
         let read = self.archive.env.run_on(ThreadId::Archive, reload).await?;
-        self.state.lock().keys.loaded = read.as_ref().map_or(Vec::new(), Vec::clone);
+        self.state.lock().loaded = read.as_ref().map_or(Vec::new(), Vec::clone);
         match (read, in_use) {
             (Err(why), Some(id)) => {
                 Err(KeyError(format!("{why}; the archive needs key {id}")).into())
@@ -101,17 +105,17 @@ impl Leader {
     }
 
     /// Encrypts a chunk if there is a key file, and adds the id of the key to `used`.
-    pub(super) async fn seal(
+    pub async fn seal(
         &self,
         folder: &Folder,
         name: &str,
         chunk: Vec<u8>,
         used: &mut Vec<String>,
     ) -> Result<Vec<u8>> {
-        if !self.encrypts() {
+        if !self.archive.encrypts() {
             return Ok(chunk);
         }
-        let key = self.state.lock().keys.loaded.first().cloned();
+        let key = self.state.lock().loaded.first().cloned();
         let key = key.ok_or_else(|| KeyError("the backup key file has no valid key".into()))?;
         let id = key.id().to_string();
         if !used.contains(&id) {
@@ -124,21 +128,24 @@ impl Leader {
     }
 
     /// Keeps track of the keys that earlier timelines, removed groups and kept snapshots need.
-    pub(super) async fn keep_surveying_keys(&self) {
+    pub async fn keep_surveying(&self) {
         let (env, settings) = (&self.archive.env, &self.archive.settings);
         let mut surveyed = None;
-        while self.encrypts() {
-            let (groups, now) = (self.remaining_groups().ok().flatten(), env.clock.mono());
+        while self.archive.encrypts() {
+            let (groups, now) = (
+                self.archive.remaining_groups().ok().flatten(),
+                env.clock.mono(),
+            );
             // A key that leaves the current timeline stays listed until the next survey, which finds
             // any other use that it has gained since the last.
-            let current = self.state.lock().current_keys();
+            let current = self.current_keys();
             let ids = Vec::from_iter(current.iter().map(|key| key.id.clone()));
             let scope = (groups, ids);
             let is_due = |(known, until): &(_, Mono)| *known != scope || now >= *until;
             if surveyed.as_ref().is_none_or(is_due) {
                 match self.finished_keys(groups).await {
                     Ok(keys) => {
-                        self.state.lock().keys.surveyed = Some([keys, current].concat());
+                        self.state.lock().surveyed = Some([keys, current].concat());
                         surveyed = Some((scope, now + SURVEY_PROBES * settings.probe_interval()));
                     }
                     Err(error) => debug!(%error, "cannot list the keys of earlier timelines"),
@@ -150,7 +157,7 @@ impl Leader {
 
     /// `remaining` is the number of groups, in a group 0 that has removed some.
     async fn finished_keys(&self, remaining: Option<u32>) -> Result<Vec<NeededKey>> {
-        let (archive, current) = (&self.archive, self.archive.recovery()?);
+        let (archive, current) = (&self.archive, self.archive.timeline_number()?);
         let mut groups = Vec::new();
         if current > 0 {
             groups.push((archive.group().await?, current));

@@ -1,27 +1,27 @@
 //! Keeps a leader from writing to an archive of another history. People choose and reuse cluster
 //! ids, so an archive belongs to the random id in the group's state.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, bail, ensure};
-use bytes::Bytes;
 use flower_api::{GroupId, MemberId, backup::Source};
 use flower_engine::{
     Space, View,
     key::meta,
-    partition::{self, Command, removal},
+    partition::{Command, removal},
     sequencer,
 };
-use flower_store::{LogPosition, LogRecord, Payload};
+use flower_store::{LogPosition, LogRecord, Payload, snapshot};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    Archive,
     catalog::{self, Document},
+    chunk::{Chunk, Damaged},
     copy::MARKER,
-    encryption::KeyError,
-    format::{self, DIVERGED, LOG, MANIFESTS, ORIGIN, PARTS, Pair, Point, read_chunk},
-    leader::Leader,
+    format::{self, DIVERGED, LOG, MANIFESTS, ORIGIN, PARTS, Pair, Point},
     store::Folder,
+    term::Term,
 };
 use crate::env::{Env, ThreadId};
 
@@ -82,20 +82,33 @@ pub(super) fn restored_from(view: &dyn View) -> Option<Source> {
     serde_json::from_slice(&record).ok()
 }
 
-impl Leader {
+/// Decides whether an archive is this group's.
+pub(super) struct Ownership {
+    archive: Arc<Archive>,
+    term: Arc<Term>,
+}
+
+impl Ownership {
+    pub fn new(archive: &Arc<Archive>, term: &Arc<Term>) -> Self {
+        Self {
+            archive: archive.clone(),
+            term: term.clone(),
+        }
+    }
+
     /// This group's origin, once it has an id.
-    pub(super) fn origin(&self) -> Result<Option<Origin>> {
+    pub fn origin(&self) -> Result<Option<Origin>> {
         let view = self.archive.consensus.view();
         Ok(view.get(Space::Meta, meta::HISTORY)?.map(|id| Origin {
             history: hex::encode(id),
             restored_from: restored_from(&*view),
-            encrypted: self.encrypts(),
+            encrypted: self.archive.encrypts(),
         }))
     }
 
     /// Checks that the archive is this group's and that the log continues from `end`, the last
     /// archived point. Claims an archive that has no owner yet.
-    pub(super) async fn claim(&self, end: Option<&Point>) -> Result<()> {
+    pub async fn claim(&self, end: Option<&Point>) -> Result<()> {
         let group = self.archive.group().await?;
         let stored = Origin::read(&group).await?;
         let timelines = catalog::timelines(&group).await?;
@@ -108,7 +121,7 @@ impl Leader {
             None => ensure!(self.wrote(&group, &timelines).await?, Refusal::Foreign),
         }
         ensure!(
-            timelines.last() <= Some(&self.archive.recovery()?),
+            timelines.last() <= Some(&self.archive.timeline_number()?),
             Refusal::Replaced
         );
         if let Some(end) = end {
@@ -116,10 +129,11 @@ impl Leader {
             self.check_continuity(&timeline, end).await?;
         }
         match &stored {
-            Some(stored) if stored.encrypted == self.encrypts() => return Ok(()),
-            Some(stored) => self.refuse_plaintext(stored.encrypted)?,
+            Some(stored) if stored.encrypted == self.archive.encrypts() => return Ok(()),
+            Some(stored) => self.archive.refuse_plaintext(stored.encrypted)?,
             None => {
-                self.refuse_plaintext(self.joins_encrypted_archive().await?)?;
+                self.archive
+                    .refuse_plaintext(self.joins_encrypted_archive().await?)?;
                 let work = sequencer::Command::Partitions(Command::Identify.into());
                 let deadline = self.archive.env.clock.mono() + COMMIT_TIMEOUT;
                 if let Err(problem) = self.archive.router.lead(work, deadline).await {
@@ -147,7 +161,7 @@ impl Leader {
 
     /// Takes over the archive of a removed group with the same number, if this group's own group 0
     /// shares the store. Its timelines stay, and this group's follow them. Returns whether it did.
-    pub(super) async fn succeed(&self) -> Result<bool> {
+    pub async fn succeed(&self) -> Result<bool> {
         let archive = &self.archive;
         let sponsor = removal::sponsor(&*archive.consensus.view())?;
         let Some((sponsor, own)) = sponsor.zip(self.origin()?) else {
@@ -179,16 +193,6 @@ impl Leader {
             .await?;
         info!(timeline = next, "continuing the archive of a removed group");
         Ok(true)
-    }
-
-    /// The number of registered groups, if this is a group 0 that has removed some.
-    pub(super) fn remaining_groups(&self) -> Result<Option<u32>> {
-        let view = self.archive.consensus.view();
-        if !removal::has_shrunk(&*view)? {
-            return Ok(None);
-        }
-        let config = partition::catalog::config(&*view)?.unwrap_or_default();
-        Ok(Some(config.groups.len().max(1) as u32))
     }
 
     /// Whether an archive without `origin.json` is empty or was written by this group. Every log
@@ -231,8 +235,8 @@ impl Leader {
     }
 
     /// A divergence can be seen only until the log is purged, so it is recorded in the archive.
-    pub(super) async fn check_continuity(&self, timeline: &Folder, end: &Point) -> Result<()> {
-        let now = self.applied(0).await?.0;
+    pub async fn check_continuity(&self, timeline: &Folder, end: &Point) -> Result<()> {
+        let now = self.archive.applied(0).await?.0;
         let continues = if end.index > now.index || end.term > now.term {
             false
         } else if end.index == now.index {
@@ -246,7 +250,7 @@ impl Leader {
         };
         if !continues {
             // A leader that has been deposed would see the same.
-            self.current().await?;
+            self.term.current().await?;
             let encoded = format::encode(end)?;
             self.archive.upload(timeline, DIVERGED, encoded).await?;
         }
@@ -271,35 +275,35 @@ async fn last_positions(env: &Env, timeline: &Folder) -> Result<Option<Vec<LogPo
     let segment = segments.into_iter().max_by_key(|range| range.1);
     let snapshots = timeline.child(MANIFESTS).list(None, ids).await?;
     let snapshot = snapshots.into_iter().max();
-    let (mut last, mut first) = (None, None);
-    if let Some(range) = segment
-        && let Some(chunk) = fetch_chunk(env, log, range.segment()).await?
-    {
-        let _ = read_chunk(&chunk, |frame| {
-            last = Some(LogRecord::decode(frame)?.position);
-            Ok(())
-        });
+    let mut positions = Vec::new();
+    if let Some(range) = segment {
+        let last = |_, frame: &[u8]| Some(LogRecord::decode(frame).ok()?.position);
+        positions.extend(position_in(env, &log, range.segment(), last).await?);
     }
-    if let Some(id) = snapshot
-        && let Some(chunk) = fetch_chunk(env, timeline.child(PARTS), id.part(0)).await?
-    {
-        let _ = read_chunk(&chunk, |frame| {
-            first = first.or_else(|| flower_store::snapshot::position(frame));
-            Ok(())
-        });
+    if let Some(id) = snapshot {
+        let first = |known: Option<_>, frame: &[u8]| known.or_else(|| snapshot::position(frame));
+        positions.extend(position_in(env, &timeline.child(PARTS), id.part(0), first).await?);
     }
-    let positions = last.into_iter().chain(first).collect();
     Ok(segment.or(snapshot).map(|_| positions))
 }
 
-/// `None` if the object is missing or damaged. The lack of its key is an error.
-async fn fetch_chunk(env: &Env, folder: Folder, name: String) -> Result<Option<Bytes>> {
-    let Some(object) = folder.get(&name).await? else {
-        return Ok(None);
+/// Folds the frames of a chunk; `None` if it is missing or damaged. The lack of its key is an error.
+async fn position_in(
+    env: &Env,
+    folder: &Folder,
+    name: String,
+    fold: fn(Option<LogPosition>, &[u8]) -> Option<LogPosition>,
+) -> Result<Option<LogPosition>> {
+    let visit = move |known: &mut Option<LogPosition>, frame: &[u8]| {
+        *known = fold(*known, frame);
+        Ok(())
     };
-    let decrypt = move || folder.decrypt(&name, object.bytes);
-    match env.run_on(ThreadId::Archive, decrypt).await? {
-        Err(error) if error.is::<KeyError>() => Err(error),
-        other => Ok(other.ok()),
+    let read = async {
+        let chunk = Chunk::fetch(folder, name).await?;
+        chunk.feed(env, None, visit).await
+    };
+    match read.await {
+        Err(error) if error.is::<Damaged>() => Ok(None),
+        result => result,
     }
 }

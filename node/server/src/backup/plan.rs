@@ -9,14 +9,13 @@ use flower_engine::partition::Partition;
 use super::{
     catalog::{self, Catalog, Document, format_time, format_window},
     clock::{ClockRecord, STORE_TOLERANCE_MS, TOLERANCE_MS},
-    format::{HEAD, Head, LOG, Manifest, Pair, Point},
+    format::{HEAD, Head, Manifest, Point},
     kept::index::KeptFolder,
+    segments::{Chain, Log},
     store::Folder,
 };
 use crate::env::{Clock, Mono};
 
-/// Most segments start within this many entries of a snapshot that they span.
-pub(super) const LOOK_BACK: u64 = 4_096;
 const HEAD_POLL: Duration = Duration::from_secs(1);
 const MAX_HEAD_WAIT: Duration = Duration::from_secs(120);
 
@@ -27,7 +26,7 @@ pub struct Plan {
     pub(super) manifest: Manifest,
     /// Snapshots to try if that one is damaged, oldest first.
     older: Vec<Manifest>,
-    pub(super) segments: Vec<(Pair, u64)>,
+    pub(super) segments: Chain,
     pub(super) target: Target,
     /// At or after the target.
     pub(super) end: Point,
@@ -191,15 +190,8 @@ impl Plan {
     }
 
     async fn find_segments(&mut self) -> Result<()> {
-        let (after, end) = (self.manifest.point.index, self.end.index);
-        let needed = |range: &Pair| range.1 > after && range.0 <= end;
-        let select = |name: &str, size| Some((Pair::parse(name).filter(needed)?, size));
-        let log = self.timeline.child(LOG);
-        let near = Pair(after.saturating_sub(LOOK_BACK), 0).segment();
-        self.segments = catalog::chain(log.list(Some(&near), select).await?, after);
-        if self.segments.last().map_or(after, |(range, _)| range.1) < end {
-            self.segments = catalog::chain(log.list(None, select).await?, after);
-        }
+        let log = Log::of(&self.timeline);
+        self.segments = log.all(self.manifest.point.index, self.end.index).await?;
         Ok(())
     }
 

@@ -1,14 +1,102 @@
-//! Decides which snapshots have expired. No single wrong clock can expire the history.
+//! Deletes the snapshots and log that have expired. No single wrong clock can expire the history.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use anyhow::Result;
+use parking_lot::Mutex;
 
 use super::{
-    catalog::Catalog,
+    Archive,
+    base::Base,
+    catalog::{self, Catalog},
     clock::TOLERANCE_MS,
-    format::{Manifest, Pair},
+    format::{LOG, MANIFESTS, Manifest, PARTS, Pair},
+    inventory::Inventory,
+    origin::Ownership,
+    term::Term,
 };
 use crate::config::Schedule;
 
 /// How late a scheduled snapshot may be before the time in between stops counting.
 const LATE_MS: u64 = 3_600_000;
+
+/// The oldest snapshot that retention keeps, if it removes any, and the newest snapshot.
+type Retained = (Option<Pair>, Option<Pair>);
+
+pub(super) struct Retention {
+    archive: Arc<Archive>,
+    term: Arc<Term>,
+    ownership: Arc<Ownership>,
+    inventory: Arc<Inventory>,
+    /// What the last pruning left.
+    pruned: Mutex<Retained>,
+}
+
+impl Retention {
+    pub fn new(base: &Base) -> Self {
+        Self {
+            archive: base.archive.clone(),
+            term: base.term.clone(),
+            ownership: base.ownership.clone(),
+            inventory: base.inventory.clone(),
+            pruned: Mutex::default(),
+        }
+    }
+
+    /// Sends no request unless a snapshot has expired or been added.
+    pub async fn enforce(&self, schedule: &Schedule) -> Result<()> {
+        if self.retained(schedule) != *self.pruned.lock() {
+            let retained = self.prune(schedule).await?;
+            *self.pruned.lock() = retained;
+        }
+        Ok(())
+    }
+
+    fn retained(&self, schedule: &Schedule) -> Retained {
+        let catalog = self.inventory.catalog();
+        let ids = catalog.manifests.iter().map(|manifest| manifest.point.id());
+        let retention_ms = self.archive.settings.retention_ms;
+        let oldest = catalog.oldest_needed(schedule, retention_ms, self.archive.now_ms());
+        (oldest, ids.max())
+    }
+
+    /// Deletes what has expired, and the parts of interrupted snapshots.
+    async fn prune(&self, schedule: &Schedule) -> Result<Retained> {
+        let (group, timeline) = (self.archive.group().await?, self.archive.timeline().await?);
+        // Nothing is deleted on the strength of a snapshot that is no longer in the store, or from
+        // an archive that has changed hands.
+        self.inventory.audit(&timeline).await?;
+        self.ownership.claim(None).await?;
+        self.term.current().await?;
+        let _listing = self.inventory.listing.lock().await;
+        let (oldest, newest) = self.retained(schedule);
+        let manifests = timeline.child(MANIFESTS);
+        if let Some(oldest) = oldest {
+            self.inventory.forget_before(oldest);
+            manifests.delete(named(move |id| id < oldest)).await?;
+            timeline
+                .child(LOG)
+                .delete(named(move |range| range.1 <= oldest.0))
+                .await?;
+            for recovery in catalog::timelines(&group).await? {
+                if recovery < self.archive.timeline_number()? {
+                    let old = catalog::timeline_folder(&group, recovery);
+                    old.child(MANIFESTS).delete(|_| true).await?;
+                    old.delete(|_| true).await?;
+                }
+            }
+        }
+        let kept = BTreeSet::from_iter(manifests.list(None, |name, _| Pair::parse(name)).await?);
+        let unused = move |id| Some(id) < newest && !kept.contains(&id);
+        timeline.child(PARTS).delete(named(unused)).await?;
+        Ok((oldest, newest))
+    }
+}
+
+/// Matches object names by their numbers. Foreign names never match.
+fn named(matches: impl Fn(Pair) -> bool) -> impl Fn(&str) -> bool {
+    move |name| Pair::parse(name).is_some_and(&matches)
+}
 
 impl Catalog {
     /// The newest snapshot, ignoring those that a fast clock has dated in the future.

@@ -1,12 +1,16 @@
 //! The schedules in effect. An administrator can replace or suspend those of the settings. The
 //! change is stored beside the group's timelines, where every later leader finds it.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
 use flower_api::backup::Schedules;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 
-use super::{catalog::Document, format, leader::Leader};
+use super::{
+    Archive, archiver::Archiver, base::Base, catalog::Document, format, health::Health, term::Term,
+};
 use crate::config::{BackupSettings, Schedule};
 
 const DOCUMENT: &str = "schedules.json";
@@ -50,11 +54,6 @@ impl Timetable {
         let drills = self.drills.as_ref().filter(|_| !self.change.suspended);
         drills.is_some_and(|drills| drills.is_due(last_ms, now_ms))
     }
-
-    /// The change, once it would survive a failover.
-    pub fn stored_change(&self) -> Option<Schedules> {
-        self.stored.then(|| self.change.clone())
-    }
 }
 
 fn parse(text: &str) -> Result<Schedule, String> {
@@ -65,10 +64,38 @@ fn parse(text: &str) -> Result<Schedule, String> {
     text.parse()
 }
 
-impl Leader {
+pub(super) struct Scheduler {
+    archive: Arc<Archive>,
+    term: Arc<Term>,
+    archiver: Arc<Archiver>,
+    /// `None` until it has been read from the store or set by a request.
+    timetable: Mutex<Option<Timetable>>,
+    changed: Notify,
+    pub health: Health,
+}
+
+impl Scheduler {
+    pub fn new(base: &Base) -> Self {
+        Self {
+            archive: base.archive.clone(),
+            term: base.term.clone(),
+            archiver: base.archiver.clone(),
+            timetable: Mutex::default(),
+            changed: Notify::new(),
+            health: Health::new("saving the schedules"),
+        }
+    }
+
+    /// The change, once it would survive a failover.
+    pub fn stored_change(&self) -> Option<Schedules> {
+        let known = self.timetable.lock();
+        let timetable = known.as_ref()?;
+        timetable.stored.then(|| timetable.change.clone())
+    }
+
     /// The first call of a term reads the store. A corrupt document counts as no change.
-    pub(super) async fn timetable(&self) -> Result<Timetable> {
-        if let Some(known) = self.state.lock().timetable.clone() {
+    pub async fn timetable(&self) -> Result<Timetable> {
+        if let Some(known) = self.timetable.lock().clone() {
             return Ok(known);
         }
         let document = Document::read(&self.archive.group().await?, DOCUMENT).await?;
@@ -78,25 +105,21 @@ impl Leader {
             .map_err(anyhow::Error::msg)?;
         read.stored = true;
         // A request that has arrived meanwhile is newer.
-        Ok(self.state.lock().timetable.get_or_insert(read).clone())
+        Ok(self.timetable.lock().get_or_insert(read).clone())
     }
 
     /// Takes effect at once, and is stored in the background.
-    pub(super) fn set_timetable(&self, timetable: Timetable) {
-        self.state.lock().timetable = Some(timetable);
-        self.timetable_changed.notify_one();
+    pub fn set(&self, timetable: Timetable) {
+        *self.timetable.lock() = Some(timetable);
+        self.changed.notify_one();
     }
 
-    pub(super) async fn keep_storing_timetable(&self) {
+    pub async fn run(&self) {
         loop {
-            self.timetable_changed.notified().await;
+            self.changed.notified().await;
             loop {
                 let result = self.store_timetable().await;
-                self.record(
-                    "saving the schedules",
-                    &mut self.state.lock().schedules_error,
-                    &result,
-                );
+                self.health.record(&self.archive, &result);
                 if result.is_ok() {
                     break;
                 }
@@ -107,13 +130,13 @@ impl Leader {
 
     async fn store_timetable(&self) -> Result<()> {
         // Nothing is uploaded unless the archive is known to be this group's.
-        self.archive_log(false).await?;
-        self.current().await?;
+        self.archiver.archive_log(false).await?;
+        self.term.current().await?;
         let change = self.timetable().await?.change;
         let (archive, encoded) = (&self.archive, format::encode(&change)?);
         let folder = archive.group().await?;
         archive.upload(&folder, DOCUMENT, encoded).await?;
-        if let Some(latest) = &mut self.state.lock().timetable {
+        if let Some(latest) = &mut *self.timetable.lock() {
             latest.stored = latest.change == change;
         }
         Ok(())

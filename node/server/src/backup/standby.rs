@@ -4,6 +4,7 @@
 //! application code. The followers keep their states [in order](ordering), so that a promotion can
 //! take them as they are, even if the archive is gone by then.
 
+mod decide;
 mod follower;
 mod ordering;
 mod peers;

@@ -9,9 +9,10 @@ use flower_api::{
 use flower_store::fuzz::{Depth, another_leaf, fuzz, json_depth};
 
 use super::{
-    catalog::{Catalog, chain},
+    catalog::Catalog,
     clock::{Bound, ClockRecord},
     format::{self, ChunkWriter, Head, Manifest, Pair, Point, Run},
+    segments::chain,
     store::Folder,
 };
 use crate::config::Schedule;

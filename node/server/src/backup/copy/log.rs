@@ -1,35 +1,39 @@
 //! Copies the segments of a timeline, and then the documents that say how far they reach.
 
-use std::collections::BTreeMap;
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, bail};
-use flower_api::limits::MIB;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 
 use super::{
-    CopyTask, Floor, LostObject, Stores,
+    Floor, Progress, Stores, put_chunk,
     steps::{Available, CopyStep},
 };
 use crate::{
     backup::{
+        Archive,
+        archiver::Archiver,
+        base::Base,
         catalog::{self, Catalog, Document},
+        chunk::Damaged,
         clock::ClockRecord,
         format::{self, CLOCK, HEAD, Head, LOG, Pair, Point},
-        leader::Leader,
-        origin::Refusal,
-        plan::LOOK_BACK,
+        health::Health,
+        inventory::Inventory,
+        origin::{Ownership, Refusal},
+        segments::{self, Log, Segment},
         store::Folder,
     },
     env::Mono,
 };
 
-/// Segments that are copied at once, and their total size.
+/// Segments that are copied at once.
 const CONCURRENT_SEGMENTS: usize = 8;
-const CONCURRENT_BYTES: u64 = 8 * MIB;
-/// Names that one listing keeps.
-const LISTED_SEGMENTS: usize = 20_000;
+/// Segments that are looked up in the second store before the first of them is copied.
+const BATCH: usize = 64;
+/// The least time between two snapshots that are taken because of damage in the first store.
+const SNAPSHOT_PAUSE: Duration = Duration::from_secs(600);
 
 /// The documents of a timeline in the first store.
 pub(super) struct Source {
@@ -77,13 +81,45 @@ impl Mirror {
     }
 }
 
-impl Leader {
+pub(super) struct LogCopier {
+    archive: Arc<Archive>,
+    ownership: Arc<Ownership>,
+    inventory: Arc<Inventory>,
+    archiver: Arc<Archiver>,
+    progress: Arc<Mutex<Progress>>,
+    next_snapshot_at: Mutex<Mono>,
+    pub health: Health,
+}
+
+impl LogCopier {
+    pub fn new(base: &Base, progress: &Arc<Mutex<Progress>>) -> Self {
+        Self {
+            archive: base.archive.clone(),
+            ownership: base.ownership.clone(),
+            inventory: base.inventory.clone(),
+            archiver: base.archiver.clone(),
+            progress: progress.clone(),
+            next_snapshot_at: Mutex::default(),
+            health: Health::new("copying the log to the second store"),
+        }
+    }
+
+    /// Has a snapshot taken, so that the copy can continue after damage in the first store.
+    pub fn want_snapshot(&self) {
+        let now = self.archive.env.clock.mono();
+        let mut next_at = self.next_snapshot_at.lock();
+        if now >= *next_at {
+            *next_at = now + SNAPSHOT_PAUSE;
+            self.inventory.want_snapshot();
+        }
+    }
+
     /// Follows the current timeline until a time.
-    pub(super) async fn copy_log(&self, stores: &Stores, until: Mono) -> Result<()> {
+    pub async fn follow(&self, stores: &Stores, until: Mono) -> Result<()> {
         let env = &self.archive.env;
-        let mut mirror = Mirror::read(stores, self.archive.recovery()?, true).await?;
+        let mut mirror = Mirror::read(stores, self.archive.timeline_number()?, true).await?;
         if let Some(end) = mirror.head.end() {
-            match self.check_continuity(&mirror.second, end).await {
+            match self.ownership.check_continuity(&mirror.second, end).await {
                 Err(error) if error.is::<Refusal>() => bail!(
                     "the second store has writes that this group lacks, as happens when its \
                      volumes are rolled back; give the copy a new prefix"
@@ -91,24 +127,24 @@ impl Leader {
                 result => result?,
             }
         }
-        self.copier.progress.lock().run = mirror.head.runs.last().cloned();
+        self.progress.lock().run = mirror.head.runs.last().cloned();
         while env.clock.mono() < until {
-            let (began_ms, source) = (self.now_ms(), Source::of(&self.state.lock().catalog));
-            self.advance_copy(&mut mirror, &source).await?;
-            self.report_copy(CopyTask::Log, None);
+            let (began_ms, source) = (self.archive.now_ms(), Source::of(&self.inventory.catalog()));
+            self.advance(&mut mirror, &source).await?;
+            self.health.set(None);
             {
-                let progress = &mut *self.copier.progress.lock();
+                let progress = &mut *self.progress.lock();
                 if progress.has_all_of(&source.head) {
                     progress.caught_up_ms = began_ms;
                 }
                 progress.source = Some(source.head);
             }
-            env.until(until, self.copier.wake.notified()).await;
+            env.until(until, self.archiver.round_ended.notified()).await;
         }
         Ok(())
     }
 
-    pub(super) async fn advance_copy(&self, mirror: &mut Mirror, source: &Source) -> Result<()> {
+    pub async fn advance(&self, mirror: &mut Mirror, source: &Source) -> Result<()> {
         // The first store has lost them all. The copy continues after the next one.
         let Some(oldest) = source.snapshots.first() else {
             return Ok(());
@@ -122,7 +158,7 @@ impl Leader {
         while let Some(mut step) = available.next(mirror.head.end()) {
             if let (CopyStep::Extend(to), Some(end)) = (step.clone(), mirror.head.end()) {
                 match self.copy_segments(mirror, end.index, to.index).await {
-                    Err(error) if error.is::<LostObject>() => match available.skip(&to) {
+                    Err(error) if error.is::<Damaged>() => match available.skip(&to) {
                         Some(skip) => {
                             warn!(%error, "the copy in the second store has a gap");
                             step = skip;
@@ -179,66 +215,51 @@ impl Leader {
             mirror.head = head;
         }
         if mirror.is_current {
-            self.copier.progress.lock().run = Some(last);
+            self.progress.lock().run = Some(last);
         }
         Ok(())
     }
 
     /// Copies the entries after `after`, up to `end`.
     async fn copy_segments(&self, mirror: &Mirror, mut after: u64, end: u64) -> Result<()> {
-        let (from, to) = (&mirror.first.child(LOG), &mirror.second.child(LOG));
-        let budget = &Semaphore::new(CONCURRENT_BYTES as usize);
+        let from = Log::of(&mirror.first);
+        let to = &mirror.second.child(LOG);
         while after < end {
             let mut segments = Vec::new();
             if mirror.is_current {
-                let recent = Vec::from(self.copier.progress.lock().recent.clone());
-                segments = catalog::chain(recent, after);
+                segments = segments::chain(self.archiver.recent_segments(), after);
                 segments.retain(|(range, _)| range.0 <= end);
             }
-            let near = Pair(after.saturating_sub(LOOK_BACK), 0).segment();
-            for offset in [Some(near.as_str()), None] {
-                if segments.is_empty() {
-                    segments = list_segments(from, offset, after, end).await?;
-                }
+            if segments.is_empty() {
+                segments = from.page(after, end).await?;
             }
             let Some((Pair(_, last), _)) = segments.last().copied() else {
                 let (entry, log) = (after + 1, mirror.first.path(LOG));
-                bail!(LostObject(format!(
-                    "log entry {entry} is missing from {log}"
-                )));
+                bail!(Damaged(format!("log entry {entry} is missing from {log}")));
             };
-            let copy = |(range, size): (Pair, u64)| async move {
-                let _permit = budget
-                    .acquire_many(size.min(CONCURRENT_BYTES) as u32)
+            for batch in segments.chunks(BATCH) {
+                let put = |segment: Segment| async move {
+                    // Taken as a whole, so that its memory stays reserved.
+                    let whole = segment;
+                    put_chunk(&self.archive.env, whole.chunk, to, &whole.range.segment()).await
+                };
+                let downloads = from.read(absent_from(to, batch.to_vec()).await?);
+                downloads
+                    .try_for_each_concurrent(CONCURRENT_SEGMENTS, put)
                     .await?;
-                self.copy_chunk(from, to, &range.segment()).await
-            };
-            let copies = stream::iter(segments).map(copy);
-            let copies = copies.buffer_unordered(CONCURRENT_SEGMENTS);
-            copies.try_collect::<()>().await?;
+            }
             after = last;
         }
         Ok(())
     }
 }
 
-/// The first segments that continue the log. A directory is listed in no order.
-async fn list_segments(
-    log: &Folder,
-    offset: Option<&str>,
-    after: u64,
-    end: u64,
-) -> Result<Vec<(Pair, u64)>> {
-    let first = Mutex::new(BTreeMap::new());
-    let select = |name: &str, size: u64| {
-        let range = Pair::parse(name).filter(|range| range.1 > after && range.0 <= end)?;
-        let first = &mut *first.lock();
-        first.insert(range, size);
-        if first.len() > LISTED_SEGMENTS {
-            first.pop_last();
-        }
-        None::<()>
+async fn absent_from(log: &Folder, segments: Vec<(Pair, u64)>) -> Result<Vec<(Pair, u64)>> {
+    let look_up = |(range, size): (Pair, u64)| async move {
+        let stored = log.modified_ms(&range.segment()).await?;
+        anyhow::Ok(stored.is_none().then_some((range, size)))
     };
-    log.list(offset, select).await?;
-    Ok(catalog::chain(Vec::from_iter(first.into_inner()), after))
+    let lookups = stream::iter(segments).map(look_up);
+    let absent: Vec<_> = lookups.buffered(CONCURRENT_SEGMENTS).try_collect().await?;
+    Ok(absent.into_iter().flatten().collect())
 }

@@ -1,21 +1,30 @@
 //! Copies all but the current log: snapshots, kept snapshots, earlier timelines and documents.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use anyhow::{Result, bail};
 use flower_api::GroupId;
+use parking_lot::Mutex;
 
 use super::{
-    CopyTask, Floor, LostObject, MARKER, PROBE, PRUNED, Stores, copy_document,
-    log::{Mirror, Source},
+    Floor, MARKER, PROBE, PRUNED, Progress, Stores, copy_document, describe,
+    log::{LogCopier, Mirror, Source},
+    put_chunk,
 };
 use crate::{
     backup::{
+        Archive,
+        base::Base,
         catalog::{self, Catalog},
+        chunk::{Chunk, Damaged},
         clock::STORE_TOLERANCE_MS,
         format::{MANIFESTS, Manifest, ORIGIN, PARTS, Pair},
-        kept::index::{Entry, FILES, KeptFolder, PARTIAL, file_list_name},
-        leader::Leader,
+        health::Health,
+        inventory::Inventory,
+        kept::{
+            index::{Entry, FILES, KeptFolder, PARTIAL, file_list_name},
+            keeper::Keeper,
+        },
         store::Folder,
     },
     env::Mono,
@@ -36,26 +45,46 @@ pub(super) struct History {
     kept_error: Option<String>,
 }
 
-impl Leader {
+pub(super) struct SnapshotCopier {
+    archive: Arc<Archive>,
+    inventory: Arc<Inventory>,
+    progress: Arc<Mutex<Progress>>,
+    keeper: Arc<Keeper>,
+    log: Arc<LogCopier>,
+    pub health: Health,
+}
+
+impl SnapshotCopier {
+    pub fn new(
+        base: &Base,
+        progress: &Arc<Mutex<Progress>>,
+        keeper: &Arc<Keeper>,
+        log: &Arc<LogCopier>,
+    ) -> Self {
+        Self {
+            archive: base.archive.clone(),
+            inventory: base.inventory.clone(),
+            progress: progress.clone(),
+            keeper: keeper.clone(),
+            log: log.clone(),
+            health: Health::new("copying snapshots to the second store"),
+        }
+    }
+
     /// Copies what is there, and then what is added until a time.
-    pub(super) async fn copy_snapshots(
-        &self,
-        stores: &Stores,
-        until: Mono,
-        history: &mut History,
-    ) -> Result<()> {
-        let (env, recovery) = (&self.archive.env, self.archive.recovery()?);
+    pub async fn follow(&self, stores: &Stores, until: Mono, history: &mut History) -> Result<()> {
+        let (env, recovery) = (&self.archive.env, self.archive.timeline_number()?);
         let mut seen = None;
         self.copy_documents(stores).await?;
         loop {
-            let claims = self.copier.progress.lock().claims;
+            let claims = self.progress.lock().claims;
             let version = (self.keeper.version(), claims);
             let is_due =
                 history.compared != Some(version) || env.clock.mono() >= history.compare_at;
             if is_due {
                 history.damaged.clear();
             }
-            let manifests = self.state.lock().catalog.manifests.clone();
+            let manifests = self.inventory.catalog().manifests.clone();
             if is_due || seen.as_ref() != Some(&manifests) {
                 self.copy_timeline(stores, recovery, &manifests, history)
                     .await?;
@@ -67,7 +96,7 @@ impl Leader {
                 (history.compared, history.compare_at) =
                     (Some(version), env.clock.mono() + RECHECK);
             }
-            self.report_copy(CopyTask::Snapshots, history.kept_error.clone());
+            self.health.set(history.kept_error.clone());
             env.tick(self.archive.settings.interval).await;
             if env.clock.mono() >= until {
                 return Ok(());
@@ -97,7 +126,7 @@ impl Leader {
                 };
                 if is_outdated {
                     match copy_document(from, to, &name).await {
-                        Err(error) if error.is::<LostObject>() => {}
+                        Err(error) if error.is::<Damaged>() => {}
                         result => result?,
                     }
                 }
@@ -116,7 +145,10 @@ impl Leader {
     ) -> Result<()> {
         let from = catalog::timeline_folder(&stores.first, recovery);
         let to = catalog::timeline_folder(&stores.second, recovery);
-        let (is_current, stored) = (recovery == self.archive.recovery()?, to.child(MANIFESTS));
+        let (is_current, stored) = (
+            recovery == self.archive.timeline_number()?,
+            to.child(MANIFESTS),
+        );
         let mut copied = BTreeSet::from_iter(stored.list(None, |name, _| Pair::parse(name)).await?);
         let floor = Floor::read(&stores.second).await?;
         let mut missing = manifests.to_vec();
@@ -128,7 +160,7 @@ impl Leader {
         });
         loop {
             if is_current {
-                let progress = &mut *self.copier.progress.lock();
+                let progress = &mut *self.progress.lock();
                 progress.snapshots.clone_from(&copied);
                 progress.pending[0] = Some(missing.len() as u64);
             }
@@ -142,11 +174,11 @@ impl Leader {
             };
             match copy.await {
                 Ok(()) => copied.extend([id]),
-                Err(error) if error.is::<LostObject>() => {
+                Err(error) if error.is::<Damaged>() => {
                     warn!(%error, "a snapshot is not copied to the second store");
                     history.damaged.insert(id);
                     if is_current && manifests.last() == Some(&manifest) {
-                        self.want_snapshot();
+                        self.log.want_snapshot();
                     }
                 }
                 Err(error) => return Err(error),
@@ -158,7 +190,10 @@ impl Leader {
         let (from, to) = (from.child(PARTS), to.child(PARTS).patient());
         for number in 0..manifest.parts {
             let name = manifest.point.id().part(number);
-            self.copy_chunk(&from, &to, &name).await?;
+            if to.modified_ms(&name).await?.is_none() {
+                let chunk = Chunk::fetch(&from, name.clone()).await?;
+                put_chunk(&self.archive.env, chunk, &to, &name).await?;
+            }
         }
         Ok(())
     }
@@ -177,8 +212,7 @@ impl Leader {
                 self.copy_timeline(stores, recovery, &catalog.manifests, history)
                     .await?;
                 let mut mirror = Mirror::read(stores, recovery, false).await?;
-                self.advance_copy(&mut mirror, &Source::of(&catalog))
-                    .await?;
+                self.log.advance(&mut mirror, &Source::of(&catalog)).await?;
             }
         }
         Ok(())
@@ -186,8 +220,7 @@ impl Leader {
 
     /// Returns why a kept snapshot could not be copied.
     async fn copy_kept(&self, stores: &Stores) -> Result<Option<String>> {
-        let set_pending =
-            |count: usize| self.copier.progress.lock().pending[1] = Some(count as u64);
+        let set_pending = |count: usize| self.progress.lock().pending[1] = Some(count as u64);
         if self.archive.consensus.me().group != GroupId(0) {
             set_pending(0);
             return Ok(None);
@@ -199,7 +232,10 @@ impl Leader {
         let mut missing = Vec::new();
         for entry in &ours.entries {
             // Pruning honours the pins that have not ended, so copying these again cannot loop.
-            let is_pinned = entry.pins.iter().any(|pin| pin.until_ms > self.now_ms());
+            let is_pinned = entry
+                .pins
+                .iter()
+                .any(|pin| pin.until_ms > self.archive.now_ms());
             match theirs.get(entry.id).filter(|copy| copy.record.is_some()) {
                 Some(copy) => {
                     for pin in entry.pins.iter().filter(|pin| !copy.pins.contains(pin)) {
@@ -216,10 +252,11 @@ impl Leader {
         set_pending(missing.len());
         while let Some(entry) = missing.pop() {
             match self.copy_entry(&from, &to, entry).await {
-                Err(error) if error.is::<LostObject>() => {
+                Err(error) if error.is::<Damaged>() => {
                     if from.ids().await?.contains(&entry.id) {
                         let name = entry.name();
-                        failure = Some(format!("cannot copy the kept snapshot '{name}': {error}"));
+                        let why = describe(&error);
+                        failure = Some(format!("cannot copy the kept snapshot '{name}': {why}"));
                     }
                 }
                 result => result?,

@@ -26,12 +26,17 @@ use super::{
 };
 use crate::{
     backup::{
+        Archive,
+        archiver::Archiver,
+        base::Base,
         format::{self, Manifest, PARTS, Pair, Point},
         job::Tracker,
-        leader::Leader,
+        keys::Keys,
+        parts,
         plan::Plan,
         restore::download,
-        store::{Folder, SHORT_RETRY, retrying},
+        store::Folder,
+        term::Term,
     },
     env::ThreadId,
 };
@@ -52,21 +57,28 @@ struct Scratch {
     _incoming: OwnedMutexGuard<()>,
 }
 
-impl Leader {
-    pub(super) async fn kept_folder(&self) -> Result<KeptFolder> {
-        let root = self.archive.root().await?.patient();
-        Ok(KeptFolder::of(&root, &self.archive.cluster()?))
+pub(super) struct Builder {
+    archive: Arc<Archive>,
+    term: Arc<Term>,
+    keys: Arc<Keys>,
+    archiver: Arc<Archiver>,
+}
+
+impl Builder {
+    pub fn new(base: &Base) -> Self {
+        Self {
+            archive: base.archive.clone(),
+            term: base.term.clone(),
+            keys: base.keys.clone(),
+            archiver: base.archiver.clone(),
+        }
     }
 
-    pub(super) async fn build_kept(
-        &self,
-        time_ms: u64,
-        purpose: Purpose,
-        job: &Tracker,
-    ) -> Result<Entry> {
+    pub async fn build(&self, time_ms: u64, purpose: Purpose, job: &Tracker) -> Result<Entry> {
         // Nothing is uploaded unless the archive is known to be this group's.
-        retrying(SHORT_RETRY, || self.archive_log(true)).await?;
-        let (folder, id) = (self.kept_folder().await?, Pair(time_ms, self.now_ms()));
+        self.archiver.confirm().await?;
+        let folder = self.archive.kept().await?.retrying();
+        let id = Pair(time_ms, self.archive.now_ms());
         folder.mark(id, PARTIAL).await?;
         let (groups, warnings) = match self.upload_groups(&folder, id, job).await {
             Ok(uploaded) => uploaded,
@@ -86,7 +98,7 @@ impl Leader {
             groups,
             warnings,
         };
-        self.current().await?;
+        self.term.current().await?;
         if let Some(pin) = &pin {
             folder.put_pin(id, pin).await?;
         }
@@ -184,8 +196,15 @@ impl Leader {
             file_lists: 0,
         };
         let (reader, parts) = (SnapshotReader::new(view.clone()), folder.child(PARTS));
-        self.upload_parts(reader, &parts, &mut record.snapshot, job)
-            .await?;
+        parts::upload(
+            &self.archive,
+            &self.keys,
+            reader,
+            &parts,
+            &mut record.snapshot,
+            job,
+        )
+        .await?;
         let (lists, mut lister) = (folder.child(FILES), Lister::new(partitions));
         loop {
             let view = view.clone();

@@ -175,6 +175,14 @@ impl KeptFolder {
         }
     }
 
+    /// This folder, retrying like [`Folder::patient`].
+    pub fn retrying(self) -> Self {
+        Self {
+            index: self.index.patient(),
+            cluster: self.cluster.patient(),
+        }
+    }
+
     fn data(&self, id: Pair) -> Folder {
         self.cluster.child(&format!("{DATA_PREFIX}{}", stem(id)))
     }

@@ -1,23 +1,31 @@
 //! The work of group 0's leader on kept snapshots: it makes those that are due or requested, looks
 //! for damage and deletes the expired. One loop does it all, so no pin races with a deletion.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Result, bail};
 use flower_api::{
     GroupId,
-    backup::kept::{KeepPolicy, KeptStatus, PinSnapshot},
+    backup::{
+        Job,
+        kept::{KeepPolicy, KeptSnapshot, KeptStatus, PinSnapshot},
+    },
+    wire::Problem,
 };
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::{
-    builder::Purpose,
+    builder::{Builder, Purpose},
     index::{Entry, Index, KeptFolder, PARTIAL},
+    pins::Pins,
     policy::{self, DAY_MS},
 };
 use crate::{
-    backup::{format::Pair, job::Tracker, leader::Leader},
+    backup::{
+        Archive, archiver::Archiver, base::Base, format::Pair, health::Health,
+        inventory::Inventory, job::Tracker, origin::Ownership, term::Term,
+    },
     env::Mono,
 };
 
@@ -30,32 +38,9 @@ const MAX_BACKOFF: Duration = Duration::from_secs(6 * 3_600);
 const ABANDONED_MS: u64 = 3_600_000;
 
 #[derive(Default)]
-pub(in crate::backup) struct Keeper {
-    pub(super) wake: Notify,
-    pub(super) state: Mutex<KeeperState>,
-}
-
-#[derive(Default)]
-pub(super) struct KeeperState {
-    pub requests: Vec<(PinSnapshot, Tracker)>,
-    /// Counts the changes to the store.
-    pub version: u64,
+struct State {
+    version: u64,
     status: Option<KeptStatus>,
-}
-
-impl Keeper {
-    pub fn status(&self) -> Option<KeptStatus> {
-        self.state.lock().status.clone()
-    }
-
-    pub fn version(&self) -> u64 {
-        self.state.lock().version
-    }
-
-    pub(super) fn changed(&self) {
-        self.state.lock().version += 1;
-        self.wake.notify_one();
-    }
 }
 
 /// The state of the loop within a term.
@@ -73,63 +58,105 @@ struct Failure {
     retry_at: Mono,
 }
 
-impl Leader {
-    pub(in crate::backup) async fn keep_snapshots(&self) {
+pub(in crate::backup) struct Keeper {
+    archive: Arc<Archive>,
+    term: Arc<Term>,
+    ownership: Arc<Ownership>,
+    inventory: Arc<Inventory>,
+    archiver: Arc<Archiver>,
+    builder: Builder,
+    pins: Pins,
+    wake: Notify,
+    state: Mutex<State>,
+    health: Health,
+}
+
+impl Keeper {
+    pub fn new(base: &Base) -> Self {
+        Self {
+            archive: base.archive.clone(),
+            term: base.term.clone(),
+            ownership: base.ownership.clone(),
+            inventory: base.inventory.clone(),
+            archiver: base.archiver.clone(),
+            builder: Builder::new(base),
+            pins: Pins::new(base),
+            wake: Notify::new(),
+            state: Mutex::default(),
+            health: Health::new("keeping snapshots"),
+        }
+    }
+
+    pub fn status(&self) -> Option<KeptStatus> {
+        self.state.lock().status.clone()
+    }
+
+    /// Counts the changes to the store.
+    pub fn version(&self) -> u64 {
+        self.state.lock().version
+    }
+
+    fn changed(&self) {
+        self.state.lock().version += 1;
+        self.wake.notify_one();
+    }
+
+    pub fn request(&self, call: PinSnapshot) -> Result<Job, Problem> {
+        self.pins.request(call).inspect(|_| self.wake.notify_one())
+    }
+
+    pub async fn release(&self, name: &str) -> Result<Option<KeptSnapshot>> {
+        self.pins.release(name).await.inspect(|_| self.changed())
+    }
+
+    pub async fn run(&self) {
         let archive = &self.archive;
         if archive.consensus.me().group != GroupId(0) {
             return;
         }
         let (clock, poll) = (&archive.env.clock, archive.settings.probe_interval());
         if archive.options.keep == KeepPolicy::default() {
-            let woken = self.keeper.wake.notified();
+            let woken = self.wake.notified();
             archive.env.within(FIRST_LOOK, woken).await;
         }
         let (mut history, mut seen, mut due) = (History::default(), None, Mono::default());
-        let mut error = None;
         loop {
-            self.serve_pins().await;
+            while self.pins.serve_next().await {
+                self.changed();
+            }
             let start_ms = self.window_start_ms();
-            let inputs = (start_ms, self.now_ms() / DAY_MS, self.keeper.version());
+            let inputs = (start_ms, self.archive.now_ms() / DAY_MS, self.version());
             if let Some(start_ms) = start_ms
                 && (seen != Some(inputs) || clock.mono() >= due)
             {
-                let result = self.tend_kept(start_ms, &mut history).await;
+                let result = self.tend(start_ms, &mut history).await;
                 let pause = if result.is_ok() { RECHECK } else { 5 * poll };
                 let result = result.and_then(|index| first_problem(&index, &history));
-                self.record("keeping snapshots", &mut error, &result);
-                let state = &mut *self.keeper.state.lock();
-                state
-                    .status
-                    .get_or_insert_default()
-                    .error
-                    .clone_from(&error);
+                self.health.record(archive, &result);
+                self.state.lock().status.get_or_insert_default().error = self.health.error();
                 let retries = history.failures.values().map(|failure| failure.retry_at);
                 due = retries.fold(clock.mono() + pause, Mono::min);
                 due = due.max(clock.mono() + poll);
                 seen = Some(inputs);
             }
             let pause = start_ms.map_or(archive.settings.interval, |_| poll);
-            archive.env.within(pause, self.keeper.wake.notified()).await;
+            archive.env.within(pause, self.wake.notified()).await;
         }
     }
 
     /// The time of the oldest snapshot of the timeline, once the archive is known to be sound.
     fn window_start_ms(&self) -> Option<u64> {
-        let state = self.state.lock();
-        let times = state
-            .catalog
-            .manifests
-            .iter()
-            .map(|one| one.point.time_ms());
+        let catalog = self.inventory.catalog();
+        let times = catalog.manifests.iter().map(|one| one.point.time_ms());
         times
             .min()
-            .filter(|_| state.audited && state.log_error.is_none())
+            .filter(|_| self.inventory.is_audited() && self.archiver.health.error().is_none())
     }
 
-    async fn tend_kept(&self, start_ms: u64, history: &mut History) -> Result<Index> {
-        let folder = KeptFolder::of(&self.archive.root().await?, &self.archive.cluster()?);
+    async fn tend(&self, start_ms: u64, history: &mut History) -> Result<Index> {
+        let folder = self.archive.kept().await?;
         let mut index = folder.read().await?;
-        let today = Some(self.now_ms() / DAY_MS);
+        let today = Some(self.archive.now_ms() / DAY_MS);
         if history.audited != today {
             folder.audit(&mut index).await?;
             history.audited = today.filter(|_| index.entries.iter().all(Entry::is_sound));
@@ -143,7 +170,7 @@ impl Leader {
 
     fn publish(&self, index: &Index) {
         let times = index.entries.iter().map(Entry::time_ms);
-        let state = &mut *self.keeper.state.lock();
+        let state = &mut *self.state.lock();
         let status = state.status.get_or_insert_default();
         status.snapshots = Some(index.entries.len() as u64);
         (status.oldest_ms, status.newest_ms) = (times.clone().min(), times.max());
@@ -155,14 +182,20 @@ impl Leader {
         let (began, failures) = (clock.mono(), &mut history.failures);
         loop {
             let is_paused = |ms: u64| failures.get(&ms).is_some_and(|one| one.retry_at > began);
-            let due = policy::next_due(&index.entries, keep, start_ms, self.now_ms(), is_paused);
+            let due = policy::next_due(
+                &index.entries,
+                keep,
+                start_ms,
+                self.archive.now_ms(),
+                is_paused,
+            );
             let Some(time_ms) = due else { break };
             let (purpose, job) = (Purpose::Scheduled(keep), Tracker::default());
-            match self.build_kept(time_ms, purpose, &job).await {
+            match self.builder.build(time_ms, purpose, &job).await {
                 Ok(entry) => {
                     failures.remove(&time_ms);
                     index.entries.push(entry);
-                    self.keeper.changed();
+                    self.changed();
                 }
                 Err(error) => {
                     let (why, day) = (format!("{error:#}"), policy::date(time_ms));
@@ -190,9 +223,9 @@ impl Leader {
         index: &mut Index,
         start_ms: u64,
     ) -> Result<()> {
-        let (now_ms, keep) = (self.now_ms(), self.archive.options.keep);
+        let (now_ms, keep) = (self.archive.now_ms(), self.archive.options.keep);
         // A pin is over once its end has left the recovery window, which no wrong clock can hasten.
-        let store_ms = self.state.lock().catalog.head_ms.unwrap_or(0);
+        let store_ms = self.inventory.catalog().head_ms.unwrap_or(0);
         let retention_ms = self.archive.settings.retention_ms;
         let horizon_ms = start_ms.min(now_ms.min(store_ms).saturating_sub(retention_ms));
         let mut garbage = policy::expired(&index.entries, keep, |own| own, horizon_ms, now_ms);
@@ -200,8 +233,8 @@ impl Leader {
             |id: &&Pair| id.1.saturating_add(ABANDONED_MS) < now_ms && index.get(**id).is_none();
         garbage.extend(index.partial.iter().filter(is_abandoned));
         for id in garbage {
-            self.claim(None).await?;
-            self.current().await?;
+            self.ownership.claim(None).await?;
+            self.term.current().await?;
             folder.mark(id, PARTIAL).await?;
             folder.delete(id).await?;
             info!(day = policy::date(id.0), "deleted a kept snapshot");

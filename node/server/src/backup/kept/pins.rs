@@ -11,18 +11,20 @@ use flower_api::{
     },
     wire::{Problem, code},
 };
+use parking_lot::Mutex;
 
 use super::{
-    builder::Purpose,
+    builder::{Builder, Purpose},
     index::{Entry, Index, KeptFolder},
     policy,
 };
 use crate::backup::{
-    Backups,
+    Archive, Backups,
+    archiver::Archiver,
+    base::Base,
     catalog::{self, Catalog, format_time},
     job::Tracker,
     leader::Leader,
-    store::{SHORT_RETRY, retrying},
 };
 
 /// Requests that are remembered, whether waiting or finished.
@@ -59,31 +61,17 @@ impl Backups {
         if !(1..=MAX_PIN_MS).contains(&call.keep_ms) {
             return Err(invalid("keepMs must be between 1 ms and 100 years"));
         }
-        let requests = &mut leader.keeper.state.lock().requests;
-        if let Some(at) = requests.iter().position(|(known, _)| *known == call) {
-            let job = requests[at].1.get();
-            // The outcome is reported once, as a release may change it. Repeating the work is safe.
-            if job.phase != Phase::Running {
-                requests.remove(at);
-            }
-            return Ok(job);
-        }
-        if requests.len() >= MAX_REQUESTS {
-            let Some(finished) = requests.iter().position(|(_, job)| !job.is_running()) else {
-                let why = format!("{MAX_REQUESTS} pins are already waiting; retry later");
-                return Err(Problem::new(429, code::OVERLOADED, "Overloaded", why).retryable());
-            };
-            requests.remove(finished);
-        }
-        requests.push((call, Tracker::default()));
-        leader.keeper.wake.notify_one();
-        Ok(Job::default())
+        leader.keeper.request(call)
     }
 
     /// Returns the snapshot, which stays until the recovery window has passed the release.
     pub(crate) async fn release(&self, call: ReleaseSnapshot) -> Result<KeptSnapshot, Problem> {
         let leader = self.keeping_leader()?;
-        let released = leader.release(&call.name).await.map_err(unavailable)?;
+        let released = leader
+            .keeper
+            .release(&call.name)
+            .await
+            .map_err(unavailable)?;
         released.ok_or_else(|| {
             let name = &call.name;
             invalid(format!(
@@ -103,31 +91,68 @@ impl Backups {
     }
 }
 
-impl Leader {
-    pub(super) async fn serve_pins(&self) {
-        let next = || {
-            let state = self.keeper.state.lock();
-            let mut requests = state.requests.iter();
-            requests.find(|(_, job)| job.is_running()).cloned()
-        };
-        while let Some((call, job)) = next() {
-            let result = self.pin(call, &job).await;
-            job.finish(&result);
-            self.keeper.changed();
+pub(super) struct Pins {
+    archive: Arc<Archive>,
+    archiver: Arc<Archiver>,
+    builder: Builder,
+    requests: Mutex<Vec<(PinSnapshot, Tracker)>>,
+}
+
+impl Pins {
+    pub fn new(base: &Base) -> Self {
+        Self {
+            archive: base.archive.clone(),
+            archiver: base.archiver.clone(),
+            builder: Builder::new(base),
+            requests: Mutex::default(),
         }
+    }
+
+    pub fn request(&self, call: PinSnapshot) -> Result<Job, Problem> {
+        let requests = &mut *self.requests.lock();
+        if let Some(at) = requests.iter().position(|(known, _)| *known == call) {
+            let job = requests[at].1.get();
+            // The outcome is reported once, as a release may change it. Repeating the work is safe.
+            if job.phase != Phase::Running {
+                requests.remove(at);
+            }
+            return Ok(job);
+        }
+        if requests.len() >= MAX_REQUESTS {
+            let Some(finished) = requests.iter().position(|(_, job)| !job.is_running()) else {
+                let why = format!("{MAX_REQUESTS} pins are already waiting; retry later");
+                return Err(Problem::new(429, code::OVERLOADED, "Overloaded", why).retryable());
+            };
+            requests.remove(finished);
+        }
+        requests.push((call, Tracker::default()));
+        Ok(Job::default())
+    }
+
+    /// Serves the oldest waiting request. Returns whether there was one.
+    pub async fn serve_next(&self) -> bool {
+        let next = {
+            let requests = self.requests.lock();
+            requests.iter().find(|(_, job)| job.is_running()).cloned()
+        };
+        let Some((call, job)) = next else {
+            return false;
+        };
+        job.finish(&self.pin(call, &job).await);
+        true
     }
 
     async fn pin(&self, call: PinSnapshot, job: &Tracker) -> Result<()> {
         // Nothing is uploaded unless the archive is known to be this group's.
-        retrying(SHORT_RETRY, || self.archive_log(true)).await?;
-        let folder = self.kept_folder().await?;
+        self.archiver.confirm().await?;
+        let folder = self.archive.kept().await?.retrying();
         let index = folder.read().await?;
         let named = index.find(&call.name);
         let time_ms = match call.time_ms.or(named.map(Entry::time_ms)) {
             Some(time_ms) => time_ms,
-            None => (self.snapshot_time(&call.name).await?).unwrap_or(self.now_ms()),
+            None => (self.snapshot_time(&call.name).await?).unwrap_or(self.archive.now_ms()),
         };
-        let pin = new_pin(&call, &index, time_ms, self.now_ms())?;
+        let pin = new_pin(&call, &index, time_ms, self.archive.now_ms())?;
         let mut same_time = index.entries.iter().filter(|one| one.time_ms() == time_ms);
         let entry = match named.or(same_time.rfind(|one| one.is_sound())) {
             Some(entry) => {
@@ -141,7 +166,11 @@ impl Leader {
                 folder.put_pin(entry.id, &pin).await?;
                 entry.clone()
             }
-            None => self.build_kept(time_ms, Purpose::Pinned(pin), job).await?,
+            None => {
+                self.builder
+                    .build(time_ms, Purpose::Pinned(pin), job)
+                    .await?
+            }
         };
         let first = entry.groups().first();
         let snapshot = first.map(|first| Snapshot {
@@ -172,9 +201,9 @@ impl Leader {
         Ok(latest)
     }
 
-    async fn release(&self, name: &str) -> Result<Option<KeptSnapshot>> {
-        self.archive_log(true).await?;
-        let folder = KeptFolder::of(&self.archive.root().await?, &self.archive.cluster()?);
+    pub async fn release(&self, name: &str) -> Result<Option<KeptSnapshot>> {
+        self.archiver.archive_log(true).await?;
+        let folder = self.archive.kept().await?;
         let Some(mut entry) = folder.read().await?.find(name).cloned() else {
             return Ok(None);
         };
@@ -183,12 +212,12 @@ impl Leader {
         let pin = Pin {
             name: name.to_owned(),
             until_ms: self
+                .archive
                 .now_ms()
                 .min(if is_policy { u64::MAX } else { until_ms }),
             released: true,
         };
         folder.put_pin(entry.id, &pin).await?;
-        self.keeper.changed();
         info!(name, "released a kept snapshot");
         entry.pins.retain(|other| other.name != name);
         entry.pins.push(pin);

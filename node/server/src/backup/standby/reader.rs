@@ -2,37 +2,36 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::{Context, Error, Result, anyhow, bail, ensure};
+use anyhow::{Context, Error, Result, anyhow, bail};
 use flower_api::{
     ClusterId, Revision,
     backup::{Target, standby::Follow},
     features::FeatureLevel,
-    limits::MIB,
 };
-use flower_store::{LogRecord, sabotage::reach};
-use futures::{StreamExt, stream};
+use flower_store::sabotage::reach;
+use futures::StreamExt;
 
 use super::{
     Standby,
-    peers::{PAGE, Peers, Survey},
+    decide::Replay,
+    peers::{PAGE, Peers},
     replica::{Pause, Progress, Replica},
 };
 use crate::{
     backup::{
         catalog::{self, Catalog, Document},
-        download::{Chunk, Damaged},
-        format::{HEAD, Head, LOG, Pair, Point, UnknownFormat},
+        chunk::Damaged,
+        download::check_space,
+        format::{HEAD, Head, Point, UnknownFormat},
         plan::Plan,
         promotion::Rival,
+        segments::{Chain, Log},
         store::Folder,
     },
     consensus::Consensus,
     env::{Mono, ThreadId},
 };
 
-/// Segments that are downloaded at once, and their total size.
-const SEGMENTS_AHEAD: usize = 32;
-const BYTES_AHEAD: u64 = 8 * MIB;
 /// The least time between two listings of the whole log.
 const FULL_LISTING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -62,16 +61,8 @@ pub(super) struct Cursor {
     encrypted_from: Option<u64>,
     /// The first index of the last segment that was read.
     last_segment: u64,
-    /// The listed segments that lead to the goal, last first.
-    segments: Vec<(Pair, u64)>,
-}
-
-/// The end of a replay.
-pub(super) enum Replay {
-    /// It has everything that the head covers.
-    Complete,
-    /// The next entry waits for another group, with the survey if all have responded.
-    Held(String, Option<Survey>),
+    /// The listed segments that lead to the goal.
+    segments: Chain,
 }
 
 pub(super) struct Reader {
@@ -294,48 +285,25 @@ impl Reader {
         }))
     }
 
-    /// Downloads and applies the next few segments.
+    /// Downloads and applies the next segments.
     async fn apply_segments(&mut self, call: &Follow, last: u64) -> Result<Option<Replay>> {
-        let log = self.timeline(call).await?.child(LOG);
+        let log = Log::of(&self.timeline(call).await?);
         let cursor = self.cursor()?;
         let index = cursor.progress.index;
         cursor.segments.retain(|(range, _)| range.1 > index);
         if cursor.segments.is_empty() {
             self.list_segments(&log, last).await?;
         }
-        let mut bytes = 0;
-        let upcoming = self.cursor()?.segments.iter().rev().take(SEGMENTS_AHEAD);
-        let upcoming = upcoming.take_while(|(_, size)| {
-            let is_first = bytes == 0;
-            bytes += size;
-            is_first || bytes <= BYTES_AHEAD
-        });
-        let ranges = Vec::from_iter(upcoming.map(|(range, _)| *range));
-        let fetch = |range: Pair| {
-            let log = log.clone();
-            async move { (range, Chunk::fetch(&log, range.segment()).await) }
-        };
-        let mut chunks = stream::iter(ranges).map(fetch).buffered(SEGMENTS_AHEAD);
-        while let Some((range, chunk)) = chunks.next().await {
-            let decode = |records: &mut Vec<LogRecord>, frame: &[u8]| {
-                records.push(LogRecord::decode(frame)?);
-                Ok(())
-            };
-            let records = chunk
-                .map_err(unreadable)?
-                .feed(&self.standby.env, Vec::new(), decode);
+        let mut segments = log.read(self.cursor()?.segments.clone());
+        while let Some(segment) = segments.next().await {
+            let segment = segment.map_err(unreadable)?;
+            let range = segment.range;
+            check_space(&self.standby.env, 0).await?;
+            let records = log.decode(&self.standby.env, segment);
             let records = records.await.map_err(|error| match error.is::<Damaged>() {
                 true => unreadable(error),
                 false => error,
             })?;
-            let indexes = records.iter().map(|record| record.position.index);
-            let why = || {
-                format!(
-                    "{} is corrupt: it holds other entries",
-                    log.path(&range.segment())
-                )
-            };
-            ensure!(indexes.eq(range.0..=range.1), Unreadable(why()));
             let enqueue = move |slot: &mut Option<Replica>| {
                 if let Some(replica) = slot {
                     replica.enqueue(records, last);
@@ -351,20 +319,16 @@ impl Reader {
     }
 
     /// Segments from different leaders overlap, so the next may start before the last one read.
-    async fn list_segments(&mut self, log: &Folder, last: u64) -> Result<()> {
+    async fn list_segments(&mut self, log: &Log, last: u64) -> Result<()> {
         let now = self.standby.env.clock.mono();
         let cursor = self.cursor.as_mut().context("no snapshot is loaded")?;
         let Progress {
             index, revision, ..
         } = cursor.progress;
-        let is_needed = |range: &Pair| range.1 > index && range.0 <= last;
-        let select = |name: &str, size| Some((Pair::parse(name).filter(is_needed)?, size));
-        let start = Pair(cursor.last_segment, 0).segment();
-        let listed = log.list(Some(&start), select).await.map_err(unreadable)?;
-        cursor.segments = catalog::chain(listed, index);
+        let listed = log.page_from(cursor.last_segment, index, last).await;
+        cursor.segments = listed.map_err(unreadable)?;
         if cursor.segments.is_empty() && now >= self.full_listing_at {
-            let listed = log.list(None, select).await.map_err(unreadable)?;
-            cursor.segments = catalog::chain(listed, index);
+            cursor.segments = log.page_from(0, index, last).await.map_err(unreadable)?;
             if cursor.segments.is_empty() {
                 self.full_listing_at = now + FULL_LISTING_INTERVAL;
             }
@@ -375,7 +339,6 @@ impl Reader {
                 "the archive lacks the log after revision {revision}"
             )));
         }
-        cursor.segments.reverse();
         Ok(())
     }
 
@@ -410,7 +373,7 @@ impl Reader {
                     let why = format!(
                         "partition '{name}' is changing groups, and the other group's archive is behind"
                     );
-                    return Ok(Some(Replay::Held(why, Some(survey))));
+                    return Ok(Some(Replay::Held(why, Some(survey.positions))));
                 }
             }
             allowed = true;
