@@ -68,6 +68,8 @@ await test("actions and files", async (t) => {
     if (request.url === "/large") return response.end(LARGE);
     response.write(sample(200_000), () => response.destroy());
   });
+  // On a busy machine, closing an idle connection could meet the next request.
+  server.keepAliveTimeout = 0;
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close().closeAllConnections());
   const store = await fileStore(t);

@@ -24,6 +24,9 @@ use crate::{
 
 /// How long the additional CAs are used before their file is read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
+/// Node and Apache close a connection that has been idle for five seconds, which fails a request that
+/// is sent at that moment.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The `getaddrinfo` flag, which has this value on every supported system.
 const AI_CANONNAME: i32 = 2;
 
@@ -130,6 +133,7 @@ impl Pool {
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
             .dns_resolver(Arc::new(Resolver(policy)))
+            .pool_idle_timeout(IDLE_TIMEOUT)
             .pool_max_idle_per_host(16);
         let builder = match secure {
             true => builder.tls_certs_merge(cas.unwrap_or_default().unwrap_or_default()),
