@@ -393,6 +393,8 @@ export interface User {
   readonly id: string;
   /** The token's claims, except `exp`, `iat`, `nbf` and `jti`. */
   readonly claims: Readonly<Record<string, unknown>>;
+  /** The partition of this call. It is not enumerable, so a copy of the user lacks it. */
+  readonly partition?: string;
 }
 
 /** The origin of a call. `service` covers the client token, the admin token, timers and actions. */
@@ -519,8 +521,12 @@ export interface Context extends FileMethods {
   ): Promise<boolean>;
   /** Hashes a password with Argon2id and a random salt. */
   hashPassword(password: string): Promise<string>;
-  /** Whether a password matches an Argon2id hash. It throws if the hash is invalid or too costly. */
+  /** Whether a password matches an Argon2id, bcrypt or better-auth scrypt hash. It throws if the hash is invalid or too costly. */
   verifyPassword(password: string, hash: string): Promise<boolean>;
+  /** Deletes a partition and all its data, and returns false if it does not exist. It needs `managesPartitions`. */
+  deletePartition(name: string): Promise<boolean>;
+  /** The names of all partitions but `_`, in order. It needs `managesPartitions`, and fails while a group is down. */
+  listPartitions(): Promise<string[]>;
   /** The user whose token a request carries; null unless it is valid and grants this partition. */
   authenticate(request: Request, options?: { anyPartition?: boolean }): Promise<User | null>;
 }
@@ -529,7 +535,7 @@ export interface Context extends FileMethods {
 export interface RunOptions {
   /** The time limit of one run; 30,000 by default, and at most 600,000. */
   timeoutMs?: number;
-  /** Lets it create partitions, and call functions in any partition. */
+  /** Lets it create, list and delete partitions, and call functions in any partition. */
   managesPartitions?: boolean;
   /** Fails, instead of warning, when a retry or a repeated `key` calls a mutation with different arguments. */
   strictRetries?: boolean;

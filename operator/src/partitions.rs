@@ -20,6 +20,7 @@ use crate::{
 };
 
 mod act;
+mod announcement;
 mod autoscale;
 mod cache;
 mod client;

@@ -1,6 +1,8 @@
 //! Admin API for partitions and for clusters of several Raft groups.
 
 mod canary;
+#[doc(hidden)]
+pub mod internal;
 mod quota;
 mod restore;
 mod shrink;

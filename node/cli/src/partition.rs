@@ -10,7 +10,9 @@ use clap::{Args, Subcommand};
 use flower_api::{
     GroupId,
     admin::{AdminError, Endpoint},
-    partitions::{Create, Delete, Move, Placement, TenantInfo, TenantList, code, path},
+    partitions::{
+        Create, Delete, Move, TenantInfo, TenantList, code, internal::PlacementReport, path,
+    },
     transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_engine::partition::Partition;
@@ -124,7 +126,7 @@ enum Action {
 
 pub(super) async fn partition(args: PartitionArgs, output: Output) -> Result<(), Failure> {
     let (client, at) = args.at.client()?;
-    let (placement, done) = match args.action {
+    let (report, done) = match args.action {
         Action::List => return list(&client, &at, output).await,
         Action::Quota(args) => return quota::quota(&client, &at, args, output).await,
         Action::Restore(args) => return restore::restore(&client, &at, args, output).await,
@@ -162,9 +164,13 @@ pub(super) async fn partition(args: PartitionArgs, output: Output) -> Result<(),
             (change(&client, &at, path::MOVE, &call).await?, "moved to")
         }
     };
-    if output == Output::Json {
-        return print::json(&placement);
+    if let Some(warning) = &report.warning {
+        print::error_line(format_args!("warning: {warning}"));
     }
+    if output == Output::Json {
+        return print::json(&report);
+    }
+    let placement = report.placement;
     let done = if placement.changed {
         done
     } else {
@@ -182,19 +188,17 @@ async fn change(
     at: &Endpoint,
     path: &'static str,
     call: &impl Serialize,
-) -> Result<Placement, AdminError> {
+) -> Result<PlacementReport, AdminError> {
     let (started, mut moved) = (Instant::now(), false);
     loop {
         let request = client.exchange(at, AdminRequest::with(at, path, TimeoutClass::Long, call)?);
         match with_spinner("waiting for the cluster", request)
             .await?
-            .decoded::<Placement>(at)
+            .decoded::<PlacementReport>(at)
         {
-            Ok(placement) => {
-                return Ok(Placement {
-                    changed: placement.changed || moved,
-                    ..placement
-                });
+            Ok(mut report) => {
+                report.placement.changed |= moved;
+                return Ok(report);
             }
             Err(AdminError::Refused(problem))
                 if problem.code == code::MOVING && path == path::MOVE =>

@@ -56,6 +56,15 @@ impl Account {
             user,
         }
     }
+
+    /// The account of an endpoint. Its callers are unknown, so it takes turns like one user.
+    #[doc(hidden)]
+    pub fn of_endpoint(partition: &str, name: &str) -> Self {
+        Self {
+            user: Some(!xxh3_64(name.as_bytes())),
+            ..Self::new(partition, &Caller::Anonymous)
+        }
+    }
 }
 
 /// The queue. Items of one account keep their order.

@@ -11,6 +11,7 @@ mod command;
 pub mod flag;
 mod keys;
 mod lifecycle;
+mod names;
 pub mod quota;
 mod records;
 pub mod removal;
@@ -27,3 +28,10 @@ pub use keys::{metadata_owner, owner_of};
 pub use records::{Cursor, Records};
 pub use rollout::{bundles_in_use, is_outdated, shared_bundles};
 pub use successor::Successor;
+
+/// For Flower's own crates. Not part of the public API.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::names::{Deletion, Provision, is_declared, predecessor_ms};
+    pub use crate::deploy::walk::rows_from;
+}

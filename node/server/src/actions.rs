@@ -10,6 +10,7 @@ mod fetch;
 mod files;
 mod memory;
 mod own_heaps;
+mod partitions;
 mod passwords;
 mod pending;
 mod requests;
@@ -45,6 +46,7 @@ use crate::{
     metrics::Metrics,
     partition::write::prepare::no_application,
     service::Components,
+    users::User,
     workers::{FinishedCall, Report},
 };
 use budget::Budget;
@@ -57,6 +59,9 @@ use scheduled::Attempt;
 
 /// The header of a job's mutation that has the revision of the job's lease.
 pub(crate) const LEASED_AT: &str = "flower-leased-at";
+
+/// The header of a call on behalf of a user that has the issue time of their token or link.
+pub(crate) const ISSUED_MS: &str = "flower-issued-ms";
 
 /// Bundles that stay in memory.
 const BUNDLES: usize = 2;
@@ -71,13 +76,13 @@ pub(crate) trait Gateway: Send + Sync {
     /// Whether a token with these claims grants a partition.
     fn grants(&self, claims: &str, partition: &Partition) -> bool;
 
-    /// The claims of the user whose valid token is in an `Authorization` header, if it grants
+    /// The user whose valid token is in an `Authorization` header, if it grants
     /// `partition`.
     fn user(
         &self,
         header: String,
         partition: Option<Partition>,
-    ) -> Fut<'static, Result<Option<Arc<str>>, Box<Problem>>>;
+    ) -> Fut<'static, Result<Option<Arc<User>>, Box<Problem>>>;
 }
 
 /// A request to run an action or an endpoint.
@@ -86,6 +91,8 @@ pub(crate) struct Invocation {
     pub name: String,
     pub endpoint: bool,
     pub caller: Caller,
+    /// The issue time of the caller's token.
+    pub issued_ms: Option<u64>,
     /// Separates the idempotency keys of different callers.
     pub subject: String,
     /// JSON of the arguments, or of the request.

@@ -12,6 +12,7 @@ mod body;
 mod callers;
 mod calls;
 mod capacity;
+mod client_address;
 mod connection_table;
 mod console;
 mod cors;
@@ -37,6 +38,8 @@ mod problem;
 mod proxy;
 mod query;
 mod relay;
+mod reuse;
+mod revocations;
 mod server;
 mod staging;
 mod traces;
@@ -96,6 +99,7 @@ struct Inner {
     env: Env,
     tokens: Arc<Tokens>,
     callers: callers::Callers,
+    revocations: revocations::RevocationFeed,
     metrics: Arc<Metrics>,
     settings: ServeSettings,
     stage: ArcSwap<Stage>,
@@ -126,6 +130,7 @@ impl Frontend {
         let frontend = Self(Arc::new(Inner {
             env: env.clone(),
             callers: callers::Callers::start(env, &settings.users, &tokens),
+            revocations: revocations::RevocationFeed::new(env, &metrics.revocations),
             tokens,
             metrics,
             settings,
@@ -226,6 +231,7 @@ impl Frontend {
         self.0
             .stage
             .store(Arc::new(Stage::Running(Box::new(service))));
+        self.start_revocations();
     }
 
     /// Reports from now on that the data is unreadable.

@@ -15,6 +15,7 @@ use prometheus::{
 mod files;
 mod functions;
 mod observed;
+mod revocations;
 mod scrape;
 mod table;
 mod tenants;
@@ -23,6 +24,7 @@ mod timers;
 pub(crate) use files::FileMetrics;
 pub(crate) use observed::Clocks;
 pub use observed::{CacheUse, FileUse, Observed, WatchStats};
+pub(crate) use revocations::RevocationMetrics;
 pub use table::{Kind, METRICS, Metric};
 pub(crate) use tenants::{Activity, QuotaKind, TOP_TENANTS, TenantSample, Tenants};
 
@@ -136,9 +138,11 @@ pub struct Metrics {
     pub(crate) timers: timers::TimerMetrics,
     pub(crate) functions: functions::FunctionMetrics,
     pub(crate) files: FileMetrics,
+    pub(crate) revocations: RevocationMetrics,
     calls: CallMetrics,
     /// Only the calls that did not come from another node.
     pub(crate) client_calls: CallMetrics,
+    pub(crate) address_fallbacks: IntCounter,
     batch_mutations: Histogram,
     conflicts: IntCounter,
     propagation_cells: Histogram,
@@ -171,6 +175,7 @@ impl Metrics {
             timers: timers::TimerMetrics::new(&registry),
             functions: functions::FunctionMetrics::new(&registry),
             files: FileMetrics::new(&registry),
+            revocations: RevocationMetrics::new(&registry),
             calls: CallMetrics::new(
                 &registry,
                 "flower_calls_total",
@@ -181,6 +186,7 @@ impl Metrics {
                 "flower_client_calls_total",
                 "flower_client_call_duration_seconds",
             ),
+            address_fallbacks: counter(&registry, "flower_client_address_fallbacks_total"),
             batch_mutations: histogram(&registry, "flower_batch_mutations", &doubling(1.0, 11)),
             conflicts: counter(&registry, "flower_mutation_conflicts_total"),
             propagation_cells: histogram(&registry, "flower_propagation_cells", &doubling(1.0, 15)),

@@ -5,10 +5,11 @@ mod crypto;
 pub mod dev;
 mod keys;
 pub(crate) mod quota;
+pub(crate) mod revocations;
 mod source;
 pub mod tokens;
 mod verify;
 
 pub(crate) use claims::ClaimRules;
 pub(crate) use source::Issuer;
-pub(crate) use verify::User;
+pub(crate) use verify::{User, outdated};

@@ -99,12 +99,14 @@ impl<'a> Actor<'a> {
         let name = tenant.partition();
         let placed = self.client.create(name, group).await;
         let placed = placed.map_err(failed("creating the partition"))?;
-        if placed.changed && tenant.status.cluster_id.is_some() {
+        if placed.placement.changed && tenant.status.cluster_id.is_some() {
             let note = format!(
                 "partition '{name}' no longer existed and was created empty, because FlowerPartition {} declares it",
                 tenant.name
             );
             self.warn(Reason::PartitionRecreated, &note).await;
+        } else if let Some(warning) = &placed.warning {
+            self.warn(Reason::PartitionRecreated, warning).await;
         }
         if !quota.without_files().is_unlimited() {
             self.set_quota(name, quota).await?;

@@ -8,7 +8,7 @@ use flower_api::{
     ids::GroupId,
     partitions::{
         Create, Delete, Move, Placement, Quota, QuotaSet, SPACE_SETTING, SetQuota, TenantList,
-        code, path,
+        code, internal::PlacementReport, path,
     },
     tokens,
     transport::{AdminRequest, AdminTransport, TimeoutClass},
@@ -109,7 +109,7 @@ impl Client {
         &self,
         name: &str,
         group: Option<GroupId>,
-    ) -> Result<Placement, AdminError> {
+    ) -> Result<PlacementReport, AdminError> {
         let call = Create {
             name: name.to_owned(),
             group,

@@ -11,6 +11,7 @@ use tracing::Instrument;
 
 use super::{
     act::Actor,
+    announcement::Announcement,
     autoscale::Autoscaler,
     client::Client,
     declared::{Cluster, Declared, Tenant},
@@ -77,6 +78,7 @@ struct Worker {
     rebalancer: Option<Rebalancer>,
     autoscaler: Autoscaler,
     drain: Drain,
+    announcement: Announcement,
 }
 
 /// Reconciles after each change, and at intervals to notice changes on the nodes.
@@ -91,6 +93,7 @@ pub(super) async fn run(objects: Objects, mut changes: watch::Receiver<Declared>
         rebalancer: None,
         autoscaler: Autoscaler::default(),
         drain: Drain::default(),
+        announcement: Announcement::default(),
     };
     let mut pause = DEBOUNCE;
     loop {
@@ -133,7 +136,7 @@ impl Worker {
             self.drain = Drain::default();
         }
         let scales = cluster.is_some_and(|one| one.autoscaling.is_some() || one.is_shrinking());
-        if declared.tenants.is_empty() && !rebalances && !scales {
+        if declared.tenants.is_empty() && self.announcement.is_empty() && !rebalances && !scales {
             self.autoscaler = Autoscaler::default();
             return Pace::Settled;
         }
@@ -147,6 +150,13 @@ impl Worker {
             .await;
         let listing = self.observe(cluster).await;
         let complete = listing.as_ref().is_ok_and(|one| one.unavailable.is_empty());
+        let has_root = (listing.as_ref()).is_ok_and(|listing| listing.partitions.contains_key("_"));
+        if let Some(client) = &self.client
+            && has_root
+            && cluster.is_some_and(Cluster::accepts_changes)
+        {
+            self.announcement.update(client, declared).await;
+        }
         let expected = cluster.is_none_or(|cluster| cluster.hibernated);
         let since = self.outage_since.unwrap_or_else(Instant::now);
         self.outage_since = (!complete && !expected).then_some(since);
@@ -245,9 +255,11 @@ impl Worker {
         let cluster = plan::reachable(name, cluster)?;
         let client = match self.client.take() {
             Some(client) if client.verify(cluster).await.is_ok() => client,
-            _ => Client::connect(&self.objects, cluster)
-                .await
-                .map_err(|why| plan::unavailable(name, &why))?,
+            _ => {
+                self.announcement.repeat();
+                let client = Client::connect(&self.objects, cluster).await;
+                client.map_err(|why| plan::unavailable(name, &why))?
+            }
         };
         let listing = client.list().await;
         self.client = Some(client);

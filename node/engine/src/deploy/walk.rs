@@ -96,6 +96,25 @@ pub(crate) fn rows(
     scan_chunk(view, Space::Data, &prefix, after, (most, AT_ONCE), &row)
 }
 
+/// The JSON of up to `most` rows of a table, with their ids, from the id `first` onward.
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn rows_from(
+    view: &dyn View,
+    table: &str,
+    first: &str,
+    most: usize,
+) -> Result<Vec<String>, ViewError> {
+    let before = [&record::table_prefix(table), first.as_bytes()].concat();
+    let found = rows(view, table, &before, most)?.found;
+    let json = |(key, value): &(Bytes, Bytes)| {
+        let id = record::id_of_row_key(key)?;
+        Some(record::with_id(id, record::body(value)?))
+    };
+    Ok(found.iter().filter_map(json).collect())
+}
+
 /// The next cells of a derived value of `deployment`.
 pub(crate) fn cells(
     view: &dyn View,

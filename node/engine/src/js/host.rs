@@ -131,6 +131,7 @@ pub(super) fn functions<'js>(
         let caller = db.read_caller()?;
         Ok((!is_known).then_some(CallerValue(caller)))
     });
+    acts!(host, ctx, slot, "partition", |db| db.read_partition());
     acts!(host, ctx, slot, "deny", |db, name: String| db.deny(&name));
     acts!(
         host,

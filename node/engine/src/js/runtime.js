@@ -301,13 +301,16 @@
   }
   const timers = (sdk) => sdk.declared().jobs.filter(({ handler }) => handler);
 
+  const partition = { get: () => host.partition() };
+  const inPartition = (user) => Object.defineProperty(user, "partition", partition);
+
   // Cleared before every call.
   let knownCaller;
   function caller() {
     const who = host.caller(knownCaller !== undefined);
     if (knownCaller === undefined) {
       const claims = typeof who === "string" && who[0] !== "{" ? undefined : fromRow(who);
-      knownCaller = freeze(claims ? { kind: "user", id: claims.sub, claims } : { kind: who, id: null, claims: freeze({}) });
+      knownCaller = freeze(claims ? inPartition({ kind: "user", id: claims.sub, claims }) : { kind: who, id: null, claims: freeze({}) });
     }
     return knownCaller;
   }
@@ -322,7 +325,7 @@
   // See files.js. Its functions apply the rules of the user on whose behalf the node calls them.
   let files;
   function actAs(who) {
-    knownCaller = deepFreeze(who);
+    knownCaller = deepFreeze(who.kind === "user" ? inPartition(who) : who);
     return databases.query;
   }
 
@@ -486,6 +489,7 @@
         derived: database(tables, derived, "derived"),
       };
       freeze(globalThis);
+      freeze(globalThis.Reflect);
     },
     deliver: (event) => stamp.actions.deliver(event),
     effects: () => stamp.actions.effects(),

@@ -1,5 +1,7 @@
 //! Commands that change a group's partitions or its own records. Each is idempotent and is evaluated alone.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use flower_api::{
     ClusterId, GroupId, Revision,
@@ -12,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Records, Successor, canary,
     catalog::{self, Config, Reservation, Tenancy},
+    names::Provision,
     quota, restore,
 };
 use crate::{
@@ -84,6 +87,12 @@ pub enum Command {
     SetFileQuota(Partition, Option<u64>),
     /// Refuse all writes in favour of a promoted standby, or accept them again.
     SetSuccessor(Option<Successor>),
+    /// Create a partition with its settings.
+    #[doc(hidden)]
+    Provision(Partition, Provision),
+    /// Group 0: replace the names that FlowerPartitions declare.
+    #[doc(hidden)]
+    SetDeclared(BTreeSet<Partition>),
 }
 
 /// A step in the life of a partition; see [`State`](super::catalog::State).
@@ -156,6 +165,8 @@ impl Command {
         match self {
             // A group must be able to yield while a member is down.
             Self::Identify | Self::ResetClock | Self::SetSuccessor(_) => FeatureLevel::BASE,
+            Self::SetDeclared(_) => FeatureLevel::BASE,
+            Self::Provision(_, provision) => provision.feature_level(),
             Self::SetGroups(..)
             | Self::RollOut { .. }
             | Self::Reserve(..)
@@ -225,6 +236,10 @@ impl Command {
             )
             | Self::Restore(.., restore::Change::Seal { revision, .. }) => Floor {
                 revision: *revision,
+                ..Floor::default()
+            },
+            Self::Provision(_, provision) => Floor {
+                revision: provision.creation.above,
                 ..Floor::default()
             },
             _ => Floor::default(),
@@ -336,6 +351,8 @@ pub fn execute(
             step.create_migrated(partition, *epoch, *above, names)?
         }
         Command::Recreate(partition, recreation) => step.recreate(partition, recreation)?,
+        Command::Provision(partition, provision) => step.provision(partition, provision)?,
+        Command::SetDeclared(names) => step.set_declared(names)?,
         Command::InheritHistories(histories) => {
             for (partition, history) in histories {
                 step.extend_history(partition, history)?;
@@ -353,6 +370,7 @@ fn check_named(command: &Command) -> Result<(), CallError> {
         Command::Reserve(partition, _)
         | Command::Change(partition, ..)
         | Command::CreateMigrated(partition, ..)
+        | Command::Provision(partition, _)
         | Command::Recreate(partition, _) => (
             partition,
             "partition '_' cannot be created, deleted or moved",

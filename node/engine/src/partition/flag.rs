@@ -16,6 +16,9 @@ pub enum Flag {
     Restoring,
     /// Runs a canary's bundle.
     Canaries,
+    /// In the group of `_`: a FlowerPartition declares the name.
+    #[doc(hidden)]
+    Declared,
 }
 
 impl Flag {
@@ -23,6 +26,7 @@ impl Flag {
         let tag: &[u8] = match self {
             Self::Restoring => b"#x\0",
             Self::Canaries => b"#y\0",
+            Self::Declared => b"#declared\0",
         };
         [tag, name.as_bytes()].concat()
     }
@@ -33,6 +37,16 @@ impl Flag {
             true => patch.put(Space::Meta, key, encode(&())),
             false => patch.delete(Space::Meta, key),
         }
+    }
+
+    pub(super) fn contains(
+        self,
+        view: &dyn View,
+        partition: &Partition,
+    ) -> Result<bool, ViewError> {
+        Ok(view
+            .get(Space::Meta, &self.key(partition.name()))?
+            .is_some())
     }
 
     /// The first `limit` members.

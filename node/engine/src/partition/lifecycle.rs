@@ -101,6 +101,7 @@ impl Execution<'_> {
         Ok(match (change, old) {
             (Change::Delete, State::Active(_)) => {
                 self.keep_history(partition)?;
+                self.record_deletion(partition, epoch);
                 State::Deleted
             }
             (Change::Delete, State::Deleted) => State::Deleted,

@@ -29,6 +29,17 @@ impl Transaction {
         }
     }
 
+    /// The name of the partition that the caller has called.
+    pub(crate) fn read_partition(&mut self) -> Result<String, DbError> {
+        self.read_caller()?;
+        Ok(self.view.partition().to_string())
+    }
+
+    /// Marks an error's message as fit for end users.
+    pub(super) fn disclose(&mut self, message: String) -> String {
+        self.public_message.insert(message).clone()
+    }
+
     /// Ends a call that its function's `allow` rule has rejected.
     pub(crate) fn deny(&self, function: &str) -> Result<(), DbError> {
         Err(stop(forbidden(format!(

@@ -20,7 +20,7 @@ use serde::Deserialize;
 use serde_json::{json, value::RawValue};
 use sha2::{Digest, Sha256};
 
-use super::{Actions, Invocation, LEASED_AT, requests::Context};
+use super::{Actions, ISSUED_MS, Invocation, LEASED_AT, requests::Context};
 use crate::net::{otlp, problem::malformed};
 
 /// How long a call is repeated after errors that may pass, such as an election.
@@ -240,6 +240,7 @@ impl Actions {
             actions: self,
             context: None,
             caller: None,
+            issued_ms: None,
             replayed: AtomicBool::new(false),
         }
     }
@@ -252,14 +253,18 @@ pub(super) struct Sender<'a> {
     context: Option<&'a Context>,
     /// The end user whom it calls functions as.
     caller: Option<Caller>,
+    /// The issue time of that user's token.
+    issued_ms: Option<u64>,
     /// Whether the last response came from a receipt.
     replayed: AtomicBool,
 }
 
 impl<'a> Sender<'a> {
     fn of(context: &'a Context, call: &Call) -> Self {
+        let has_token = call.user.as_ref().is_some_and(|user| user.has_token);
         Self {
             context: Some(context),
+            issued_ms: context.issued_ms.lock().filter(|_| has_token),
             caller: call.caller(),
             ..context.actions.sender()
         }
@@ -333,6 +338,9 @@ impl<'a> Sender<'a> {
             let state = scope.and_then(LogScope::trace_state);
             for (name, value) in otlp::headers(scope.and_then(LogScope::trace), state) {
                 request = request.header(name, value);
+            }
+            if let Some(issued_ms) = self.issued_ms {
+                request = request.header(ISSUED_MS, issued_ms);
             }
             // Receipts are the action's own.
             if let Some(caller) = self.caller.clone().filter(|_| body.is_some()) {

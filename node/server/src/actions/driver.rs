@@ -240,7 +240,10 @@ pub(super) async fn on_thread<T: Send + 'static>(
     (&call.partition, &call.name).hash(&mut function);
     let request = StepRequest {
         ticket: Ticket {
-            account: Account::new(call.partition.name(), &call.caller),
+            account: match call.endpoint {
+                true => Account::of_endpoint(call.partition.name(), &call.name),
+                false => Account::new(call.partition.name(), &call.caller),
+            },
             function: function.finish(),
             placement,
         },

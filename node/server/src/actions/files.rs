@@ -188,12 +188,16 @@ impl Access<'_> {
         let base = base.ok_or_else(|| {
             malformed("ctx.fileUrl() needs FLOWER_PUBLIC_URL, or spec.endUsers.publicUrl")
         })?;
-        if self.open(id).await?.is_none() {
+        let Some(file) = self.open(id).await? else {
             return Ok(Value::Null);
-        }
+        };
         let path = grant::path(&self.rows.partition, &self.kind, id);
         let lifetime_ms = lifetime_ms.unwrap_or(grant::DEFAULT_LIFETIME_MS);
-        let link = self.files.link(&path, &self.who, lifetime_ms)?;
+        let issue = grant::Issue {
+            predecessor_ms: file.predecessor_ms,
+            seen: None,
+        };
+        let link = self.files.link(&path, &self.who, issue, lifetime_ms)?;
         Ok(format!("{}{}", base.origin().ascii_serialization(), link.path).into())
     }
 }

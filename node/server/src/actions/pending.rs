@@ -144,6 +144,8 @@ impl Pending {
                 Some(format!("mutation {}", call.name))
             }
             HostRequest::CreatePartition { .. } => Some("createPartition".to_owned()),
+            HostRequest::DeletePartition { .. } => Some("deletePartition".to_owned()),
+            HostRequest::ListPartitions => Some("listPartitions".to_owned()),
             HostRequest::Query(call) => Some(format!("query {}", call.name)),
             HostRequest::Fetch(_) => Some("a fetch".to_owned()),
             HostRequest::File(_) => Some("a file".to_owned()),
@@ -163,6 +165,7 @@ impl Pending {
         let kind = match request {
             HostRequest::Mutation(_)
             | HostRequest::CreatePartition { .. }
+            | HostRequest::DeletePartition { .. }
             | HostRequest::SaveStep { .. } => RequestKind::Write,
             HostRequest::File(ref file) if file.is_independent_write() => RequestKind::Write,
             HostRequest::Fetch(_) | HostRequest::File(_) => RequestKind::Fetch,

@@ -1,13 +1,12 @@
 //! Carries out the requests of one action.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use flower_api::{
     access::forbidden,
     actions::Action,
-    files::SetFileQuota,
     logs::Line,
-    partitions::{Create, Quota, SetQuota},
+    partitions::Quota,
     wire::{Problem, code},
 };
 use flower_engine::{
@@ -26,7 +25,7 @@ use super::{
     endpoint::{self, Link},
     fetch,
     memory::Account,
-    steps,
+    partitions, steps,
     streams::{self, Streams},
     wire::{WireBody, WireResponse},
 };
@@ -37,8 +36,6 @@ use crate::{
 
 /// Fetches that one action has in flight, and likewise its calls. Further ones wait their turn.
 const CONCURRENCY: usize = 16;
-/// The time limit for creating a partition.
-const CREATE_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
 #[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
@@ -53,6 +50,10 @@ pub(super) enum HostRequest {
         name: String,
         quota: Quota,
     },
+    DeletePartition {
+        name: String,
+    },
+    ListPartitions,
     Authenticate {
         header: String,
         any_partition: bool,
@@ -94,6 +95,8 @@ pub(super) struct Context {
     pub streams: Streams,
     /// Lines for the log of calls.
     pub warnings: Mutex<Vec<Line>>,
+    /// The issue time of the oldest user token that it has been given.
+    pub issued_ms: Mutex<Option<u64>>,
     /// The epoch of its partition when it started.
     epoch: Option<u64>,
     manages_partitions: bool,
@@ -137,6 +140,7 @@ impl Context {
             link: link.clone(),
             streams,
             warnings: Mutex::default(),
+            issued_ms: Mutex::new(call.issued_ms),
             manages_partitions: declared.manages_partitions,
             deadline,
             fetches: Semaphore::new(CONCURRENCY),
@@ -213,8 +217,23 @@ impl Context {
         failed
     }
 
+    /// The claims of the user whose token is in an `Authorization` header, or null.
+    async fn authenticate(
+        &self,
+        header: String,
+        any_partition: bool,
+    ) -> Result<Value, Box<Problem>> {
+        let partition = (!any_partition).then(|| self.call.partition.clone());
+        let Some(user) = self.actions.gateway.user(header, partition).await? else {
+            return Ok(Value::Null);
+        };
+        let mut oldest = self.issued_ms.lock();
+        *oldest = oldest.iter().copied().chain(user.issued_ms).min();
+        Ok(json!(user.claims))
+    }
+
     pub async fn perform(self: Arc<Self>, request: HostRequest) -> Result<HostResult, Failed> {
-        let (actions, call) = (&self.actions, &self.call);
+        let actions = &self.actions;
         let result = match request {
             HostRequest::Query(query) => {
                 let _turn = self.calls.acquire().await;
@@ -244,20 +263,17 @@ impl Context {
                 let _turn = self.calls.acquire().await;
                 super::passwords::perform(&self, operation).await
             }
-            HostRequest::CreatePartition { name, quota } => {
-                self.create(name, quota).await.map(Value::from)
+            HostRequest::CreatePartition { name, quota } => partitions::create(&self, name, quota)
+                .await
+                .map(Value::from),
+            HostRequest::DeletePartition { name } => {
+                partitions::delete(&self, &name).await?.map(Value::from)
             }
+            HostRequest::ListPartitions => partitions::list(&self).await.map(Value::from_iter),
             HostRequest::Authenticate {
                 header,
                 any_partition,
-            } => {
-                let partition = (!any_partition).then(|| call.partition.clone());
-                actions
-                    .gateway
-                    .user(header, partition)
-                    .await
-                    .map(|claims| json!(claims))
-            }
+            } => self.authenticate(header, any_partition).await,
             HostRequest::EnableSteps => Ok(steps::enable(&self).await?.into()),
             HostRequest::SaveStep { name, result } => {
                 let _turn = self.calls.acquire().await;
@@ -275,28 +291,5 @@ impl Context {
             }
         };
         Ok(result.map_err(|problem| exception(&problem)))
-    }
-
-    /// Returns whether the partition is new. One that exists keeps its quota.
-    async fn create(&self, name: String, quota: Quota) -> Result<bool, Box<Problem>> {
-        self.check_grant()?;
-        let node = &self.actions.node;
-        let (placements, deadline) = (node.cluster.placements(), node.group.now() + CREATE_LIMIT);
-        let create = Create {
-            name: name.clone(),
-            group: None,
-            for_import: false,
-        };
-        let created = placements.create(create, deadline).await?.changed;
-        if created && !quota.without_files().is_unlimited() {
-            placements
-                .set_quota(SetQuota::new(&name, quota), deadline)
-                .await?;
-        }
-        if created && let file_bytes @ Some(_) = quota.file_bytes {
-            let call = SetFileQuota { name, file_bytes };
-            placements.set_file_quota(call, deadline).await?;
-        }
-        Ok(created)
     }
 }

@@ -1,27 +1,28 @@
-//! Creating, deleting, moving, restoring and listing partitions, and setting their quotas. Any node can do these.
+//! Moving, restoring and listing partitions, and setting their quotas. Any node can do these.
+
+mod creation;
+mod deletion;
 
 use std::time::Duration;
 
 use flower_api::{
-    GroupId, PartitionId, Revision,
+    GroupId, PartitionId,
     files::SetFileQuota,
     partitions::{
-        Create, Delete, Move, Placement, Quota, QuotaSet, RestoreReport, SetQuota, TenantInfo,
-        TenantList, check_restore_id, code,
+        Move, Placement, Quota, QuotaSet, RestoreReport, SetQuota, TenantInfo, TenantList,
+        check_restore_id, code,
     },
-    wire::{self, Problem},
+    wire::Problem,
 };
 use flower_engine::partition::{
     Change, Command, Partition,
-    catalog::{Reservation, State, Tenancy},
-    removal,
-    restore::{self, Recreation},
+    catalog::{State, Tenancy},
 };
 use futures::future::join_all;
 
 use super::{
     Coordinator, RestoreAction, Result,
-    locate::{Inspection, SURVEY, Survey},
+    locate::{Inspection, SURVEY},
     mover,
     rpc::{GroupRequest, conflict},
     status::Page,
@@ -60,168 +61,6 @@ impl Limits {
 }
 
 impl Placements<'_> {
-    pub(crate) async fn create(&self, call: Create, deadline: Mono) -> Result<Placement> {
-        // Concurrent creations would all find the same group emptiest.
-        let _turn = match call.group.is_none() && self.cluster.all_groups()?.len() > 1 {
-            true => Some(self.cluster.placing.lock().await),
-            false => None,
-        };
-        match self.try_create(&call, deadline).await {
-            // The name was reserved in a group that has been closed since.
-            Err(problem) if problem.code == code::GROUP_CLOSED => {
-                self.try_create(&call, deadline).await
-            }
-            result => result,
-        }
-    }
-
-    async fn try_create(&self, call: &Create, deadline: Mono) -> Result<Placement> {
-        let partition = named(&call.name)?;
-        call.group
-            .map(|group| self.check_group(group))
-            .transpose()?;
-        let survey = self
-            .cluster
-            .survey(&GroupRequest::Inspect(partition.clone()), deadline)
-            .await?;
-        let (group, changed) = match survey.holder(&partition) {
-            Ok((group, _)) => (group, false),
-            Err(problem) if problem.code == wire::code::UNKNOWN_PARTITION => {
-                let reserved = self
-                    .reserve(&partition, call.group, &survey, deadline)
-                    .await?;
-                let created = self
-                    .create_reserved(&partition, &reserved, !call.for_import, &survey, deadline)
-                    .await;
-                if created
-                    .as_ref()
-                    .is_err_and(|problem| problem.code == code::GROUP_CLOSED)
-                {
-                    let release = Command::Inherit(vec![(partition.clone(), reserved.tombstone())]);
-                    self.cluster
-                        .run_in(reserved.group, release, deadline)
-                        .await?;
-                }
-                created?;
-                (reserved.group, true)
-            }
-            Err(problem) => return Err(problem),
-        };
-        if call.group.is_some_and(|wanted| wanted != group) {
-            return Err(conflict(format!(
-                "partition '{partition}' already exists in group {group}; use `flower partition move`"
-            )));
-        }
-        Ok(placement(partition, group, changed))
-    }
-
-    /// Creates a partition that starts with the restores of its deleted predecessors.
-    async fn create_reserved(
-        &self,
-        partition: &Partition,
-        at: &Reservation,
-        deploy: bool,
-        survey: &Survey,
-        deadline: Mono,
-    ) -> Result<()> {
-        let run = |command| self.cluster.run_in(at.group, command, deadline);
-        let responses = survey.responses.iter();
-        let retired = Vec::from_iter(responses.flat_map(|(_, found)| found.retired.clone()));
-        let history = survey.restores();
-        if !history.is_empty() {
-            let recreation = Recreation {
-                epoch: at.epoch,
-                above: at.above,
-                migrated: deploy.then(|| retired.clone()),
-                history: history.clone(),
-            };
-            match run(Command::Recreate(partition.clone(), recreation)).await {
-                // The group runs version 0.2.0, which can only record them as cancelled.
-                Err(problem) if problem.code == wire::code::MALFORMED => {}
-                result => return result,
-            }
-        }
-        run(creation(partition, at, deploy, retired)).await?;
-        for id in Vec::from_iter(history.ids().cloned()) {
-            let cancel = restore::Change::Cancel;
-            run(Command::Restore(partition.clone(), id, cancel)).await?;
-        }
-        Ok(())
-    }
-
-    /// Reserves a name, or returns the reservation of an interrupted or concurrent creation.
-    async fn reserve(
-        &self,
-        partition: &Partition,
-        group: Option<GroupId>,
-        survey: &Survey,
-        deadline: Mono,
-    ) -> Result<Reservation> {
-        let root = self.cluster.root_group()?;
-        let emptiest = survey
-            .responses
-            .iter()
-            .filter(|(_, found)| !found.closed)
-            .min_by_key(|(group, found)| (found.partitions, *group));
-        let group = group.or(emptiest.map(|(group, _)| *group)).unwrap_or(root);
-        if survey
-            .responses
-            .iter()
-            .any(|(from, found)| *from == group && found.closed)
-        {
-            return Err(Box::new(removal::closed()));
-        }
-        if survey
-            .responses
-            .iter()
-            .all(|(responded, _)| *responded != group)
-        {
-            // Fail before the name is tied to a group that is down.
-            self.cluster
-                .ask::<Inspection>(group, &GroupRequest::Inspect(partition.clone()), deadline)
-                .await?;
-        }
-        let (epoch, above) = survey.newest().map_or((0, Revision(0)), |(_, deleted)| {
-            (deleted.epoch, deleted.revision)
-        });
-        let wanted = Reservation {
-            epoch: epoch + 1,
-            group,
-            above,
-        };
-        self.cluster
-            .run_in(root, Command::Reserve(partition.clone(), wanted), deadline)
-            .await?;
-        let stored: Inspection = self
-            .cluster
-            .ask(root, &GroupRequest::Inspect(partition.clone()), deadline)
-            .await?;
-        stored.reservation.ok_or_else(|| partition.unknown())
-    }
-
-    pub(crate) async fn delete(&self, call: Delete, deadline: Mono) -> Result<Placement> {
-        let partition = named(&call.name)?;
-        if call.confirm != call.name {
-            return Err(malformed(format!(
-                "deleting partition '{partition}' destroys its data; repeat its name in 'confirm'"
-            )));
-        }
-        let survey = self
-            .cluster
-            .survey(&GroupRequest::Inspect(partition.clone()), deadline)
-            .await?;
-        let (group, tenancy) = survey.holder(&partition)?;
-        self.cluster
-            .run_in(
-                group,
-                Command::Change(partition.clone(), tenancy.epoch, Change::Delete),
-                deadline,
-            )
-            .await?;
-        info!(%partition, %group, "partition deleted");
-        Ok(placement(partition, group, true))
-    }
-
     pub(crate) async fn relocate(&self, call: Move, deadline: Mono) -> Result<Placement> {
         let (partition, to) = (named(&call.name)?, call.group);
         self.check_group(to)?;
@@ -447,18 +286,5 @@ fn placement(partition: Partition, group: GroupId, changed: bool) -> Placement {
         name: PartitionId(partition.into()),
         group,
         changed,
-    }
-}
-
-fn creation(
-    partition: &Partition,
-    at: &Reservation,
-    deploy: bool,
-    retired: Vec<String>,
-) -> Command {
-    let (partition, above) = (partition.clone(), at.above);
-    match deploy && !retired.is_empty() {
-        true => Command::CreateMigrated(partition, at.epoch, above, retired),
-        false => Command::Change(partition, at.epoch, Change::Create { above, deploy }),
     }
 }

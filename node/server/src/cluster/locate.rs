@@ -8,6 +8,7 @@ use flower_engine::{
     partition::{
         Partition,
         catalog::{self, List, Reservation, State, Tenancy},
+        internal::{Deletion, is_declared},
         quota, removal,
         restore::History,
     },
@@ -40,6 +41,16 @@ pub(super) struct Inspection {
     /// For an inspection: the restores of deleted partitions with this name.
     #[serde(default, skip_serializing_if = "History::is_empty")]
     pub restores: History,
+    /// For an inspection. Older releases omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<NameRecords>,
+}
+
+/// One group's records of a partition's name.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct NameRecords {
+    pub deletion: Option<Deletion>,
+    pub is_declared: bool,
 }
 
 /// The responses of all groups.
@@ -71,6 +82,15 @@ impl Survey {
         self.responses
             .iter()
             .find_map(|(_, found)| found.reservation)
+    }
+
+    /// When the most recent partition with this name was deleted, if that was recorded.
+    pub fn deleted_ms(&self) -> Option<u64> {
+        let (_, tombstone) = self.newest()?;
+        let responses = self.responses.iter();
+        let mut deletions = responses.filter_map(|(_, found)| found.name?.deletion);
+        let last = deletions.find(|deletion| deletion.epoch == tombstone.epoch)?;
+        Some(last.at_ms)
     }
 
     /// The restores of the deleted partitions with this name, in all groups.
@@ -162,10 +182,11 @@ impl Coordinator {
             closed: self.group.stored(removal::is_closed(view))?,
             retired: Vec::new(),
             restores: History::default(),
+            name: None,
         })
     }
 
-    /// Adds what the creation of a partition with this name needs.
+    /// Adds what the creation or deletion of a partition with this name needs.
     pub(super) fn inspect_fully(
         &self,
         view: &dyn View,
@@ -174,6 +195,10 @@ impl Coordinator {
         Ok(Inspection {
             retired: self.group.stored(deploy::retired_migrations(view))?,
             restores: self.group.stored(History::of(view, partition))?,
+            name: Some(NameRecords {
+                deletion: self.group.stored(Deletion::of(view, partition))?,
+                is_declared: self.group.stored(is_declared(view, partition))?,
+            }),
             ..self.inspect(view, partition)?
         })
     }

@@ -140,6 +140,7 @@ impl Registrar<'_> {
                         closed: false,
                         retired: Vec::new(),
                         restores: Default::default(),
+                        name: None,
                     };
                     let survey = surveys.entry(partition).or_default();
                     survey.responses.push((*group, found));

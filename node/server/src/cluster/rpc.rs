@@ -9,6 +9,7 @@ use flower_api::{
     wire::{self, Problem, ReadClass},
 };
 use flower_engine::{
+    internal::{ExpiryPosition, ExpiryRules, FilePosition},
     jobs::migration::MigrationSurvey,
     partition::{
         Change, Command, Partition,
@@ -23,7 +24,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{
-    Coordinator, RestoreAction, Result, admission::Claim, groups::unavailable, migrations,
+    Coordinator, RestoreAction, Result, admission::Claim, expiry, groups::unavailable, migrations,
     removal::RemovalState, validation::Validate,
 };
 use crate::{
@@ -31,6 +32,7 @@ use crate::{
     group::{Group, variables::Declarations},
     net::{forward::NoAnswer, problem::malformed},
     partition::write::route::Origin,
+    users::revocations::{self, Revocation},
 };
 
 pub(crate) const PATH: &str = "/v1/admin/internal/1";
@@ -98,6 +100,14 @@ pub(super) enum GroupRequest {
     Files(Partition, Vec<u8>),
     /// Those of these objects that no row of the partition refers to.
     UnusedFiles(Partition, Vec<String>),
+    /// A page of the revocations in `_`, from the row with this id.
+    Revocations(String),
+    /// A page of the count of the rows that these rules would let expire.
+    CountExpired(ExpiryRules, ExpiryPosition),
+    /// What tells the cluster from others with the same id, if the group has an id yet.
+    FolderOwner,
+    /// Like `Files`, with hashes and the data for an undo.
+    FileInventory(Partition, FilePosition),
 }
 
 impl GroupRequest {
@@ -113,6 +123,10 @@ impl GroupRequest {
             | Self::Admit(_)
             | Self::Files(..)
             | Self::UnusedFiles(..)
+            | Self::CountExpired(..)
+            | Self::FolderOwner
+            | Self::FileInventory(..)
+            | Self::Revocations(_)
             | Self::Ties => true,
             Self::Status
             | Self::Tenancies(_)
@@ -173,6 +187,13 @@ impl Coordinator {
     ) -> Result<()> {
         self.ask(group, &GroupRequest::Run(Arc::new(command)), deadline)
             .await
+    }
+
+    /// A page of the revocations in `_`, from the row with the id `first`.
+    pub(crate) async fn revocations(&self, first: &str, deadline: Mono) -> Result<Vec<Revocation>> {
+        self.group.takes_part()?;
+        let request = GroupRequest::Revocations(first.to_owned());
+        self.ask(self.root_group()?, &request, deadline).await
     }
 
     /// Sends a request to any node of a group, and retries until the deadline.
@@ -371,11 +392,18 @@ impl Coordinator {
                 Some(response) => response?,
                 None => json!(self.admit(claim).await?),
             },
-            GroupRequest::Files(partition, after) => {
-                json!(self.own_file_page(&*fresh().await?, partition, after)?)
+            GroupRequest::Files(..)
+            | GroupRequest::UnusedFiles(..)
+            | GroupRequest::FileInventory(..)
+            | GroupRequest::FolderOwner => self.respond_on_files(&*fresh().await?, request)?,
+            GroupRequest::CountExpired(rules, position) => {
+                json!(expiry::own_page(&self.group, rules, position, origin.deadline).await?)
             }
-            GroupRequest::UnusedFiles(partition, objects) => {
-                json!(self.own_unused_files(&*fresh().await?, partition, objects)?)
+            GroupRequest::Revocations(first) => {
+                json!(
+                    self.group
+                        .stored(revocations::page(&*fresh().await?, first))?
+                )
             }
             GroupRequest::OwnVolume => json!(self.own_volume().await),
             GroupRequest::Histories(after) => {
@@ -411,6 +439,7 @@ pub(super) async fn run(group: &Group, command: Arc<Command>, deadline: Mono) ->
     if let Command::Change(.., Change::Create { .. } | Change::Offer | Change::Receive(..))
     | Command::Restore(.., restore::Change::Begin(_) | restore::Change::Stage(..))
     | Command::CreateMigrated(..)
+    | Command::Provision(..)
     | Command::Recreate(..)
     | Command::StartCanary(..) = *command
         && let Some(full) = group.storage_full()

@@ -38,6 +38,11 @@ pub(crate) struct File {
     object: String,
     /// Whether anyone may read it.
     pub public: bool,
+    #[serde(skip)]
+    is_for_anonymous: bool,
+    /// Tells its partition from others of that name.
+    #[serde(skip)]
+    pub predecessor_ms: Option<u64>,
 }
 
 impl Rows {
@@ -47,7 +52,10 @@ impl Rows {
         let reply = self.query("__files.open", &args).await;
         let reply = reply.map_err(|why| Access::Read.explain(who, kind, why))?;
         let file: Option<File> = reply.decode()?;
-        file.ok_or_else(|| Access::Read.unknown(who, kind))
+        let mut file = file.ok_or_else(|| Access::Read.unknown(who, kind))?;
+        file.predecessor_ms = reply.predecessor_ms;
+        file.is_for_anonymous = who.is_anonymous();
+        Ok(file)
     }
 }
 
@@ -86,8 +94,8 @@ impl Files {
         }
         let env = &self.group.env;
         let admitted = async {
-            let slot = self.budget.downloads.take(quota).await;
-            (slot, self.reserve_turn(&range).await)
+            let slot = (self.budget.downloads).take(&rows.partition, quota, file.is_for_anonymous);
+            (slot.await, self.reserve_turn(&range).await)
         };
         let admitted = env.within(PATIENCE, admitted).await;
         let busy = || overloaded("too many downloads at once; retry shortly");

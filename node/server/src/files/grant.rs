@@ -5,15 +5,42 @@
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use flower_api::{access::forbidden, wire::Problem};
-use flower_engine::partition::Partition;
+use flower_engine::{Space, View, data::key::meta, partition::Partition};
+use percent_encoding::utf8_percent_encode;
 use ring::{aead, hmac};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use super::{FileCaller, Files, Result};
-use crate::net::problem::malformed;
+use super::{ESCAPED, FileCaller, Files, Result};
+use crate::{net::problem::malformed, users::revocations::Position};
 
 pub(crate) const DEFAULT_LIFETIME_MS: u64 = 3_600_000;
 const LIFETIME_MS: std::ops::RangeInclusive<u64> = 1_000..=7 * 86_400_000;
+
+/// The header of a query's response that says when the previous partition with its name was deleted.
+pub(crate) const PREDECESSOR_MS: &str = "flower-predecessor-ms";
+
+/// The state in which a grant was issued. It holds no time of its own, which would change the URL.
+#[derive(Default, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Issue {
+    /// Tells its partition from others of that name.
+    pub predecessor_ms: Option<u64>,
+    /// The last revocation that its user's token reflects, if that token can be revoked.
+    pub seen: Option<Position>,
+}
+
+impl Issue {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// The expiry, the caller and the issue. Without the last, older releases can read it.
+#[derive(Serialize, Deserialize)]
+struct Contents(
+    u64,
+    FileCaller,
+    #[serde(default, skip_serializing_if = "Issue::is_empty")] Issue,
+);
 
 /// The address of a file, relative to the client port.
 #[derive(Serialize)]
@@ -56,7 +83,7 @@ fn seal(secret: &str, scope: &str, mut contents: Vec<u8>) -> Option<String> {
     Some(URL_SAFE_NO_PAD.encode([&nonce[..], &contents].concat()))
 }
 
-fn unseal(secret: &str, scope: &str, grant: &str) -> Option<(u64, FileCaller)> {
+fn unseal(secret: &str, scope: &str, grant: &str) -> Option<Contents> {
     let mut bytes = URL_SAFE_NO_PAD.decode(grant).ok()?;
     let (nonce, sealed) = bytes.split_first_chunk_mut::<{ aead::NONCE_LEN }>()?;
     let nonce = aead::Nonce::assume_unique_for_key(*nonce);
@@ -74,7 +101,13 @@ impl Files {
     }
 
     /// A link with which anyone reads the file at `path` as `who`, for nearly `lifetime_ms`.
-    pub fn link(&self, path: &str, who: &FileCaller, lifetime_ms: u64) -> Result<Link> {
+    pub fn link(
+        &self,
+        path: &str,
+        who: &FileCaller,
+        issue: Issue,
+        lifetime_ms: u64,
+    ) -> Result<Link> {
         if !LIFETIME_MS.contains(&lifetime_ms) {
             let (least, most) = LIFETIME_MS.into_inner();
             let why = format!("expiresInMs must be from {least} to {most}");
@@ -83,7 +116,8 @@ impl Files {
         let end_ms = self.now_ms() + lifetime_ms;
         let expires_at = end_ms - end_ms % (lifetime_ms / 8);
         let scope = format!("{}{path}", self.own_folder()?);
-        let contents = serde_json::to_vec(&(expires_at, who)).unwrap_or_default();
+        let contents =
+            serde_json::to_vec(&Contents(expires_at, who.clone(), issue)).unwrap_or_default();
         let secrets = self.secrets();
         let grant = secrets
             .first()
@@ -95,17 +129,33 @@ impl Files {
         })
     }
 
-    /// The caller whom a grant for the file at `path` was issued to.
-    pub fn redeem(&self, path: &str, grant: &str) -> Result<FileCaller> {
-        let (scope, secrets) = (format!("{}{path}", self.own_folder()?), self.secrets());
-        let problem: Problem = match secrets
-            .iter()
-            .find_map(|secret| unseal(secret, &scope, grant))
-        {
-            Some((expires_at, who)) if self.now_ms() < expires_at => return Ok(who),
-            Some(_) => forbidden("this link has expired; ask for a new one"),
-            None => forbidden("this link is not valid for this file; ask for a new one"),
-        };
-        Err(Box::new(problem))
+    /// The folder of the cluster that this one was promoted or restored from.
+    fn source_scope(&self) -> Option<String> {
+        let view = self.group.consensus.view();
+        let record = view.get(Space::Meta, meta::RESTORED_FROM).ok()??;
+        let source: serde_json::Value = serde_json::from_slice(&record).ok()?;
+        Some(utf8_percent_encode(source["cluster"].as_str()?, ESCAPED).to_string())
     }
+
+    /// The caller whom a grant for the file at `path` was issued to, by this cluster or its source.
+    pub fn redeem(&self, path: &str, grant: &str) -> Result<(FileCaller, Issue)> {
+        let secrets = self.secrets();
+        let open = |folder: String| {
+            let scope = format!("{folder}{path}");
+            secrets
+                .iter()
+                .find_map(|secret| unseal(secret, &scope, grant))
+        };
+        match open(self.own_folder()?).or_else(|| open(self.source_scope()?)) {
+            Some(Contents(expires_at, who, issue)) if self.now_ms() < expires_at => {
+                Ok((who, issue))
+            }
+            Some(_) => Err(forbidden("this link has expired; ask for a new one").into()),
+            None => Err(invalid()),
+        }
+    }
+}
+
+pub(crate) fn invalid() -> Box<Problem> {
+    forbidden("this link is not valid for this file; ask for a new one").into()
 }

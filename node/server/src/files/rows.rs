@@ -74,6 +74,8 @@ pub(crate) struct Reply {
     /// JSON.
     pub body: Bytes,
     pub revision: Option<HeaderValue>,
+    /// When the previous partition with this name was deleted.
+    pub predecessor_ms: Option<u64>,
 }
 
 impl Reply {
@@ -169,6 +171,8 @@ impl Rows {
             true => Ok(Reply {
                 body,
                 revision: head.headers.remove(header::REVISION),
+                predecessor_ms: (head.headers.get(super::grant::PREDECESSOR_MS))
+                    .and_then(|value| value.to_str().ok()?.parse().ok()),
             }),
             false => Err(serde_json::from_slice(&body).unwrap_or_else(|_| Box::new(unknown()))),
         }

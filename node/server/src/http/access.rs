@@ -33,6 +33,9 @@ pub(super) struct Rules {
     /// The functions that have an access rule.
     functions: BTreeMap<String, Function>,
     pub endpoints: BTreeMap<String, Action>,
+    /// Whether `@flower/auth` serves the endpoint `auth`.
+    pub has_logins: bool,
+    pub has_revocations: bool,
 }
 
 /// The request of an end user.
@@ -61,6 +64,11 @@ impl Rules {
                 .filter(|(_, f)| f.allow.is_some())
                 .collect(),
             endpoints,
+            has_logins: manifest.tables.contains_key("authCounter")
+                && manifest.functions.contains_key("authRead"),
+            has_revocations: manifest
+                .tables
+                .contains_key(crate::users::revocations::TABLE),
         }
     }
 

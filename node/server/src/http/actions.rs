@@ -10,7 +10,10 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
-use flower_api::{access::Caller, wire::Problem};
+use flower_api::{
+    access::Caller,
+    wire::{Problem, code},
+};
 use flower_engine::partition::Partition;
 use futures::{FutureExt, StreamExt};
 use http::StatusCode;
@@ -32,6 +35,7 @@ use crate::{
     },
     env::Fut,
     service::Components,
+    users::User,
 };
 
 /// The size limit of an envelope without its body.
@@ -56,6 +60,7 @@ async fn run_action(call: Call, body: Body) -> HandlerResult {
     };
     let node = call.node()?;
     let caller = if endpoint {
+        call.check_endpoint(&name)?;
         Caller::Anonymous
     } else {
         call.identity.caller()
@@ -70,6 +75,7 @@ async fn run_action(call: Call, body: Body) -> HandlerResult {
         name,
         endpoint,
         caller,
+        issued_ms: call.identity.issued_ms(),
         subject: call.identity.subject().to_owned(),
         input,
         job: None,
@@ -103,6 +109,16 @@ impl Call {
     /// JSON. Actions themselves never use this route.
     fn is_endpoint(&self) -> bool {
         self.identity.is_action() && kind_of_call(self.parts.uri.path()) == Some("a")
+    }
+
+    /// Anyone can ask for any name, so an unknown one must not use up the tenant's calls.
+    fn check_endpoint(&self, name: &str) -> Result<(), Box<Problem>> {
+        let rules = self.frontend.rules(&self.partition)?;
+        if rules.is_none_or(|rules| rules.endpoints.contains_key(name)) {
+            return Ok(());
+        }
+        let detail = format!("the application has no endpoint '{name}'");
+        Err(Problem::new(404, code::UNKNOWN_FUNCTION, "Unknown function", detail).into())
     }
 
     /// The number in a header of such a request.
@@ -177,8 +193,12 @@ impl Gateway for Frontend {
         &self,
         header: String,
         partition: Option<Partition>,
-    ) -> Fut<'static, Result<Option<Arc<str>>, Box<Problem>>> {
+    ) -> Fut<'static, Result<Option<Arc<User>>, Box<Problem>>> {
         let frontend = self.clone();
-        Box::pin(async move { frontend.claims(header.as_bytes(), partition.as_ref()).await })
+        Box::pin(async move {
+            frontend
+                .user_of(header.as_bytes(), partition.as_ref())
+                .await
+        })
     }
 }

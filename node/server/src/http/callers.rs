@@ -1,7 +1,7 @@
 //! Identifies and admits the caller of a query, mutation or watch.
 
 use std::{
-    net::{IpAddr, Ipv6Addr, SocketAddr},
+    net::IpAddr,
     sync::{Arc, OnceLock},
 };
 
@@ -101,6 +101,18 @@ impl Identity {
         }
     }
 
+    /// The contents of an end user's token.
+    pub fn user(&self) -> Option<&User> {
+        match self.0.as_deref()? {
+            (Role::User(_, user), _) => Some(user),
+            _ => None,
+        }
+    }
+
+    pub fn issued_ms(&self) -> Option<u64> {
+        self.user()?.issued_ms
+    }
+
     pub fn is_action(&self) -> bool {
         matches!(self.0.as_deref(), Some((Role::Action(_), _)))
     }
@@ -142,9 +154,11 @@ impl Identity {
                     ),
                     None => String::new(),
                 };
-                Err(Box::new(forbidden(format!(
+                let problem = forbidden(format!(
                     "the token's '{claim}' claim does not include partition '{partition}'{hint}"
-                ))))
+                ));
+                // The setting tells the client that a fresh token may help.
+                Err(Box::new(problem.setting("FLOWER_JWT_PARTITION_CLAIM")))
             }
             _ => Ok(()),
         }
@@ -180,7 +194,10 @@ impl Identity {
                     frontend.check_token(Api::Admin, Some(given.header.as_bytes()))
                 }
                 Some((Role::Anonymous | Role::Action(_), _)) => Ok(()),
-                Some((Role::User(issuer, user), _)) => issuer.check_current(&frontend.0.env, user),
+                Some((Role::User(issuer, user), _)) => {
+                    issuer.check_current(&frontend.0.env, user)?;
+                    frontend.0.revocations.check_token(user)
+                }
             }
         }))
     }
@@ -279,7 +296,7 @@ impl Frontend {
         if let Some((issuer, token)) = self.issuer_of(header) {
             return Ok(Role::User(
                 issuer.clone(),
-                issuer.authenticate(&self.0.env, token).await?,
+                self.verify(issuer, token).await?,
             ));
         }
         if bearer(header).is_some_and(is_jwt) {
@@ -322,22 +339,32 @@ impl Frontend {
             .request(&self.source(parts), self.0.env.clock.mono().ms())
     }
 
-    /// The claims of the user whose token is in a header, if it is valid and grants `partition`.
-    pub(super) async fn claims(
+    async fn verify(&self, issuer: &Issuer, token: &[u8]) -> Result<Arc<User>> {
+        let user = issuer.authenticate(&self.0.env, token).await?;
+        if user.seen.is_some() {
+            self.0.revocations.loaded().await;
+        }
+        self.0.revocations.check_token(&user).map(|()| user)
+    }
+
+    /// The user whose token is in a header, if it is valid and grants `partition`.
+    pub(super) async fn user_of(
         &self,
         header: &[u8],
         partition: Option<&Partition>,
-    ) -> Result<Option<Arc<str>>> {
+    ) -> Result<Option<Arc<User>>> {
         let Some((issuer, token)) = self.issuer_of(header) else {
             return Ok(None);
         };
-        let user = match issuer.authenticate(&self.0.env, token).await {
+        let user = match self.verify(issuer, token).await {
             Err(problem) if problem.status < 500 => return Ok(None),
             user => user?,
         };
-        let grants =
-            |partition: &Partition| user.partitions.iter().any(|name| name == partition.name());
-        Ok(partition.is_none_or(grants).then(|| user.claims.clone()))
+        let grants = |partition: &Partition| {
+            user.partitions.iter().any(|name| name == partition.name())
+                && self.check_reuse(partition, user.issued_ms).is_ok()
+        };
+        Ok(partition.is_none_or(grants).then_some(user))
     }
 
     pub(super) fn claims_grant(&self, claims: &str, partition: &Partition) -> bool {
@@ -393,35 +420,6 @@ impl Frontend {
         ) {
             request.extensions_mut().insert(peer);
         }
-    }
-
-    /// An anonymous client's IPv4 address or IPv6 /64 network.
-    fn source(&self, parts: &Parts) -> String {
-        match self.client_address(parts) {
-            Some(IpAddr::V6(ip)) => Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).to_string(),
-            Some(ip) => ip.to_string(),
-            None => String::new(),
-        }
-    }
-
-    /// The address that a trusted proxy reports, or else that of the connection.
-    pub(super) fn client_address(&self, parts: &Parts) -> Option<IpAddr> {
-        // Each proxy appends a value; a client can forge those before them.
-        let reported = || {
-            let users = &self.0.settings.users;
-            let lines = parts.headers.get_all(users.address_header.as_ref()?).iter();
-            let mut values = lines
-                .rev()
-                .flat_map(|line| line.as_bytes().rsplit(|b| *b == b','));
-            let value = values.nth(self.0.tokens.provider().address_hops.saturating_sub(1))?;
-            let value = str::from_utf8(value).ok()?.trim();
-            value
-                .parse()
-                .or_else(|_| value.parse().map(|at: SocketAddr| at.ip()))
-                .ok()
-        };
-        let peer = parts.extensions.get::<IpAddr>()?;
-        Some(reported().unwrap_or(*peer).to_canonical())
     }
 }
 

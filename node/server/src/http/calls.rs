@@ -36,7 +36,9 @@ use super::{
     cors, jobs, mutation, names,
     problem::{malformed, method_not_allowed, not_found, only, respond},
     proxy::{PROXIED_BY, Proxy, is_local},
-    query, watch,
+    query,
+    reuse::ReuseCheck,
+    watch,
 };
 use crate::{
     env::{Fut, Mono},
@@ -324,10 +326,16 @@ impl Call {
             let bytes = body::read(&inner.env, body, bound, self.deadline).await?;
             return Ok((bytes, permit.clone()));
         }
-        inner
-            .bodies
-            .read(&inner.env, body, bound, self.deadline)
-            .await
+        let mut read = std::pin::pin!(inner.bodies.read(&inner.env, body, bound, self.deadline));
+        if let std::task::Poll::Ready(read) = futures::poll!(&mut read) {
+            return read;
+        }
+        let read = read.await?;
+        // The partition may have been replaced while the body arrived.
+        if let Some(check) = ReuseCheck::of(self) {
+            check.run(&self.frontend)?;
+        }
+        Ok(read)
     }
 
     pub(super) fn args_bound(&self) -> Bound {
@@ -392,7 +400,15 @@ async fn serve_parts(
             is_proxied = true;
             return Ok(response);
         }
-        run.run(call, body).await
+        let mut reuse = ReuseCheck::of(&call);
+        if let Some(check) = reuse.take_if(|_| !matches!(kind, Some(CallKind::Query))) {
+            check.run(&frontend)?;
+        }
+        let reply = run.run(call, body).await;
+        match reuse {
+            Some(check) => check.after_query(&frontend, reply),
+            None => reply,
+        }
     };
     let reply = reply.await;
     if let Err(problem) = &reply

@@ -30,6 +30,7 @@ use crate::{
         endpoint::upload_too_large,
         wire::{self, WireBody, WireResponse},
     },
+    files::media,
     net::otlp::{self, Span},
 };
 
@@ -74,10 +75,12 @@ pub(super) async fn serve(
         HeaderValue::from_static("nosniff"),
     );
     // A page runs no script unless its endpoint sets a policy of its own.
-    let sandbox = HeaderValue::from_static("sandbox");
-    headers
-        .entry(header::CONTENT_SECURITY_POLICY)
-        .or_insert(sandbox);
+    let media_type = super::problem::only(headers, &header::CONTENT_TYPE).unwrap_or_default();
+    if !media_type.is_some_and(|value| value.to_str().is_ok_and(media::has_viewer)) {
+        headers
+            .entry(header::CONTENT_SECURITY_POLICY)
+            .or_insert(HeaderValue::from_static("sandbox"));
+    }
     close_if_last(&frontend, parts.version, response)
 }
 
@@ -113,6 +116,12 @@ async fn call(
         .and(crate::partition::parse(&route.partition))
         .map_err(|_| unknown())?;
     frontend.admit_anonymous(parts)?;
+    if route.name == "auth" && !partition.is_root() {
+        let rules = frontend.rules(&Partition::ROOT)?;
+        if rules.is_some_and(|rules| rules.has_logins) {
+            return Err(unknown());
+        }
+    }
     *span = frontend.start_endpoint_span(parts, route, id);
     let mut request = wrap(frontend, route, &partition, parts, body).await?;
     let path = format!("/v1/p/{partition}/a/{}", route.name);

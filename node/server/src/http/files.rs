@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     actions,
-    files::{FileCaller, Files, Gateway, Rows, Upload, grant},
+    files::{File, FileCaller, Files, Gateway, Rows, Upload, grant},
     service::Components,
 };
 
@@ -86,7 +86,7 @@ async fn serve(frontend: Frontend, request: Request, step: FileOperation) -> Res
     let (parts, body) = request.into_parts();
     let (id, has_body) = (frontend.request_id(&parts), !body.is_end_stream());
     let reply = async {
-        let call = FileCall::new(&frontend, &parts, &id, step)?;
+        let mut call = FileCall::new(&frontend, &parts, &id, step)?;
         match step {
             FileOperation::Upload => Box::pin(call.upload(body)).await,
             FileOperation::Download => Box::pin(call.download()).await,
@@ -153,9 +153,19 @@ impl<'a> FileCall<'a> {
         })
     }
 
-    async fn identify(&self) -> Result<Identity> {
+    /// From now on, the calls for rows carry the issue time of the caller's token.
+    async fn identify(&mut self) -> Result<Identity> {
         let identity = self.frontend.identify(self.parts).await?;
         identity.check_partition(self.frontend, &self.rows.partition)?;
+        if let Some(issued_ms) = identity.issued_ms() {
+            let gateway = self.rows.gateway.clone();
+            self.rows.gateway = Arc::new(move |mut request| {
+                request
+                    .headers_mut()
+                    .insert(names::ISSUED_MS, issued_ms.into());
+                gateway(request)
+            });
+        }
         Ok(identity)
     }
 
@@ -182,7 +192,7 @@ impl<'a> FileCall<'a> {
         grant::path(&self.rows.partition, &self.kind, &self.id)
     }
 
-    async fn upload(&self, body: Body) -> HandlerResult {
+    async fn upload(&mut self, body: Body) -> HandlerResult {
         let identity = self.identify().await?;
         let who = FileCaller::of(&identity.caller());
         if self
@@ -237,8 +247,9 @@ impl<'a> FileCall<'a> {
         Ok(response)
     }
 
-    async fn link(&self) -> HandlerResult {
-        let who = FileCaller::of(&self.identify().await?.caller());
+    async fn link(&mut self) -> HandlerResult {
+        let identity = self.identify().await?;
+        let who = FileCaller::of(&identity.caller());
         let lifetime_ms = self.number("expiresInMs")?;
         let file = self.rows.open(&who, &self.kind, &self.id).await?;
         let frontend = &self.frontend.0;
@@ -251,28 +262,41 @@ impl<'a> FileCall<'a> {
             },
             _ => {
                 let lifetime_ms = lifetime_ms.unwrap_or(grant::DEFAULT_LIFETIME_MS);
-                self.files.link(&self.path(), &who, lifetime_ms)?
+                let issue = grant::Issue {
+                    predecessor_ms: file.predecessor_ms,
+                    seen: identity.user().and_then(|user| user.seen),
+                };
+                self.files.link(&self.path(), &who, issue, lifetime_ms)?
             }
         };
         let link = serde_json::to_vec(&link).unwrap_or_default();
         Ok(json(StatusCode::OK, link))
     }
 
-    /// The caller of a download, and the name under which its open downloads are counted.
-    async fn reader(&self) -> Result<(FileCaller, Option<String>)> {
-        if let Some(grant) = self.parameter("grant") {
-            let who = self.files.redeem(&self.path(), grant)?;
-            let quota = who.user_id();
-            return Ok((who, quota));
+    /// The file of a download, and the name under which its caller's open downloads are counted.
+    async fn open(&mut self) -> Result<(File, Option<String>)> {
+        let Some(grant) = self.parameter("grant") else {
+            let identity = self.identify().await?;
+            let who = FileCaller::of(&identity.caller());
+            let file = self.rows.open(&who, &self.kind, &self.id).await?;
+            return Ok((file, identity.quota().map(str::to_owned)));
+        };
+        let (who, issue) = self.files.redeem(&self.path(), grant)?;
+        let user = who.user_id();
+        if let Some((user, seen)) = user.as_ref().zip(issue.seen) {
+            let revocations = &self.frontend.0.revocations;
+            revocations.loaded().await;
+            revocations.check_link(user, &self.rows.partition, seen)?;
         }
-        let identity = self.identify().await?;
-        let quota = identity.quota().map(str::to_owned);
-        Ok((FileCaller::of(&identity.caller()), quota))
+        let file = self.rows.open(&who, &self.kind, &self.id).await?;
+        match file.predecessor_ms == issue.predecessor_ms {
+            true => Ok((file, user)),
+            false => Err(grant::invalid()),
+        }
     }
 
-    async fn download(&self) -> HandlerResult {
-        let (who, quota) = self.reader().await?;
-        let file = self.rows.open(&who, &self.kind, &self.id).await?;
+    async fn download(&mut self) -> HandlerResult {
+        let (file, quota) = self.open().await?;
         let etag = file.etag();
         let mut response = Response::new(Body::empty());
         *response.headers_mut() = file.headers(self.parameter("download").is_some());

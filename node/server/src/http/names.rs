@@ -9,6 +9,7 @@ pub(super) const DEADLINE_MS: HeaderName = HeaderName::from_static(route::DEADLI
 pub(super) const DEPLOYMENT: HeaderName = HeaderName::from_static(header::DEPLOYMENT);
 pub(super) const FORWARDED_BY: HeaderName = HeaderName::from_static(header::FORWARDED_BY);
 pub(super) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static(header::IDEMPOTENCY_KEY);
+pub(super) const ISSUED_MS: HeaderName = HeaderName::from_static(crate::actions::ISSUED_MS);
 pub(super) const KEY_MINTED: HeaderName = HeaderName::from_static(route::KEY_MINTED);
 pub(super) const LEASED_AT: HeaderName = HeaderName::from_static(crate::actions::LEASED_AT);
 pub(super) const READ: HeaderName = HeaderName::from_static(header::READ);

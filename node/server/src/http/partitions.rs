@@ -10,7 +10,10 @@ use axum::{
 };
 use flower_api::{
     limits::MIB,
-    partitions::{InspectCanaries, OfRestore, RestorePartition, RestorePartitionFrom, path},
+    partitions::{
+        InspectCanaries, OfRestore, Quota, RestorePartition, RestorePartitionFrom,
+        internal::DECLARED_PATH, path,
+    },
     wire::Problem,
 };
 use flower_engine::partition::Partition;
@@ -37,6 +40,7 @@ pub(super) fn routes() -> Router<Frontend> {
     Router::new()
         .route(path::PARTITIONS, get(list).post(create))
         .route(path::DELETE, post(delete))
+        .route(DECLARED_PATH, post(set_declared))
         .route(path::MOVE, post(relocate))
         .route(path::QUOTA, post(set_quota))
         .route(path::RESTORE, post(restore))
@@ -136,7 +140,10 @@ async fn create(State(frontend): State<Frontend>, request: Request) -> Response 
         |frontend, bytes, deadline| async move {
             let call = body::json(&bytes)?;
             let node = frontend.node()?;
-            node.cluster.placements().create(call, deadline).await
+            node.cluster
+                .placements()
+                .create(call, Quota::default(), deadline)
+                .await
         },
     )
     .await
@@ -151,6 +158,25 @@ async fn delete(State(frontend): State<Frontend>, request: Request) -> Response 
             let call = body::json(&bytes)?;
             let node = frontend.node()?;
             node.cluster.placements().delete(call, deadline).await
+        },
+    )
+    .await
+}
+
+async fn set_declared(State(frontend): State<Frontend>, request: Request) -> Response {
+    let bound = frontend.largest_body();
+    handle(
+        frontend,
+        request,
+        bound,
+        |frontend, bytes, deadline| async move {
+            let names = serde_json::from_slice(&bytes)
+                .map_err(|why| malformed(format!("expected a list of partition names: {why}")))?;
+            let node = frontend.node()?;
+            node.cluster
+                .placements()
+                .set_declared(names, deadline)
+                .await
         },
     )
     .await

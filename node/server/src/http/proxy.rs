@@ -39,7 +39,7 @@ pub(super) const PROXIED_BY: HeaderName = HeaderName::from_static("flower-proxie
 const VIA_FOLLOWER: HeaderName = HeaderName::from_static("flower-via-follower");
 
 /// The request headers that are passed on.
-const REQUEST_HEADERS: [HeaderName; 12] = [
+const REQUEST_HEADERS: [HeaderName; 13] = [
     STREAMS,
     UPLOAD_BYTES,
     standard::AUTHORIZATION,
@@ -47,6 +47,7 @@ const REQUEST_HEADERS: [HeaderName; 12] = [
     standard::IF_NONE_MATCH,
     HeaderName::from_static("last-event-id"),
     names::IDEMPOTENCY_KEY,
+    names::ISSUED_MS,
     names::KEY_MINTED,
     names::LEASED_AT,
     names::READ,
@@ -200,9 +201,7 @@ impl Proxy<'_> {
         } else {
             0
         };
-        if let Some(problem) = problem
-            .filter(|problem| problem.retryable || problem.code == wire::code::UNKNOWN_PARTITION)
-        {
+        if let Some(problem) = problem.filter(|problem| self.may_pass(problem)) {
             groups.avoid(&contact);
             let moved = [code::MOVING, wire::code::UNKNOWN_PARTITION].contains(&&*problem.code);
             // A partition may also have left a group before that went down.
@@ -227,6 +226,12 @@ impl Proxy<'_> {
                 mark_response_uncertain(reply, self.parts.headers.contains_key(names::KEY_MINTED));
         }
         Ok(self.done(group, unbuffered(reply)))
+    }
+
+    /// `_` never moves, so there `unknown-partition` is about a name in the request.
+    fn may_pass(&self, problem: &Problem) -> bool {
+        problem.retryable
+            || problem.code == wire::code::UNKNOWN_PARTITION && !self.partition.is_root()
     }
 
     /// An action may wait for long, so it gets a connection of its own.

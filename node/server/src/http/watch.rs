@@ -22,6 +22,7 @@ use super::{
     Frontend, access, args, body,
     calls::{Call, HandlerResult, json, passed_on, serve},
     problem::{malformed, respond, set},
+    reuse::ReuseCheck,
 };
 use crate::partition::read::{
     query::canonical,
@@ -61,8 +62,13 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
     let caller = call.identity.caller();
     // Before the node's own rate limit, which a tenant above its quota must not use up.
     let slot = node.group.gate().watch(&call.partition, &caller)?;
+    let reuse = ReuseCheck::of(&call);
+    let frontend = call.frontend.clone();
     let allowed: Allowed = Arc::new(move || {
         let _held = &slot;
+        if let Some(check) = &reuse {
+            check.run(&frontend)?;
+        }
         allowed()
     });
     if let Err(wait) = node.watches.admit_caller(&caller) {

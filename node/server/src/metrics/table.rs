@@ -147,6 +147,11 @@ pub const METRICS: &[Metric] = &[
         "Latency of client API calls.",
     ),
     counter(
+        "flower_client_address_fallbacks_total",
+        &[],
+        "Anonymous and endpoint requests without a usable client address header, which shared the proxy's rate limits.",
+    ),
+    counter(
         "flower_client_calls_total",
         &["kind", "outcome"],
         "Completed queries and mutations, each counted only on the node that received it first.",
@@ -399,10 +404,30 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Scheduled sweeps of the file store that did not finish their work.",
     ),
+    gauge(
+        "flower_file_sweep_failing",
+        &[],
+        "1 on the leader of group 0 from a failed scheduled sweep until the next complete one.",
+    ),
+    gauge(
+        "flower_file_folder_taken",
+        &[],
+        "1 while another cluster with the same id owns the folder in the file store.",
+    ),
     counter(
         "flower_files_missing_total",
         &[],
         "Times that a download, a sweep or a check found a file's bytes missing or changed.",
+    ),
+    gauge(
+        "flower_revocations_lag_seconds",
+        &[],
+        "How long this node has been unable to read revoked logins from group 0.",
+    ),
+    counter(
+        "flower_revocations_dropped_total",
+        &[],
+        "Revocations that this node forgot early, because its copy was full.",
     ),
     gauge("flower_workers", &[], "Number of JavaScript workers."),
     counter(

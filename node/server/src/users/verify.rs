@@ -18,6 +18,7 @@ use sha2::{Digest, Sha256};
 use super::{
     ClaimRules,
     keys::{Fingerprint, Key},
+    revocations::{self, Position},
 };
 
 const MAX_TOKEN_BYTES: usize = 16 << 10;
@@ -26,7 +27,8 @@ const CACHE_BYTES: u64 = 2 << 20;
 /// How far the provider's clock may be ahead of this node's.
 const SKEW_MS: u64 = 60_000;
 /// Hidden from handlers, so that cached results stay valid when a token is refreshed.
-const PER_TOKEN: [&str; 4] = ["exp", "iat", "nbf", "jti"];
+const PER_TOKEN: [&str; 5] = ["exp", "iat", "nbf", "jti", revocations::CLAIM];
+const SUBJECT_PREFIX: &str = "user:";
 
 /// The contents of a token with a valid signature, issuer and audience.
 pub(crate) struct User {
@@ -34,8 +36,26 @@ pub(crate) struct User {
     pub subject: String,
     pub claims: Arc<str>,
     pub partitions: Vec<String>,
+    pub issued_ms: Option<u64>,
+    /// The last revocation that the token reflects, if it can be revoked.
+    pub seen: Option<Position>,
+    /// The session of such a token.
+    pub session: String,
     valid_ms: std::ops::Range<u64>,
     key: Fingerprint,
+}
+
+impl User {
+    /// The `sub` claim.
+    pub fn id(&self) -> &str {
+        &self.subject[SUBJECT_PREFIX.len()..]
+    }
+}
+
+/// The error that makes clients get a new token.
+pub(crate) fn outdated(why: &str) -> Box<Problem> {
+    let detail = format!("the user token {why}; get a new one from the identity provider");
+    Box::new(Problem::new(401, TOKEN_EXPIRED, "Token expired", detail))
 }
 
 pub(crate) enum Rejection {
@@ -94,13 +114,7 @@ impl Verifier {
     /// Fails if the token has expired, is not valid yet, or its key has been withdrawn.
     pub fn check_current(&self, user: &User, now_ms: u64) -> Result<(), Box<Problem>> {
         if now_ms >= user.valid_ms.end && !is_injected(FeatureBug::ExpiryIgnored) {
-            let detail = "the user token has expired; get a new one from the identity provider";
-            Err(Box::new(Problem::new(
-                401,
-                TOKEN_EXPIRED,
-                "Token expired",
-                detail,
-            )))
+            Err(outdated("has expired"))
         } else if now_ms + SKEW_MS < user.valid_ms.start {
             Err(Rejection::Invalid("its 'nbf' claim is in the future".into()).into())
         } else if self.keys.iter().all(|key| key.fingerprint != user.key) {
@@ -154,13 +168,20 @@ impl Verifier {
                 .map(|seconds| (seconds * 1e3) as u64)
                 .ok_or_else(|| format!("'{name}' must be a number"))
         };
-        let (subject, valid_ms) = (format!("user:{id}"), time("nbf")?..time("exp")?);
+        let (subject, valid_ms) = (format!("{SUBJECT_PREFIX}{id}"), time("nbf")?..time("exp")?);
         let partitions = self.rules.partitions(&claims)?;
+        let issued_ms = claims.get("iat").and_then(|_| time("iat").ok());
+        let text = |name| claims.get(name).and_then(Value::as_str);
+        let seen = text(revocations::CLAIM).map(Position::of);
+        let session = seen.and(text("sid")).unwrap_or_default().to_owned();
         claims.retain(|name, _| !PER_TOKEN.contains(&name.as_str()));
         Ok(User {
             subject,
             claims: Value::Object(claims).to_string().into(),
             partitions,
+            issued_ms,
+            seen,
+            session,
             valid_ms,
             key: key.fingerprint,
         })

@@ -89,8 +89,8 @@
       return JSON.parse(await ask({ op: kind, name, args: bundle.encode(args, `the arguments of ${name}`), ...given, user }));
     };
 
-  /** @type {(claims: Unchecked) => object} */
-  const user = (claims) => bundle.deepFreeze({ kind: "user", id: claims.sub, claims });
+  /** @type {(claims: Unchecked, partition: string) => object} */
+  const user = (claims, partition) => bundle.deepFreeze(Object.defineProperty({ kind: "user", id: claims.sub, claims }, "partition", { value: partition }));
 
   /**
    * Returns `ctx.step`. The node ends the attempt if it cannot store a result, because a handler that
@@ -152,7 +152,7 @@
     return Object.freeze({
       ...actions.methods,
       [ENV]: Object.freeze(variables),
-      caller: typeof who !== "string" ? user(who) : who === "service" ? SERVICE : Object.freeze({ ...SERVICE, kind: who }),
+      caller: typeof who !== "string" ? user(who, partition) : who === "service" ? SERVICE : Object.freeze({ ...SERVICE, kind: who }),
       publicUrl: publicUrl ?? null,
       partition,
       job: job && Object.freeze({ ...job, idempotencyKey: stored?.idempotencyKey ?? undefined }),
@@ -166,11 +166,17 @@
         checked("createPartition", quota, ["storedBytes", "fileBytes", "callsPerSecond", "watches"]);
         return ask({ op: "createPartition", name, quota });
       },
+      /** @type {(name: string) => Promise<boolean>} */
+      async deletePartition(name) {
+        if (typeof name !== "string") throw new TypeError("ctx.deletePartition() takes the partition's name");
+        return ask({ op: "deletePartition", name });
+      },
+      listPartitions: () => ask({ op: "listPartitions" }),
       /** @type {(request: Request, options?: unknown) => Promise<object | null>} */
       async authenticate(request, options = {}) {
         const anyPartition = checked("authenticate", options, ["anyPartition"]).anyPartition === true;
         const claims = await ask({ op: "authenticate", header: request.headers.get("authorization") ?? "", anyPartition });
-        return claims === null ? null : user(JSON.parse(claims));
+        return claims === null ? null : user(JSON.parse(claims), partition);
       },
     });
   }

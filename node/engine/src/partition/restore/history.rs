@@ -147,7 +147,9 @@ impl Execution<'_> {
             cancelled: new.history.cancelled.clone(),
             ..Record::default()
         };
-        self.save(partition, &record);
+        if !new.history.is_empty() {
+            self.save(partition, &record);
+        }
         Ok(())
     }
 }

@@ -5,7 +5,7 @@
 //! rolled back does not run again when its client retries it. A copy can only add receipts, for
 //! its own jobs.
 
-use std::ops::Bound;
+use std::{collections::BTreeMap, ops::Bound};
 
 use bytes::Bytes;
 use flower_api::{features::FeatureLevel, jobs::Kind};
@@ -16,15 +16,17 @@ use crate::{
     Direction, Space, View, ViewError, Write,
     data::{
         codec,
-        jobs::{cron_key, table_name},
+        jobs::{cron_key, expiry_key, table_name},
         key::meta,
         partition::Partition,
         record,
     },
     deploy::{self, layout, walk},
+    jobs::expiry,
     partition::{
         canary, catalog,
         command::Execution,
+        names::PREDECESSOR,
         quota,
         records::{BATCH_BYTES, BATCH_KEYS, bundle_feature_level, row_feature_level},
     },
@@ -34,7 +36,7 @@ use crate::{
 const SPARE_START: &[u8] = b"spare\0";
 const SPARE_END: &[u8] = b"spare\x01";
 /// Metadata that describes the tenant as it is now, not its data.
-const UNCHANGED: [&[u8]; 4] = [quota::KEY, meta::FILE_QUOTA, KEY, canary::KEY];
+const UNCHANGED: [&[u8]; 5] = [PREDECESSOR, quota::KEY, meta::FILE_QUOTA, KEY, canary::KEY];
 const SPACES: [Space; 6] = [
     Space::Meta,
     Space::Data,
@@ -199,6 +201,24 @@ impl Batch {
     fn is_full(&self) -> bool {
         self.bytes >= BATCH_BYTES || self.records.len() >= BATCH_KEYS
     }
+}
+
+/// The records that hold the expiry of these tables, each with its number of expired rows.
+pub fn expiry_holds(tables: &BTreeMap<String, u64>) -> Batch {
+    let mut batch = Batch::default();
+    for (table, rows) in tables {
+        let flat = [&[Space::Meta as u8], &expiry_key(table)[..]].concat();
+        batch.push(flat, expiry::hold_record(*rows));
+    }
+    batch
+}
+
+/// The prefixes of a partition's staged and replaced rows in its group's metadata, in order.
+pub(crate) fn spare_row_prefixes(record: &Record, partition: &Partition) -> Vec<Vec<u8>> {
+    let prefix = |spare: &Spare| slot_key(partition, spare.slot, &[Space::Data as u8]);
+    let mut prefixes = Vec::from_iter(record.spares().map(prefix));
+    prefixes.sort();
+    prefixes
 }
 
 /// The id of the oldest pending or failed job of any action.

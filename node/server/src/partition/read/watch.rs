@@ -8,7 +8,7 @@ mod diff;
 mod frame;
 mod outbox;
 mod patches;
-mod quotas;
+pub(crate) mod quotas;
 mod session;
 
 use std::{
@@ -94,6 +94,8 @@ struct Inner {
     rng: Mutex<StdRng>,
     closing: CancellationToken,
     outboxes: Mutex<BTreeMap<Number, (Owner, Outbox)>>,
+    /// Each watch's authorization check, and what wakes it.
+    checks: Mutex<BTreeMap<Number, (Allowed, Arc<Notify>)>>,
     steps: AtomicU64,
     numbered: AtomicU32,
     /// Wakes the task that follows applied entries, which sleeps while there are no watches.
@@ -159,6 +161,7 @@ impl Watches {
             rng: Mutex::new(env.seeds.child("watches").rng()),
             closing: CancellationToken::new(),
             outboxes: Mutex::default(),
+            checks: Mutex::default(),
             steps: AtomicU64::new(0),
             numbered: AtomicU32::new(0),
             opened: Notify::new(),
@@ -347,6 +350,8 @@ impl Watches {
             .outboxes
             .lock()
             .insert(id.number, ((partition.clone(), caller), outbox.clone()));
+        let check = (wanted.allowed.clone(), invalidated.clone());
+        inner.checks.lock().insert(id.number, check);
         let session = Session::new(self.clone(), partition, id, invalidated, outbox, wanted);
         inner.env.tasks.spawn_brief("watch", session.run(patches));
         Ok((id, stream))
@@ -372,6 +377,14 @@ impl Watches {
         size.map_err(|why| Box::new(refused(&why)))
     }
 
+    /// Ends the watches whose callers are no longer authorized.
+    pub(crate) fn check_callers(&self) {
+        let checks = Vec::from_iter(self.0.checks.lock().values().cloned());
+        for (_, wake) in checks.iter().filter(|(allowed, _)| allowed().is_err()) {
+            wake.notify_one();
+        }
+    }
+
     /// Closes all watches. Their clients reconnect to other nodes at staggered times.
     pub fn end(&self) {
         self.0.closing.cancel();
@@ -394,6 +407,7 @@ impl Watches {
     fn close(&self, number: Number) {
         self.0.queries.registry().close(number);
         self.0.claims.lock().remove(&number);
+        self.0.checks.lock().remove(&number);
     }
 
     /// Acquires `kib` KiB of frame memory. While there is too little, disconnects the client that

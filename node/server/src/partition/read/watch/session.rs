@@ -177,7 +177,11 @@ impl Session {
             }
             tokio::select! {
                 biased;
-                () = self.invalidated.notified() => {}
+                () = self.invalidated.notified() => {
+                    if let Err(problem) = (self.allowed)() {
+                        return End::Failed(problem);
+                    }
+                }
                 () = &mut due => {
                     if self.watches.now() >= beat {
                         if let Err(end) = self.beat() {
