@@ -164,6 +164,10 @@ pub const ALL: &[Part] = &[
                 "better-auth",
                 Selection::Ignored("project::every_better_auth"),
             ),
+            Check::rust_tests(
+                "tenant-model",
+                Selection::Ignored("project::longer_histories_of_tenants"),
+            ),
         ],
         ..EMPTY
     },

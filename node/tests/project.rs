@@ -128,6 +128,46 @@ fn users_sign_up_in_and_out() {
 }
 
 #[test]
+fn react_email_renders() {
+    node_test("react-email.mjs");
+}
+
+#[test]
+#[ignore = "loads a large bundle four times; runs with --all"]
+fn every_better_auth_plugin_in_the_manual_works() {
+    node_test("auth-plugins.mjs");
+}
+
+#[test]
+fn changed_credentials_end_links_and_racing_sign_ins() {
+    node_test("auth-credentials.mjs");
+}
+
+#[test]
+fn organizations_are_tenants() {
+    node_test("tenants.mjs");
+}
+
+#[test]
+fn access_to_tenants_agrees_with_a_model() {
+    node_test("tenants-model.mjs");
+}
+
+#[test]
+#[ignore = "takes minutes; runs with --all"]
+fn longer_histories_of_tenants_agree_with_the_model() {
+    for seed in 2..=4 {
+        let variables = [("SEED", seed.to_string()), ("ROUNDS", "3".into())];
+        node_test_with("tenants-model.mjs", &variables);
+    }
+}
+
+#[test]
+fn partitions_are_deleted_and_their_names_reused() {
+    node_test("partition-names.mjs");
+}
+
+#[test]
 fn the_login_adapter_passes_better_auths_tests() {
     node_test("auth-adapter.mjs");
 }
@@ -212,6 +252,26 @@ fn files_are_read_and_written_by_actions() {
 #[test]
 fn files_are_swept_once_nothing_can_need_them() {
     files_test("files-sweep.mjs");
+}
+
+#[test]
+fn files_outlive_other_clusters_in_their_store() {
+    files_test("files-folders.mjs");
+}
+
+#[test]
+fn expired_rows_are_counted_before_they_are_deleted() {
+    node_test("expiry-warnings.mjs");
+}
+
+#[test]
+fn backup_commands_warn_and_bulk_writes_wait_for_the_archiver() {
+    node_test("backup-commands.mjs");
+}
+
+#[test]
+fn a_superseded_cluster_calls_no_other_service() {
+    node_test("superseded.mjs");
 }
 
 #[test]

@@ -42,6 +42,17 @@ const LOGINS: Files = embed!(
         "test/app.test.ts"
     ]
 );
+/// With `--tenants`, these replace the files of [`LOGINS`].
+const TENANTS: Files = embed!(
+    "init/tenants/",
+    ".template",
+    [
+        "src/app.ts",
+        "src/auth.ts",
+        "src/schema.ts",
+        "test/app.test.ts"
+    ]
+);
 /// Kept if they exist, as they do in most new repositories.
 const OPTIONAL: Files = embed!("init/", ".template", [".gitignore", "README.md"]);
 /// Flower's packages are not on the npm registry, so each project gets a copy.
@@ -69,18 +80,29 @@ const PACKAGES: Files = embed!(
         "client/react.js",
         "client/react.d.ts",
         "auth/package.json",
-        "auth/index.js",
-        "auth/index.d.ts",
         "auth/adapter.js",
-        "auth/client.js",
+        "auth/api.js",
         "auth/client.d.ts",
+        "auth/client.js",
+        "auth/credentials.js",
+        "auth/index.d.ts",
+        "auth/index.js",
         "auth/limits.js",
+        "auth/links.js",
         "auth/mail.js",
+        "auth/node.js",
+        "auth/notes.js",
         "auth/options.js",
+        "auth/organizations.js",
+        "auth/passwords.js",
+        "auth/revocations.js",
+        "auth/rows.js",
+        "auth/secrets.js",
         "auth/store.js",
         "auth/tables.js",
-        "auth/testing.js",
+        "auth/tenants.js",
         "auth/testing.d.ts",
+        "auth/testing.js",
         "auth/tokens.js",
         "auth/where.js",
     ]
@@ -98,6 +120,9 @@ pub(super) struct InitArgs {
     /// Start with sign-up and password logins, through @flower/auth.
     #[arg(long, conflicts_with = "sdk_only")]
     auth: bool,
+    /// Start with logins and organizations, each of which has its own partition.
+    #[arg(long, conflicts_with = "sdk_only")]
+    tenants: bool,
 }
 
 pub(super) fn init(args: InitArgs, output: Output) -> Result<(), Failure> {
@@ -105,6 +130,7 @@ pub(super) fn init(args: InitArgs, output: Output) -> Result<(), Failure> {
         dir,
         sdk_only,
         auth,
+        tenants,
     } = args;
     let within = |dir: &Path, files: Files| {
         Vec::from_iter(files.iter().map(|(path, text)| (dir.join(path), *text)))
@@ -112,10 +138,11 @@ pub(super) fn init(args: InitArgs, output: Output) -> Result<(), Failure> {
     let mut files = within(&dir.join(VENDOR), PACKAGES);
     if !sdk_only {
         let mut project = within(&dir, PROJECT);
-        if auth {
-            let logins = within(&dir, LOGINS);
-            project.retain(|(path, _)| logins.iter().all(|(other, _)| other != path));
-            project.extend(logins);
+        let layers = [(auth || tenants, LOGINS), (tenants, TENANTS)];
+        for (_, layer) in layers.into_iter().filter(|(is_wanted, _)| *is_wanted) {
+            let layer = within(&dir, layer);
+            project.retain(|(path, _)| layer.iter().all(|(other, _)| other != path));
+            project.extend(layer);
         }
         files.splice(..0, project);
         if let Some((path, _)) = files.iter().find(|(path, _)| path.exists()) {

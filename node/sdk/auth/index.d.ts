@@ -1,7 +1,7 @@
 // Types of `@flower/auth`.
 
 import type { Action, Caller, Context, Db, Declared, Endpoint, OptionalType, Table, Tx, Type } from "@flower/sdk";
-import type { BetterAuthOptions, Session, User } from "better-auth";
+import type { Auth, BetterAuthOptions, Session, User } from "better-auth";
 
 /** At most `max` times in `window` seconds. */
 export interface Limit {
@@ -11,7 +11,7 @@ export interface Limit {
 
 /** A mail to one user. */
 export interface Mail {
-  /** `verify-email`, `reset-password`, or a name of your own. */
+  /** `verify-email`, `reset-password`, `invitation`, or a name of your own. */
   kind: string;
   to: string;
   subject: string;
@@ -23,6 +23,37 @@ export interface Mail {
 
 /** The options of better-auth, except those that Flower sets. */
 export type LibraryOptions = Omit<BetterAuthOptions, "database" | "secondaryStorage" | "baseURL" | "basePath" | "secret">;
+
+/** The fields that an organization has as a tenant. Users cannot set them. */
+export interface TenantFields {
+  /** The name of its partition. */
+  partition: string;
+  /** Tokens grant the partition once it is `ready`. */
+  partitionState: "new" | "creating" | "ready" | "deleting";
+  /** The end of the grace period, once it has been deleted. */
+  deleteAt?: Date | null;
+}
+
+/** An organization whose partition has just been created. */
+export interface NewTenant {
+  organization: { id: string; name: string; slug: string; partition: string } & Record<string, unknown>;
+  /** Its first member; null if they have already deleted their account. */
+  creator: { id: string; name: string; email: string } | null;
+}
+
+/** How organizations become tenants. */
+export interface TenantOptions {
+  /** The quota of each new partition; none by default. */
+  quota?: { storedBytes?: number; fileBytes?: number; callsPerSecond?: number; watches?: number };
+  /** Writes the first rows of a partition, exactly once. */
+  setup?(tx: Tx, tenant: NewTenant): unknown;
+  /** The grace period of a deletion in seconds; 30 days by default. */
+  deleteAfter?: number;
+  /** Mails each invitation, as a link to this path or URL with the parameter `invitation`. */
+  invitationPage?: string;
+  /** The partition of an organization from before this option, if it has one. Never use a field that users can edit. */
+  existingPartition?(organization: { id: string } & Record<string, unknown>): string | undefined;
+}
 
 /** The options that Flower adds. */
 export interface FlowerOptions {
@@ -40,16 +71,26 @@ export interface FlowerOptions {
   accountLimit?: Limit;
   /** Mails of one kind to one address; 5 in an hour by default. */
   mailLimit?: Limit;
+  /** Gives each organization of the `organization` plugin a partition, and its members tokens for it. */
+  tenants?: boolean | TenantOptions;
+  /** Ends tokens, watches and file links within two seconds of a sign-out, ban or other change. On with `tenants`. */
+  revocation?: boolean;
 }
 
 export type Options = LibraryOptions & FlowerOptions;
 
-/** The application must export the first four. */
-export interface Logins {
+/** The application must export the first four, and with `tenants` the fifth. */
+export interface Logins<Api = Auth["api"]> {
   auth: Endpoint;
   authRead: Declared<"query">;
   authWrite: Declared<"mutation">;
   authMail: Action;
+  /** Creates and deletes the partitions of organizations. Without arguments, it reports those that do not match. */
+  authTenants: Action;
+  /** Calls better-auth's server API. Outside partition `_`, the action needs `managesPartitions`. */
+  authApi<Result>(ctx: Context, use: (api: Api) => Result | Promise<Result>): Promise<Result>;
+  /** Returns a rule that holds for a member with one of these roles in the partition of the call. */
+  hasRole(...roles: string[]): (caller: Caller | null) => boolean;
   /** An `allow` rule for partition `_`, which stops holding as soon as the token's session is revoked. */
   hasSession(caller: Caller, args: unknown, db: Db): boolean;
   /** Deletes all sessions of a user, in partition `_`, and returns their number. */
@@ -57,7 +98,9 @@ export interface Logins {
 }
 
 /** Declares better-auth's tables and the functions that serve logins. */
-export function flowerAuth(options?: Options): Logins;
+export function flowerAuth<Plugins extends NonNullable<Options["plugins"]> = []>(
+  options?: Options & { plugins?: Plugins },
+): Logins<Auth<{ plugins: Plugins }>["api"]>;
 
 /** The table of users, for the `Schema` interface. `authId` is the user's `caller.id`. */
 export type AuthUserTable = Table<

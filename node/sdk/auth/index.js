@@ -5,21 +5,27 @@
 
 import { getBetterAuthVersion } from "@better-auth/core/context";
 import { getAuthTables } from "@better-auth/core/db";
-import { endpoint, secret } from "@flower/sdk";
+import { endpoint } from "@flower/sdk";
 import { betterAuth } from "better-auth/minimal";
+import { serverApi } from "./api.js";
+import { credentialExtension } from "./credentials.js";
 import { declareCounters } from "./limits.js";
 import { declareMail } from "./mail.js";
-import { ADDRESS_HEADER, optionsFor, parseOptions } from "./options.js";
+import { nodeFor, storeFor } from "./node.js";
+import { notesIn } from "./notes.js";
+import { ADDRESS_HEADER, optionsFor, parseOptions, pluginsOf } from "./options.js";
+import { hasRole } from "./organizations.js";
+import { declareRevocations } from "./revocations.js";
+import { declareSecrets, secretExtension } from "./secrets.js";
 import { declareStore } from "./store.js";
-import { fieldName } from "./tables.js";
-import { isDevKey, parseKey } from "./tokens.js";
-import { find } from "./where.js";
+import { declareTenantAction, tenantExtension } from "./tenants.js";
 
 /** @import { Context } from "@flower/sdk" */
+/** @import { Node } from "./node.js" */
+/** @import { Extension } from "./store.js" */
 /** @import { Unchecked } from "./where.js" */
 
 const MAX_BODY_BYTES = 32_768;
-const MIN_SECRET_LENGTH = 32;
 /** The statuses of errors that may pass. */
 const TRANSIENT = [429, 502, 503, 504];
 
@@ -28,32 +34,6 @@ getBetterAuthVersion();
 
 /** @type {(status: number, code: string, message: string) => Response} */
 const refusal = (status, code, message) => Response.json({ code, message }, { status });
-
-/**
- * The node's services for one request. better-auth catches some of their errors, and would then report a
- * user as signed out, a session as deleted or a mail as sent, so `failures` keeps them.
- * @param {Context} ctx
- * @param {ReturnType<typeof declareStore>} store
- */
-function nodeFor(ctx, { authRead, authWrite }) {
-  /** @type {Unchecked[]} */
-  const failures = [];
-  /** @type {<T>(call: Promise<T>) => Promise<T>} */
-  const watched = (call) =>
-    call.catch((error) => {
-      if (error.name === "CallError") failures.push(error);
-      throw error;
-    });
-  return {
-    failures,
-    read: (/** @type {object} */ args) => watched(ctx.query(authRead, args)),
-    write: (/** @type {object} */ args) => watched(ctx.mutation(authWrite, args)),
-    /** @type {Context["hashPassword"]} */
-    hashPassword: (password) => watched(ctx.hashPassword(password)),
-    /** @type {Context["verifyPassword"]} */
-    verifyPassword: (password, hash) => watched(ctx.verifyPassword(password, hash)),
-  };
-}
 
 /**
  * Runs better-auth's handler, and corrects its response if the node has failed it.
@@ -70,22 +50,6 @@ async function checked(respond, failures) {
     console.warn(String(error));
     return refusal(503, "UNAVAILABLE", "The service is busy or unavailable. Try again shortly.");
   }
-}
-
-/** The tasks that a request does not await. An endpoint ends with its response, so they must settle first. */
-function backgroundTasks() {
-  /** @type {Promise<unknown>[]} */
-  const tasks = [];
-  return {
-    /** @type {<T>(task: Promise<T>) => Promise<T>} */
-    waitUntil(task) {
-      tasks.push(task.catch((error) => console.warn(`a mail or background task failed: ${error}`)));
-      return task;
-    },
-    async settled() {
-      while (tasks.length > 0) await tasks.shift();
-    },
-  };
 }
 
 /**
@@ -110,56 +74,71 @@ function withCors(response, origin, request) {
   return response;
 }
 
-/** @type {typeof import("./index.js").flowerAuth} */
+/** @type {(options?: import("./index.js").Options) => import("./index.js").Logins} */
 export function flowerAuth(given = {}) {
   const options = parseOptions(given);
-  const [authSecret, signingKey] = [secret("BETTER_AUTH_SECRET"), secret("BETTER_AUTH_SIGNING_KEY")];
-
-  /** @param {Context} ctx */
-  function settings(ctx) {
-    const [secret, key] = [authSecret.get(ctx).trim(), parseKey(signingKey.get(ctx))];
-    if (secret.length < MIN_SECRET_LENGTH) throw new Error(`BETTER_AUTH_SECRET needs ${MIN_SECRET_LENGTH} random characters or more`);
-    return { secret, key, isDev: isDevKey(key) };
-  }
-
-  const schema = getAuthTables(options.library);
+  const secretsOf = declareSecrets();
+  const schema = getAuthTables({ ...options.library, plugins: [...pluginsOf(options).values()] });
   const counters = declareCounters();
-  const authMail = declareMail(settings, options.sendMail);
-  const store = declareStore(schema, {
-    ...counters,
-    mail: (tx, args) => counters.attempt(tx, args) === 0 && Boolean(authMail.schedule(tx, { sealed: args.sealed })),
+  const authMail = declareMail(secretsOf, options);
+  const revocations = options.revocation ? declareRevocations(options.tokenExpiresIn) : undefined;
+  /** @type {Unchecked} */
+  const authTenants = options.tenants && declareTenantAction(options.tenants, (ctx, partition) => storeFor(ctx, store, partition));
+  const store = declareStore(schema, (rows) => {
+    const notes = notesIn(rows);
+    /** @type {Extension[]} */
+    const extensions = [{ filter: notes.filter }, secretExtension(notes), credentialExtension(rows, notes)];
+    extensions.push({ writes: { ...counters, mail: (tx, args) => counters.attempt(tx, args) === 0 && Boolean(authMail.schedule(tx, { sealed: args.sealed })) } });
+    if (revocations) extensions.push(revocations.extension);
+    if (revocations && options.tenants) extensions.push(tenantExtension(rows, options.tenants, authTenants, revocations.revoke));
+    return extensions;
   });
+
+  const newNode = (/** @type {Context} */ ctx) => nodeFor(ctx, storeFor(ctx, store), schema.session.modelName);
+
+  /** @type {(ctx: Context, node: Node, route: string) => Promise<{ instance: Unchecked, begin(): Promise<void> }>} */
+  async function prepare(ctx, node, route) {
+    if (!ctx.publicUrl) throw new Error("logins need the cluster's public URL for their links; set spec.endUsers.publicUrl or FLOWER_PUBLIC_URL");
+    const secrets = secretsOf(ctx);
+    const merged = await optionsFor(options, { ctx, route, node, secrets });
+    return { instance: betterAuth(merged), begin: () => node.begin(route, merged.secrets?.[0]?.value ?? secrets.secret, Boolean(secrets.versions)) };
+  }
 
   const auth = endpoint({ path: options.path }, async (ctx, request) => {
     const { pathname, search } = new URL(request.url);
     // Like any endpoint, this one also has a path in every partition, where it must not sign anyone in.
     if (ctx.partition !== "_" || !pathname.startsWith(`${options.path}/`)) return refusal(404, "NOT_FOUND", `Logins are at ${options.path}`);
-    if (!ctx.publicUrl) throw new Error("logins need the cluster's public URL for their links; set spec.endUsers.publicUrl or FLOWER_PUBLIC_URL");
     const body = await request.arrayBuffer();
     if (body.byteLength > MAX_BODY_BYTES) return refusal(413, "BODY_TOO_LARGE", `The request exceeds ${MAX_BODY_BYTES} bytes`);
     const headers = new Headers(request.headers);
     headers.set(ADDRESS_HEADER, ctx.clientAddress ?? "");
     const inner = () => new Request(ctx.publicUrl + pathname + search, { method: request.method, headers, body: body.byteLength > 0 ? body : null });
 
-    const node = nodeFor(ctx, store);
-    const { waitUntil, settled } = backgroundTasks();
-    const instance = betterAuth(await optionsFor(options, { ctx, route: pathname.slice(options.path.length), node, waitUntil, ...settings(ctx) }));
-    const respond = async () => (request.method === "OPTIONS" ? new Response(null, { status: 204 }) : instance.handler(inner()).finally(settled));
+    const node = newNode(ctx);
+    const { instance, begin } = await prepare(ctx, node, pathname.slice(options.path.length));
+    async function respond() {
+      if (request.method === "OPTIONS") return new Response(null, { status: 204 });
+      await begin();
+      return instance.handler(inner()).finally(node.settled);
+    }
     const response = await checked(respond, node.failures);
     const origin = headers.get("origin");
     return origin && (await isTrusted(await instance.$context, origin, inner())) ? withCors(response, origin, request) : response;
   });
 
-  const sessions = store.modelOf(schema.session.modelName);
+  const sessions = store.rows.entities("session");
   return {
     auth,
     authRead: store.authRead,
     authWrite: store.authWrite,
     authMail,
-    hasSession: (caller, _args, db) => find(db, sessions, { where: [{ field: "id", value: caller.claims.sid ?? null }] }).length > 0,
+    authTenants,
+    authApi: serverApi(newNode, prepare),
+    hasRole,
+    hasSession: (caller, _args, db) => sessions.find(db, { id: caller.claims.sid ?? null }).length > 0,
     revokeSessions(tx, userId) {
-      const rows = find(tx, sessions, { where: [{ field: fieldName(schema, "session", "userId"), value: userId }] });
-      for (const row of rows) store.remove(tx, sessions, row);
+      const rows = sessions.find(tx, { userId });
+      for (const row of rows) sessions.remove(tx, row, {});
       return rows.length;
     },
   };

@@ -1,9 +1,13 @@
 // Combines the application's options for better-auth with those that Flower needs.
 
 import { flowerAdapter } from "./adapter.js";
-import { addressLimits, limitedPasswords } from "./limits.js";
+import { addressLimits } from "./limits.js";
+import { linksFor } from "./links.js";
 import { mailer, redirectLimit, resetMail, verificationMail } from "./mail.js";
-import { isDevKey, tokenPlugin } from "./tokens.js";
+import { tenantPlugin, withTenantFields } from "./organizations.js";
+import { passwordsFor } from "./passwords.js";
+import { parseTenantOptions } from "./tenants.js";
+import { tokenPlugin } from "./tokens.js";
 
 /** @import { BetterAuthOptions, BetterAuthPlugin } from "better-auth" */
 /** @import { Context } from "@flower/sdk" */
@@ -33,8 +37,8 @@ const ADDRESS_RULES = {
 };
 /** A page under development is served from another local port. */
 const DEV_ORIGINS = ["http://localhost:*", "http://127.0.0.1:*"];
-/** Routes that use an OAuth provider. */
-const PROVIDER_ROUTES = /^\/(sign-in\/social|link-social|callback|oauth|get-access-token|refresh-token|account-info)/;
+/** The routes, and the methods of the server API, that use an OAuth provider. */
+const PROVIDER_ROUTES = /^\/(sign-in\/social|link-social|callback|oauth|get-access-token|refresh-token|account-info)|Social|OAuth|^(getAccessToken|refreshToken|accountInfo)$/;
 
 /** @param {unknown} value */
 const isPlain = (value) => typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
@@ -68,15 +72,26 @@ function checkedLimit(name, limit) {
  * @param {Options} options
  */
 export function parseOptions(options) {
-  const { path = "/api/auth", tokenExpiresIn = 300, claims, sendMail, configure, ...rest } = options;
+  const { path = "/api/auth", tokenExpiresIn = 300, claims, sendMail, configure, tenants, revocation = Boolean(tenants), ...rest } = options;
   const { accountLimit = { window: 900, max: 10 }, mailLimit = { window: 3_600, max: 5 }, ...library } = rest;
   if (!Number.isInteger(tokenExpiresIn) || tokenExpiresIn < 1 || tokenExpiresIn > 86_400) {
     throw new TypeError("flowerAuth(): tokenExpiresIn must be from 1 to 86400 seconds");
   }
   checkLibraryOptions(library);
+  if (tenants && !library.plugins?.some(({ id }) => id === "organization")) {
+    throw new TypeError('flowerAuth(): tenants need plugins: [organization()], from "better-auth/plugins/organization"');
+  }
+  if (tenants && !revocation) throw new TypeError("flowerAuth(): tenants need revocation; remove revocation: false");
   const limits = { accountLimit: checkedLimit("accountLimit", accountLimit), mailLimit: checkedLimit("mailLimit", mailLimit) };
-  return { path, tokenExpiresIn, claims, sendMail, configure, ...limits, library };
+  return { path, tokenExpiresIn, claims, sendMail, configure, revocation, tenants: tenants ? parseTenantOptions(tenants) : undefined, ...limits, library };
 }
+
+/**
+ * The plugins by their ids. One from `configure` replaces one with the same id.
+ * @type {(options: ReturnType<typeof parseOptions>, configured?: BetterAuthPlugin[]) => Map<string, BetterAuthPlugin>}
+ */
+export const pluginsOf = ({ library, tenants }, configured = []) =>
+  new Map([...(library.plugins ?? []), ...configured].map((plugin) => [plugin.id, tenants ? withTenantFields(plugin) : plugin]));
 
 /**
  * The OIDC plugin fetches its providers' discovery documents whenever it starts, which here is for
@@ -94,23 +109,23 @@ function isNeeded({ id, options }, route) {
  * @param {ReturnType<typeof parseOptions>} options
  * @param {object} request
  * @param {Context} request.ctx
- * @param {string} request.route The path below `options.path`.
- * @param {string} request.secret
- * @param {import("./tokens.js").SigningKey} request.key
- * @param {import("./adapter.js").Store & Pick<Context, "hashPassword" | "verifyPassword">} request.node
- * @param {<T>(task: Promise<T>) => Promise<T>} request.waitUntil Keeps the request open until a task has settled.
+ * @param {string} request.route The path below `options.path`, or the name of a method of the server API.
+ * @param {import("./secrets.js").Secrets} request.secrets
+ * @param {import("./node.js").Node} request.node
  * @returns {Promise<BetterAuthOptions>}
  */
-export async function optionsFor(options, { ctx, route, secret, key, node, waitUntil }) {
-  const schedule = mailer(node, secret, options.mailLimit);
+export async function optionsFor(options, { ctx, route, secrets, node }) {
+  const { waitUntil } = node;
+  const schedule = mailer(node, secrets, options.mailLimit);
   /** @type {typeof schedule} */
   const mail = (message) => waitUntil(schedule(message));
   const configured = (await options.configure?.(ctx, { mail })) ?? {};
   checkLibraryOptions(configured);
   const own = merge(options.library, configured);
-  const { hash, verify, unlock, plugin: accountLimit } = limitedPasswords(node, options.accountLimit, own.emailAndPassword?.password?.verify);
-  // A plugin from `configure` replaces one with the same id.
-  const plugins = new Map([options.library, configured].flatMap(({ plugins = [] }) => plugins.map((plugin) => [plugin.id, plugin])));
+  const passwords = passwordsFor(node, options.accountLimit, own.emailAndPassword?.password);
+  const { hash, verify, unlock } = passwords;
+  const plugins = pluginsOf(options, configured.plugins);
+  if (options.tenants) plugins.set("flower-tenants", tenantPlugin(node, plugins.get("organization"), options.tenants, mail));
   /** @type {BetterAuthOptions} */
   const defaults = {
     emailAndPassword: {
@@ -128,16 +143,20 @@ export async function optionsFor(options, { ctx, route, secret, key, node, waitU
     logger: { log: (level, message, ...rest) => console[level](message, ...rest) },
     advanced: { database: { joins: true } },
   };
+  const chosen = merge(defaults, own);
+  const links = linksFor(node, chosen, passwords);
+  const ownPlugins = [redirectLimit, passwords.plugin, links.plugin, tokenPlugin(ctx, node, secrets.key, options)];
   const { trustedOrigins = [], rateLimit, emailAndPassword } = own;
   const inBackground = own.advanced?.backgroundTasks?.handler;
   /** @type {BetterAuthOptions} */
   const fixed = {
     baseURL: String(ctx.publicUrl),
     basePath: options.path,
-    secret,
+    secret: secrets.secret,
+    secrets: own.secrets ?? secrets.versions,
     database: flowerAdapter(node),
-    plugins: [...[...plugins.values()].filter((plugin) => isNeeded(plugin, route)), redirectLimit, accountLimit, tokenPlugin(ctx, key, options)],
-    trustedOrigins: isDevKey(key) && Array.isArray(trustedOrigins) ? [...trustedOrigins, ...DEV_ORIGINS] : trustedOrigins,
+    plugins: [node.plugin, ...[...plugins.values()].filter((plugin) => isNeeded(plugin, route)), ...ownPlugins],
+    trustedOrigins: secrets.isDev && Array.isArray(trustedOrigins) ? [...trustedOrigins, ...DEV_ORIGINS] : trustedOrigins,
     emailAndPassword: {
       enabled: emailAndPassword?.enabled ?? false,
       password: { verify },
@@ -153,5 +172,5 @@ export async function optionsFor(options, { ctx, route, secret, key, node, waitU
       backgroundTasks: inBackground ? { handler: (task) => inBackground(waitUntil(task)) } : undefined,
     },
   };
-  return merge(defaults, own, fixed);
+  return merge(chosen, links.options, fixed);
 }

@@ -6,6 +6,7 @@ import { t, table } from "@flower/sdk";
 
 /**
  * @typedef {object} Model
+ * @property {string} key Its default name.
  * @property {string} table
  * @property {string[]} fields As better-auth names them in its calls, including `id`.
  * @property {{ name: string, on: string[], unique: boolean }[]} indexes
@@ -88,6 +89,7 @@ export function declareTables(schema) {
     const types = Object.fromEntries(own.map(([name, field]) => [fieldName(schema, key, name), typeOf(field)]));
     /** @type {Model} */
     const model = {
+      key,
       table: `auth${capitalized(modelName)}`,
       fields: ["id", ...Object.keys(types)],
       indexes: indexesOf(schema, key),

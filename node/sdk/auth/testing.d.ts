@@ -15,6 +15,8 @@ export interface Browser {
   signIn(user: { email: string; password: string }): Promise<string>;
   /** Requests a route such as `/sign-out`, or a link: with POST if there is a body. */
   request(route: string, body?: object): Promise<Response>;
+  /** Like `request`, but returns the JSON of the response, or throws. */
+  call(route: string, body?: object): Promise<ReturnType<JSON["parse"]>>;
   /** For `connect(app.url, { userToken })`. It resolves to null once the user is signed out. */
   userToken(): Promise<string | null>;
 }

@@ -48,6 +48,7 @@ export function browser(app, { path = "/api/auth", headers = {} } = {}) {
 
   return {
     request,
+    call: async (route, body) => (await expect(route, body)).json(),
     signIn,
     async signUp({ email, password = "a password for tests", name = email.split("@")[0], ...fields }) {
       await expect("/sign-up/email", { email, password, name, ...fields });

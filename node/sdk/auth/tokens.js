@@ -1,9 +1,11 @@
 // Exchanges a session for a short-lived JWT, which the node verifies like that of any provider.
 
-import { createAuthEndpoint, sensitiveSessionMiddleware } from "better-auth/api";
+import { APIError, createAuthEndpoint, sensitiveSessionMiddleware } from "better-auth/api";
+import { rolesOf } from "./organizations.js";
 
 /** @import { Context } from "@flower/sdk" */
-/** @import { FlowerOptions } from "./index.js" */
+/** @import { Store } from "./adapter.js" */
+/** @import { Unchecked } from "./where.js" */
 
 /** @typedef {{ kty: string, k: string, kid?: string }} SigningKey */
 
@@ -30,7 +32,7 @@ export function parseKey(text) {
 export const isDevKey = (key) => key.kid === DEV;
 
 /** @param {Uint8Array} bytes */
-const base64url = (bytes) => /** @type {import("./where.js").Unchecked} */ (bytes).toBase64({ alphabet: "base64url", omitPadding: true });
+const base64url = (bytes) => /** @type {Unchecked} */ (bytes).toBase64({ alphabet: "base64url", omitPadding: true });
 
 /** @type {(key: SigningKey, claims: object) => Promise<string>} */
 async function sign(key, claims) {
@@ -41,24 +43,50 @@ async function sign(key, claims) {
 }
 
 /**
+ * Reads the user's last revocation, and then the login again. Whatever changes after that revokes the token.
+ * @type {(ctx: Context, store: Store, context: Unchecked) => Promise<Unchecked>}
+ */
+async function revocableLogin(ctx, store, { session: { session }, internalAdapter }) {
+  if (!ctx.deletePartition) throw new Error("this node would ignore revocations; upgrade it to version 0.4.0 or later");
+  const lastRevocation = await store.read({ op: "lastRevocation", user: session.userId });
+  const login = await internalAdapter.findSession(session.token);
+  // A ban deletes the sessions in a later step.
+  const isBanned = login?.user.banned && !(login.user.banExpires && login.user.banExpires < new Date());
+  if (!login || isBanned) throw new APIError("UNAUTHORIZED", { code: "UNAUTHORIZED", message: "Unauthorized" });
+  return { ...login, lastRevocation };
+}
+
+/** @type {(ctx: Context, token: string) => Promise<boolean>} */
+async function isAccepted(ctx, token) {
+  const probe = new Request(String(ctx.publicUrl), { headers: { authorization: `Bearer ${token}` } });
+  return (await ctx.authenticate(probe, { anyPartition: true })) !== null;
+}
+
+/**
  * A plugin that serves `GET /token`.
  * @param {Context} ctx
+ * @param {Store} store
  * @param {SigningKey} key
- * @param {Pick<FlowerOptions, "claims"> & { tokenExpiresIn: number }} options
+ * @param {ReturnType<typeof import("./options.js").parseOptions>} options
  */
-export const tokenPlugin = (ctx, key, { claims, tokenExpiresIn }) => ({
+export const tokenPlugin = (ctx, store, key, { claims, tokenExpiresIn, revocation, tenants }) => ({
   id: "flower-token",
   endpoints: {
     // This middleware reads the session's row even if there is a cookie cache.
     flowerToken: createAuthEndpoint("/token", { method: "GET", use: [sensitiveSessionMiddleware] }, async (call) => {
-      const { user, session } = call.context.session;
-      const [name, iat] = [isDevKey(key) ? DEV : NAME, Math.floor(Date.now() / 1_000)];
+      const { user, session, lastRevocation } = revocation ? await revocableLogin(ctx, store, call.context) : call.context.session;
+      const roles = tenants && (await rolesOf(store, session));
+      const name = isDevKey(key) ? DEV : NAME;
+      const iat = Math.floor(Date.now() / 1_000);
       const exp = Math.min(iat + tokenExpiresIn, Math.ceil(session.expiresAt.getTime() / 1_000));
       const profile = { name: user.name.slice(0, MAX_NAME_LENGTH).toWellFormed(), email: user.email, email_verified: user.emailVerified };
+      /** @type {Unchecked} */
       const own = await claims?.(ctx, { user, session });
-      const token = await sign(key, { ...profile, ...own, iss: name, aud: name, sub: user.id, sid: session.id, iat, exp });
-      const probe = new Request(call.context.baseURL, { headers: { authorization: `Bearer ${token}` } });
-      if (!(await ctx.authenticate(probe, { anyPartition: true }))) {
+      const memberships = roles && { partition: [own?.partition ?? [], Object.keys(roles)].flat(), tenant_roles: roles };
+      const all = { ...profile, ...own, ...memberships, iss: name, aud: name, sub: user.id, sid: session.id, iat, exp };
+      const token = await sign(key, { ...all, flower_revocation: lastRevocation });
+      // A token that has been revoked already is no sign of a wrong setting.
+      if (!(await isAccepted(ctx, token)) && !(await isAccepted(ctx, await sign(key, all)))) {
         throw new Error(
           `the node rejects its own login token. In spec.endUsers.jwt, set issuer and audience to ${NAME}, and keysSecretName ` +
             "to a Secret with BETTER_AUTH_SIGNING_KEY in its keys. The token must fit 16 KiB, and its partition claim must be text or a list",

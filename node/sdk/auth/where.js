@@ -8,7 +8,7 @@ import { column } from "./tables.js";
 /**
  * @typedef {import("@flower/sdk").Db[string]} Unchecked
  * @typedef {{ field: string, value: Unchecked, operator?: string, connector?: string, mode?: string }} Clause
- * @typedef {{ where?: Clause[], sortBy?: { field: string, direction: string }, offset?: number, limit?: number }} Search
+ * @typedef {{ where?: Clause[], sortBy?: { field: string, direction: string }, offset?: number, limit?: number, filter?: (row: Row) => boolean }} Search
  */
 
 /** @type {(a: unknown, b: unknown) => boolean} */
@@ -82,7 +82,7 @@ const compare = (a, b) => (a === b ? 0 : a === undefined ? -1 : b === undefined 
  * The rows for which every AND clause holds, and one of the OR clauses, as in better-auth's SQL adapters.
  * @type {(db: Unchecked, model: Model, search: Search) => Row[]}
  */
-export function find(db, model, { where = [], sortBy, offset = 0, limit = Number.POSITIVE_INFINITY }) {
+export function find(db, model, { where = [], sortBy, offset = 0, limit = Number.POSITIVE_INFINITY, filter }) {
   for (const { field, operator = "eq" } of where) {
     checkField(model, field);
     if (!Object.hasOwn(OPERATORS, operator)) throw new TypeError(`the operator '${operator}' is not supported`);
@@ -102,6 +102,7 @@ export function find(db, model, { where = [], sortBy, offset = 0, limit = Number
   for (const source of sources ?? [rows.range()]) {
     if (found.size >= needed) break;
     for (const row of source) {
+      if (filter?.(row) === false) continue;
       if (all.every((clause) => holds(row, clause)) && (any.length === 0 || any.some((clause) => holds(row, clause)))) found.set(row.id, row);
       if (found.size >= needed) break;
     }

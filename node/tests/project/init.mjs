@@ -18,9 +18,12 @@ test("a new project installs, type-checks, passes its test and builds", (t) => {
   }
 });
 
-test("so does one with logins, without warnings", (t) => {
+test("so does one with logins or tenants, without warnings", (t) => {
   const { run } = project(t, { "README.md": "mine" }, { packages: false });
   run("flower init --auth && npm install --prefer-offline --no-audit --no-fund");
   assert.doesNotMatch(run("npm run check"), /not available|warning/);
   assert.match(run("npm test"), /pass 1/);
+  run("flower init --tenants shop && ln -s ../node_modules shop");
+  assert.doesNotMatch(run("cd shop && npm run check"), /not available|warning/);
+  assert.match(run("cd shop && npm test"), /only members[\s\S]*pass 1/);
 });

@@ -1,0 +1,227 @@
+// Gives each organization a partition. Its row says how far that has come, and one job, which is
+// scheduled in the transaction that changes the row, takes the next step.
+
+import { action, t, table } from "@flower/sdk";
+
+/** @import { Context, Tx } from "@flower/sdk" */
+/** @import { Store } from "./adapter.js" */
+/** @import { TenantOptions } from "./index.js" */
+/** @import { Change, Entity, Rows } from "./rows.js" */
+/** @import { Extension } from "./store.js" */
+/** @import { Unchecked } from "./where.js" */
+
+/** @typedef {ReturnType<typeof parseTenantOptions>} Settings */
+
+const PREFIX = "org_";
+const QUOTAS = ["storedBytes", "fileBytes", "callsPerSecond", "watches"];
+/** The request that creates an organization adds its first member within this time, unless it has failed. */
+const CREATION_MS = 60_000;
+/** A deletion that is later than this may come from a backup, and have been called off since. */
+const OVERDUE_MS = 86_400_000;
+const PAGE_SIZE = 200;
+
+/** @param {true | TenantOptions} given */
+export function parseTenantOptions(given) {
+  const { quota = {}, setup, deleteAfter = 30 * 86_400, invitationPage, existingPartition, ...rest } = given === true ? {} : given;
+  const isLimit = (/** @type {[string, unknown]} */ [name, value]) => QUOTAS.includes(name) && Number.isSafeInteger(value) && Number(value) > 0;
+  const problem = [
+    Object.keys(rest).length > 0 && "tenants must be true, or { quota, setup, deleteAfter, invitationPage, existingPartition }",
+    !(typeof quota === "object" && Object.entries(quota).every(isLimit)) && `tenants.quota takes positive integers for ${QUOTAS.join(", ")}`,
+    [setup, existingPartition].some((given) => given && typeof given !== "function") && "tenants.setup and tenants.existingPartition must be functions",
+    !(Number.isInteger(deleteAfter) && deleteAfter >= 0 && deleteAfter <= 366 * 86_400) && "tenants.deleteAfter must be whole seconds, up to a year",
+    invitationPage !== undefined && !/^(\/|https?:\/\/)/.test(invitationPage) && "tenants.invitationPage must be a path or a URL",
+  ].find(Boolean);
+  if (problem) throw new TypeError(`flowerAuth(): ${problem}`);
+  return { quota, setup, deleteAfter, invitationPage, existingPartition };
+}
+
+/**
+ * An id is never reused, unlike a slug. `FLOWER_JWT_ESCAPE_PARTITIONS` leaves such a name as it is.
+ * @param {string} id
+ */
+const partitionOf = (id) => `${PREFIX}${id.toLowerCase().replace(/[^a-z0-9]/g, "")}`.slice(0, 63);
+
+/**
+ * Compares the organizations with the partitions, and changes nothing.
+ * @type {(ctx: Context, store: Store) => Promise<object>}
+ */
+async function audit(ctx, store) {
+  const unclaimed = new Set(await ctx.listPartitions());
+  /** @type {Record<string, object[]>} */
+  const report = { withoutPartition: [], withoutMembers: [], deletions: [] };
+  let cursor;
+  do {
+    /** @type {Unchecked} */
+    const page = await store.read({ op: "tenants", cursor });
+    for (const { hasMembers, ...organization } of page.rows) {
+      if (!unclaimed.delete(organization.partition)) report.withoutPartition.push(organization);
+      if (!hasMembers) report.withoutMembers.push(organization);
+      if (organization.deleteAt) report.deletions.push(organization);
+    }
+    cursor = page.cursor;
+  } while (cursor);
+  return { ...report, withoutOrganization: [...unclaimed].filter((name) => name.startsWith(PREFIX)) };
+}
+
+/**
+ * Declares the action that runs the jobs. Without an organization, it returns an audit.
+ * @param {Settings} settings
+ * @param {(ctx: Context, partition?: string) => Store} storeFor
+ */
+export function declareTenantAction({ quota }, storeFor) {
+  const definition = { args: { organization: t.text().optional() }, internal: true, managesPartitions: true, attempts: 1_000, timeoutMs: 120_000 };
+  return action(definition, async (ctx, { organization: id }) => {
+    const store = storeFor(ctx);
+    if (id === undefined) return audit(ctx, store);
+    const { organization, creator } = await store.write({ op: "beginTenantStep", id });
+    if (organization?.partitionState === "creating") {
+      await ctx.createPartition(organization.partition, { quota });
+      await storeFor(ctx, organization.partition).write({ op: "setUpTenant", organization, creator });
+      await store.write({ op: "endTenantStep", id, state: "creating" });
+    } else if (organization?.partitionState === "deleting") {
+      await ctx.deletePartition(organization.partition).catch(async (error) => {
+        if (error.code === "forbidden") await store.write({ op: "keepTenant", id });
+        throw error;
+      });
+      await store.write({ op: "endTenantStep", id, state: "deleting" });
+    }
+    return null;
+  });
+}
+
+/**
+ * @param {Rows} rows
+ * @param {Settings} settings
+ * @param {import("@flower/sdk").Action} job
+ * @param {ReturnType<typeof import("./revocations.js").declareRevocations>["revoke"]} revoke
+ * @returns {Extension}
+ */
+export function tenantExtension(rows, { setup, deleteAfter, existingPartition }, job, revoke) {
+  // A tenant's partition has one row here, which commits with its first rows.
+  table("authTenant", { organization: t.text() });
+  const [organizations, members, users] = ["organization", "member", "user"].map(rows.entities);
+
+  /** @type {(db: Unchecked, id: string) => Entity | undefined} */
+  const organizationOf = (db, id) => organizations.find(db, { id })[0];
+
+  /** @type {(tx: Tx, id: string, at?: number) => string} */
+  const schedule = (tx, id, at = tx.now) => job.schedule(tx, { organization: id }, { key: id, replace: true, at });
+
+  /** @type {(tx: Tx, id: string) => void} */
+  function provision(tx, id) {
+    const organization = organizationOf(tx, id);
+    if (!organization || ["ready", "deleting"].includes(organization.partitionState)) return;
+    const existing = !organization.partition && existingPartition?.(/** @type {Unchecked} */ (organization));
+    const partition = existing || organization.partition || partitionOf(id);
+    organizations.update(tx, organization, { partition, partitionState: existing ? "ready" : "creating" });
+    if (!existing) schedule(tx, id);
+  }
+
+  /** @type {(tx: Tx, member: Entity) => void} */
+  function endAccess(tx, { userId, organizationId }) {
+    const partition = organizationOf(tx, organizationId)?.partition;
+    if (!partition) return;
+    revoke(tx, userId, "tokens");
+    // A rule in `_` can read the roles too.
+    for (const scope of [partition, "_"]) revoke(tx, userId, "links", scope);
+  }
+
+  /** @type {Record<string, (tx: Tx, change: Change) => void>} */
+  const observers = {
+    organization(tx, { before, after, origin }) {
+      if (before || !after || origin.path !== "/organization/create") return;
+      organizations.update(tx, after, { partition: partitionOf(after.id), partitionState: "new" });
+      schedule(tx, after.id, tx.now + CREATION_MS);
+    },
+    member(tx, { before, after }) {
+      if (!before) provision(tx, after?.organizationId);
+      else if (["role", "userId", "organizationId"].some((field) => before[field] !== after?.[field])) endAccess(tx, before);
+    },
+  };
+
+  return {
+    observe: (tx, change) => observers[change.key]?.(tx, change),
+    // An organization keeps all its rows until its partition is gone, so that the deletion can be called off.
+    retains(tx, { key }, row, { path }) {
+      if (key !== "organization") return path === "/organization/delete" && ["member", "invitation"].includes(key);
+      if (row.deleteAt) return true;
+      if (!row.partition) provision(tx, row.authId);
+      const [organization] = organizations.find(tx, { id: row.authId });
+      const deleteAt = tx.now + deleteAfter * 1_000;
+      organizations.update(tx, organization, { deleteAt });
+      for (const member of members.find(tx, { organizationId: organization.id })) endAccess(tx, member);
+      if (organization.partitionState !== "creating") schedule(tx, organization.id, deleteAt);
+      return true;
+    },
+    reads: {
+      /** A user's memberships: the one in the organization `first`, then the newest. */
+      memberships(db, { user, first, limit }) {
+        const all = members.find(db, { userId: user }).reverse();
+        const found = [];
+        for (const { organizationId: id, role } of all.sort((a, b) => Number(b.organizationId === first) - Number(a.organizationId === first))) {
+          const { partition, partitionState, deleteAt, rowId } = organizationOf(db, id) ?? {};
+          if (rowId && !deleteAt && found.push({ id, role, partition, partitionState }) === limit) break;
+        }
+        return found;
+      },
+      tenantState: (db, { id }) => organizationOf(db, id)?.partitionState ?? null,
+      tenants(db, { cursor }) {
+        const page = db[organizations.table].range().page({ cursor, size: PAGE_SIZE });
+        const describe = (/** @type {Entity} */ { id, slug, partition, partitionState, deleteAt }) => {
+          return { id, slug, partition, partitionState, deleteAt, hasMembers: members.find(db, { organizationId: id }, 1).length > 0 };
+        };
+        return { rows: page.rows.map(organizations.of).map(describe), cursor: page.cursor };
+      },
+    },
+    writes: {
+      provisionTenant: (tx, { id }) => provision(tx, id),
+      /** Returns the organization if its partition must be created or deleted. After this, a deletion cannot be called off. */
+      beginTenantStep(tx, { id }) {
+        const found = organizationOf(tx, id);
+        if (!found) return {};
+        if (found.deleteAt < tx.now - OVERDUE_MS && found.partitionState !== "deleting") {
+          found.deleteAt = tx.now + deleteAfter * 1_000;
+          organizations.update(tx, found, { deleteAt: found.deleteAt });
+          console.warn(`the deletion of organization ${id} is overdue, so its grace period starts again`);
+        }
+        const { rowId: _, ...organization } = found;
+        if (found.partitionState === "new") {
+          organizations.remove(tx, found, {});
+          return {};
+        }
+        if (found.deleteAt <= tx.now) {
+          organizations.update(tx, found, { partitionState: "deleting" });
+          return { organization: { ...organization, partitionState: "deleting" } };
+        }
+        if (found.deleteAt && found.partitionState !== "creating") schedule(tx, id, found.deleteAt);
+        const [member] = members.find(tx, { organizationId: id }, 1);
+        const [user] = member ? users.find(tx, { id: member.userId }) : [];
+        return { organization, creator: user ? { id: user.id, name: user.name, email: user.email } : null };
+      },
+      setUpTenant(tx, { organization, creator }) {
+        if (tx.authTenant.range().first()) return;
+        tx.authTenant.insert({ organization: organization.id });
+        if (setup?.(tx, { organization, creator }) instanceof Promise) throw new TypeError("tenants.setup must not be async; schedule an action from it");
+      },
+      endTenantStep(tx, { id, state }) {
+        const organization = organizationOf(tx, id);
+        if (!organization || organization.partitionState !== state) return;
+        if (state === "deleting") return organizations.remove(tx, organization, {});
+        organizations.update(tx, organization, { partitionState: "ready" });
+        if (organization.deleteAt) schedule(tx, id, organization.deleteAt);
+      },
+      /** The node has refused the deletion, so it can be called off again. */
+      keepTenant(tx, { id }) {
+        for (const organization of organizations.find(tx, { id })) organizations.update(tx, organization, { partitionState: "ready" });
+      },
+      /** Returns false if it is too late. */
+      cancelDeletion(tx, { id }) {
+        const organization = organizationOf(tx, id);
+        if (!organization || organization.partitionState === "deleting") return false;
+        organizations.update(tx, organization, { deleteAt: null });
+        if (organization.partitionState === "ready") job.cancel(tx, id);
+        return true;
+      },
+    },
+  };
+}
