@@ -4,6 +4,8 @@ use flower_api::wire::{Problem, code};
 
 use crate::{error::CallError, limits::Limits};
 
+const DERIVED_LIMIT: &str = "A derived value exceeded a limit";
+
 /// A budget is exhausted. The error names it, its limit and the setting that raises it.
 pub(crate) fn budget(limits: &Limits, what: &str, limit: u64, setting: &'static str) -> CallError {
     let (setting, who) = (
@@ -32,8 +34,16 @@ pub(crate) fn while_evaluating(error: CallError, cell: &str) -> CallError {
 
 /// A derived value exceeded a limit, which failed the call that read it.
 pub(crate) fn derived_limit(message: &str, setting: &str) -> CallError {
-    let title = "A derived value exceeded a limit";
-    CallError::Refused(Problem::new(500, code::BUDGET, title, message).setting(setting))
+    CallError::Refused(Problem::new(500, code::BUDGET, DERIVED_LIMIT, message).setting(setting))
+}
+
+/// Whether its detail is the message of an exception, which the application may have written.
+pub(crate) fn quotes_exception(problem: &Problem) -> bool {
+    match &*problem.code {
+        code::DERIVED_REJECTED | code::UNIQUE_VIOLATION | code::ROW_REFERENCED => true,
+        code::BUDGET => problem.title == DERIVED_LIMIT,
+        _ => false,
+    }
 }
 
 /// A value exceeds its size limit.

@@ -307,6 +307,11 @@ impl CellOutcome {
         serde_json::from_str(&self.json).unwrap_or_default()
     }
 
+    /// Whether the error is a fault, whose message is meant for callers.
+    pub fn is_fault(&self) -> bool {
+        self.error_of().code.is_some()
+    }
+
     /// The error message, prefixed with the cell's name unless it already names the originating
     /// cell.
     pub fn message(&self, id: &CellId, declared: &Derived) -> String {

@@ -179,6 +179,19 @@ pub(super) struct Failure {
     pub log: Option<String>,
 }
 
+impl Failure {
+    /// Moves an exception's message from the error to the log, unless it is `public`.
+    pub fn for_end_user(mut self, name: &str, public: Option<&str>) -> Self {
+        if let CallError::Refused(problem) = &mut self.error
+            && problem::quotes_exception(problem)
+            && public != Some(&problem.detail)
+        {
+            self.log = Some(std::mem::replace(&mut problem.detail, see_log(name)));
+        }
+        self
+    }
+}
+
 impl From<CallError> for Failure {
     fn from(error: CallError) -> Self {
         Self { error, log: None }
@@ -296,12 +309,14 @@ fn derived_limit(thrown: &ThrownError) -> Option<CallError> {
     named.map(|one| problem::derived_limit(&thrown.message, one))
 }
 
+fn see_log(name: &str) -> String {
+    format!("{name} failed; search the node's log for this request id to see the error")
+}
+
 /// An internal error for a function that failed without writing. `why` is logged but not returned.
 pub(super) fn broken(name: &str, why: impl Into<String>) -> Failure {
-    let detail =
-        format!("{name} failed; search the node's log for this request id to see the error");
     Failure {
-        error: CallError::Refused(problem::internal(detail)),
+        error: CallError::Refused(problem::internal(see_log(name))),
         log: Some(why.into()),
     }
 }

@@ -396,9 +396,22 @@ impl Isolate {
         outcome: JsOutcome,
         running: Box<Running>,
     ) -> Result<(String, PatchBuilder), Failure> {
-        self.ended(&running)?;
-        let result = calls::result(name, function, outcome, running.bad_cursor, &self.limits)?;
-        Ok((result, running.transaction.finish().1))
+        let result = match self.ended(&running) {
+            Ok(()) => calls::result(name, function, outcome, running.bad_cursor, &self.limits),
+            Err(error) => Err(error.into()),
+        };
+        let transaction = running.transaction;
+        let is_trusted = match transaction.caller {
+            Caller::Service | Caller::Admin => true,
+            // The node passes the errors of these on to whoever uploads or downloads.
+            Caller::Action => !name.starts_with("__files."),
+            Caller::Anonymous | Caller::User(_) | Caller::AnyUser => false,
+        };
+        match result {
+            Ok(result) => Ok((result, transaction.finish().1)),
+            Err(failure) if is_trusted => Err(failure),
+            Err(failure) => Err(failure.for_end_user(name, transaction.public_message.as_deref())),
+        }
     }
 
     /// Takes the read set of the last call, if it failed. A fault in a receipt or a watch stays

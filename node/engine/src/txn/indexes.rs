@@ -84,11 +84,11 @@ impl Transaction {
                     })?;
                 if found.is_some_and(|(_, present)| present) {
                     // End users see this message, so it names neither the other row nor a value.
-                    return Err(DbError::Duplicate(format!(
+                    return Err(DbError::Duplicate(self.disclose(format!(
                         "{}: another row already has the same {}",
                         index.name(),
                         index.declared.on.join(", ")
-                    )));
+                    ))));
                 }
             }
             if index.declared.has_totals() {

@@ -94,11 +94,11 @@ impl Transaction {
         }
         if let Some(kept) = restricting.iter().find(|one| !deleted.contains(&one.row)) {
             // End users see this message, so it names no row.
-            return Err(DbError::Referenced(format!(
+            return Err(DbError::Referenced(self.disclose(format!(
                 "{table}.delete: {}.{} still refers to a row of {} that would be deleted; delete \
                  or change those rows first",
                 kept.row.0, kept.field, kept.deleted.0
-            )));
+            ))));
         }
         Ok(found)
     }

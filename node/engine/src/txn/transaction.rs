@@ -87,6 +87,8 @@ pub(crate) struct Transaction {
     pub(crate) wall_ms: u64,
     pub caller: flower_api::access::Caller,
     pub(crate) has_read_caller: bool,
+    /// The last message of a violated constraint or a derived fault. End users may see this one.
+    pub(crate) public_message: Option<String>,
     /// Set if this transaction evaluates a backfill batch.
     pub(crate) building: Option<Building>,
     /// Its writes on behalf of a concurrent backfill.
@@ -122,6 +124,7 @@ impl Transaction {
             wall_ms: stamp.now_ms,
             caller: Default::default(),
             has_read_caller: false,
+            public_message: None,
             building: None,
             backfill_writes: BackfillWrites::default(),
             minted: 0,

@@ -146,6 +146,7 @@ impl Isolate {
             outcome => outcome,
         };
         calls::result(name, &run.signature, outcome, false, &self.limits).map_err(|failure| {
+            let failure = failure.for_end_user(name, None);
             Failure {
                 log: failure
                     .log

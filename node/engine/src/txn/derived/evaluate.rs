@@ -133,7 +133,7 @@ impl Transaction {
         match self.graph.frames.last_mut() {
             Some(frame) => frame.cell(id, present),
             None if outcome.failed && self.writable && declared.on_error == OnError::Reject => {
-                return Err(problem::derived_rejected(outcome.message(id, declared)).into());
+                return Err(self.rejection(id, declared, outcome).into());
             }
             None => {}
         }
@@ -143,6 +143,20 @@ impl Transaction {
         // Serializing these types cannot fail.
         let error = serde_json::to_string(&outcome.thrown(id, declared)).unwrap_or_default();
         Ok(HostAction::Throw(error))
+    }
+
+    /// The error of a mutation that a failed cell rejects.
+    pub(super) fn rejection(
+        &mut self,
+        id: &CellId,
+        declared: &Derived,
+        outcome: &CellOutcome,
+    ) -> crate::CallError {
+        let message = outcome.message(id, declared);
+        problem::derived_rejected(match outcome.is_fault() {
+            true => self.disclose(message),
+            false => message,
+        })
     }
 
     /// The cells whose evaluation is in progress, outermost first.

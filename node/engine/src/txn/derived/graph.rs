@@ -19,7 +19,6 @@ use crate::{
     },
     deploy::is_injected,
     error::{CallError, ViewError},
-    problem,
     txn::transaction::{DbError, Result, Transaction},
 };
 
@@ -424,7 +423,8 @@ impl Transaction {
         for id in std::mem::take(&mut self.graph.strict) {
             if let Some(cell) = self.record(&id).filter(|cell| cell.outcome.failed) {
                 let declared = Self::derived(&deployment, id.name())?;
-                return Err(problem::derived_rejected(cell.outcome.message(&id, declared)).into());
+                let outcome = cell.outcome.clone();
+                return Err(self.rejection(&id, declared, &outcome).into());
             }
         }
         Ok(())
