@@ -132,6 +132,11 @@ fn writes_keep_their_user_and_stale_tokens_are_renewed() {
 }
 
 #[test]
+fn outsiders_take_no_share_and_see_no_exception() {
+    cluster_script("outsiders.mjs");
+}
+
+#[test]
 fn an_ordered_client_commits_in_call_order() {
     cluster_script("ordered.mjs");
 }

@@ -11,9 +11,12 @@ use std::{
     },
 };
 
-use flower_api::limits::KIB;
+use flower_api::{access::Caller, limits::KIB};
+use flower_engine::partition::Partition;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+
+use crate::partition::read::watch::quotas::{Claim, Quotas};
 
 /// The share of the budget that allows one more open download, or upload.
 const DOWNLOAD_BYTES: u64 = 32 * KIB;
@@ -28,11 +31,24 @@ const CALLER_UPLOADS: usize = 8;
 pub(super) struct Slot {
     _caller: Option<OwnedSemaphorePermit>,
     _node: OwnedSemaphorePermit,
+    _share: Claim,
+    /// Last, so that the others are free when it is dropped.
+    _freed: NotifyOnDrop,
+}
+
+struct NotifyOnDrop(Arc<Notify>);
+
+impl Drop for NotifyOnDrop {
+    fn drop(&mut self) {
+        self.0.notify_waiters();
+    }
 }
 
 /// The open transfers in one direction.
 pub(super) struct Slots {
     node: Arc<Semaphore>,
+    shares: Quotas,
+    freed: Arc<Notify>,
     callers: Mutex<BTreeMap<String, Weak<Semaphore>>>,
     per_caller: usize,
 }
@@ -41,6 +57,8 @@ impl Slots {
     fn new(count: u64, per_caller: usize) -> Self {
         Self {
             node: Arc::new(Semaphore::new(count as usize)),
+            shares: Quotas::new(count),
+            freed: Arc::default(),
             callers: Mutex::default(),
             per_caller,
         }
@@ -57,16 +75,46 @@ impl Slots {
         slots
     }
 
-    /// Waits for a slot. `caller` is `None` for backends, which only the node's limit applies to.
-    pub async fn take(&self, caller: Option<&str>) -> Option<Slot> {
+    /// Waits for a slot. `caller` is `None` for backends, which have no limit of their own.
+    pub async fn take(
+        &self,
+        partition: &Partition,
+        caller: Option<&str>,
+        is_anonymous: bool,
+    ) -> Option<Slot> {
         let own = match caller {
             Some(caller) => Some(self.of_caller(caller).acquire_owned().await.ok()?),
             None => None,
         };
-        Some(Slot {
-            _caller: own,
-            _node: self.node.clone().acquire_owned().await.ok()?,
-        })
+        let class = match caller {
+            _ if is_anonymous => Caller::Anonymous,
+            None if partition.is_root() => Caller::Service,
+            // A tenant's actions and the links that they make serve its users too.
+            _ => Caller::AnyUser,
+        };
+        loop {
+            let freed = self.freed.notified();
+            if let Some((share, node)) = self.try_take(partition, &class) {
+                return Some(Slot {
+                    _caller: own,
+                    _node: node,
+                    _share: share,
+                    _freed: NotifyOnDrop(self.freed.clone()),
+                });
+            }
+            freed.await;
+        }
+    }
+
+    fn try_take(
+        &self,
+        partition: &Partition,
+        class: &Caller,
+    ) -> Option<(Claim, OwnedSemaphorePermit)> {
+        let mut share = self.shares.claim(partition, class);
+        let used = self.shares.limit() - self.node.available_permits() as u64;
+        share.grow(1, used).ok()?;
+        Some((share, self.node.clone().try_acquire_owned().ok()?))
     }
 }
 

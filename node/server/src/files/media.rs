@@ -63,6 +63,13 @@ fn is_displayed(media_type: &str) -> bool {
     is_media || ["text/plain", "application/pdf"].contains(&media_type)
 }
 
+/// Whether a browser opens it in a player or a viewer of its own, which fails in a sandbox.
+pub(crate) fn has_viewer(media_type: &str) -> bool {
+    let is_played = media_type.starts_with("audio/") || media_type.starts_with("video/");
+    media_type == "application/pdf"
+        || is_played && is_media_type(media_type) && !is_active(media_type)
+}
+
 /// The type to serve. SVG keeps its own for `<img>`, which runs no script.
 fn served_type(media_type: &str) -> &str {
     match media_type {
@@ -116,7 +123,11 @@ impl File {
             (header::REFERRER_POLICY, "no-referrer"),
         ];
         let valid = |(name, value)| Some((name, HeaderValue::from_str(value).ok()?));
-        all.into_iter().filter_map(valid).collect()
+        let mut headers: HeaderMap = all.into_iter().filter_map(valid).collect();
+        if is_inline && has_viewer(&self.media_type) {
+            headers.remove(header::CONTENT_SECURITY_POLICY);
+        }
+        headers
     }
 
     /// The bytes that a `Range` header selects; `None` for all. As RFC 9110 allows, a header that is

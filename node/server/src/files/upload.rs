@@ -301,7 +301,14 @@ impl Files {
         upload: &'a Upload,
         body: BoxStream<'a, std::result::Result<Bytes, String>>,
     ) -> Result<Uploaded> {
-        let slot = self.budget.uploads.take(upload.quota.as_deref());
+        // Before the slot, which an upload that is refused must not take from others.
+        let earlier = upload.earlier(rows).await?;
+        let limit = match earlier {
+            Some(_) => 0,
+            None => upload.admit(rows, upload.length.unwrap_or(0)).await?,
+        };
+        let quota = upload.quota.as_deref();
+        let slot = (self.budget.uploads).take(&rows.partition, quota, upload.who.is_anonymous());
         let slot = self.group.env.within(upload.max_wait, slot).await.flatten();
         let _slot = slot.ok_or_else(|| overloaded("too many uploads at once; retry shortly"))?;
         let mut source = Source {
@@ -312,12 +319,12 @@ impl Files {
             rest: Bytes::new(),
             hash: Context::new(&SHA256),
             size: 0,
-            limit: 0,
+            limit,
         };
-        if let Some(row) = upload.earlier(rows).await? {
+        if let Some(row) = earlier {
             return source.replay(row).await;
         }
-        source.limit = upload.admit(rows, upload.length.unwrap_or(0)).await?;
+        self.ownership.admit_upload(self).await?;
         let name = self.new_name();
         let object = format!("{}/{name}", self.folder_of(&rows.partition)?);
         let (ticket, begun) = (format!("ticket.{name}"), self.group.now());

@@ -8,7 +8,7 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
-use flower_api::{logs::Kind, wire::ReadClass};
+use flower_api::{access::Caller, logs::Kind, wire::ReadClass};
 use http::{HeaderValue, StatusCode, header as standard};
 
 use super::{
@@ -53,7 +53,11 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
         *min = call.session_floor(&node, *min);
     }
     let caller = call.identity.caller();
-    node.group.gate().call(call.partition.name(), &caller)?;
+    let count = |caller: &Caller| node.group.gate().call(call.partition.name(), caller);
+    let counts_if_allowed = caller == Caller::Action && is_anonymous_file_access(&name, &args);
+    if !counts_if_allowed {
+        count(&caller)?;
+    }
     let key = Key::new(&call.partition, &name, args).for_caller(caller);
     let observer = node.group.workers.observer();
     let reply = match node.group.reader.cached(&call.partition, &key, class) {
@@ -77,6 +81,9 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
             reply.inspect_err(|problem| meters.failed(call.partition.name(), problem))?
         }
     };
+    if counts_if_allowed && reply.result != "null" {
+        count(&Caller::Action)?;
+    }
     // A header that is not printable text matches no result.
     let named = call.parts.headers.get_all(standard::IF_NONE_MATCH).iter();
     let mut named = named.filter_map(|value| value.to_str().ok());
@@ -100,6 +107,13 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
     headers.insert(standard::VARY, VARY);
     headers.insert(standard::CACHE_CONTROL, CACHE_CONTROL);
     Ok(response)
+}
+
+/// Whether a query applies a file's rule to an anonymous caller. Anyone can cause that in any
+/// partition, so a refusal must not use up the tenant's calls.
+fn is_anonymous_file_access(name: &str, args: &str) -> bool {
+    matches!(name, "__files.open" | "__files.check")
+        && flower_api::plain::value(args).is_ok_and(|args| args["caller"] == "anonymous")
 }
 
 fn log_hit(call: &Call, function: &str, observer: &Observer) {

@@ -36,7 +36,7 @@ pub(crate) struct Quotas {
     held: Arc<Mutex<BTreeMap<Group, u64>>>,
 }
 
-/// The amount that one watch holds until it is dropped.
+/// The amount that one watch or transfer holds until it is dropped.
 pub(crate) struct Claim {
     held: Arc<Mutex<BTreeMap<Group, u64>>>,
     groups: Vec<Group>,
