@@ -46,8 +46,8 @@ export function startFlower(args, { cwd, env } = {}) {
 }
 
 /** Starts `flower dev` and waits for its first deployment. `nodes` lists the processes of a cluster. */
-export async function startDev(app, { cwd, env, replicas = 1, groups = 1 } = {}) {
-  const port = await reservePorts();
+export async function startDev(app, { cwd, env, port: reserved, replicas = 1, groups = 1 } = {}) {
+  const port = reserved ?? (await reservePorts());
   const args = ["dev", app, "--output=json", `--port=${port}`, `--replicas=${replicas}`, `--groups=${groups}`];
   // On a loaded machine, a call can exceed the default time limit.
   const { child, exited, stop, log } = startFlower(args, { cwd, env: { FLOWER_LIMIT_WALL_MS: "60000", ...env } });

@@ -1,4 +1,4 @@
-// ctx.hashPassword and ctx.verifyPassword, against the Argon2 of @noble/hashes.
+// ctx.hashPassword and ctx.verifyPassword, against the Argon2 of @noble/hashes, better-auth and libxcrypt.
 
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
@@ -20,6 +20,13 @@ export const flood = action((ctx, { hash }) => attempt(Promise.all(Array.from({ 
 export const ping = action(() => "pong");
 `;
 
+/** By password, from libxcrypt's crypt(3). */
+const BCRYPT = {
+  secret: "$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW",
+  "ﬁnal pässword": "$2y$05$abcdefghijklmnopqrstuutaFhoHnMMspBGMY.KyXcbRc5/BhirSu",
+  ["x".repeat(80)]: "$2a$04$abcdefghijklmnopqrstuubzadhGtS2zEF.gu0yd0opP6cVzb.e0i",
+};
+
 const base64 = (bytes) => Buffer.from(bytes).toString("base64").replaceAll("=", "");
 
 test("passwords", async (t) => {
@@ -38,6 +45,18 @@ test("passwords", async (t) => {
     assert.equal(first, phc(password, Buffer.from(first.split("$")[4], "base64"), { m: 7168, t: 5, p: 1 }));
     assert.deepEqual(await verify(password, first, cheap), [true, false]);
     assert.deepEqual(await verify("secret", first, cheap), [false, true]);
+  });
+
+  await t.test("imported bcrypt and scrypt hashes are verified", async () => {
+    const { hashPassword } = await import(createRequire(files.path("app.js")).resolve("better-auth/crypto"));
+    const scrypt = await hashPassword("ﬁnal pässword");
+    const hashes = [...Object.values(BCRYPT), scrypt];
+    assert.deepEqual(await verify("secret", ...hashes), [true, false, false, false]);
+    assert.deepEqual(await verify("ﬁnal pässword", ...hashes), [false, true, false, true]);
+    assert.deepEqual(await verify("final pässword", ...hashes), [false, false, false, true]);
+    assert.deepEqual(await verify("x".repeat(80), hashes[2]), [true]);
+    const refused = [...["$2x$04", "$2b$03", "$2b$15"].map((start) => start + BCRYPT.secret.slice(6)), scrypt.slice(2), scrypt.slice(0, -2), ":"];
+    for (const { error } of await verify("secret", ...refused)) assert.equal(error, "invalid-hash");
   });
 
   await t.test("invalid and costly input is refused, and never quoted", async () => {
@@ -60,13 +79,16 @@ test("passwords", async (t) => {
       return seed % limit;
     };
     const junk = ["", "$", ",", "=", "0", "9", "A", "é", "\0", "m=", ",p=1", "99999999999"];
-    const hashes = Array.from({ length: 900 }, () => {
-      const at = below(cheap.length);
-      return cheap.slice(0, at) + junk[below(junk.length)] + cheap.slice(at + below(3));
+    const valid = [cheap, BCRYPT.secret];
+    const hashes = Array.from({ length: 900 }, (_, n) => {
+      // A scrypt hash that is still well-formed takes long.
+      const hash = n < 20 ? `${"0".repeat(32)}:${"0".repeat(128)}` : valid[n % 2];
+      const at = below(hash.length);
+      return hash.slice(0, at) + junk[below(junk.length)] + hash.slice(at + below(3));
     });
     const results = await verify("secret", ...hashes);
     for (const [index, result] of results.entries()) {
-      assert.ok(result === (hashes[index] === cheap) || result.error === "invalid-hash", `${hashes[index]}: ${JSON.stringify(result)}`);
+      assert.ok(result === valid.includes(hashes[index]) || result.error === "invalid-hash", `${hashes[index]}: ${JSON.stringify(result)}`);
     }
     assert.ok(results.includes(false) && results.some(({ error }) => error));
   });

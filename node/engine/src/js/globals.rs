@@ -33,8 +33,8 @@ const BASE64: u16 = 64;
 /// `fetch`, timers and `crypto.subtle`. Libraries test for these, so only a bundle that declares
 /// actions has them.
 const ACTIONS: u16 = 128;
-/// Streams, blobs and forms. A body leads to them without a name, so the isolates of actions always
-/// have them. The others need them only if the bundle might use them while it loads.
+/// Streams, blobs, forms and channels. A body leads to most without a name, so the isolates of actions
+/// always have them. The others need them only if the bundle might use them while it loads.
 const STREAMS: u16 = 256;
 
 /// The unchanged package, in a function that gives it somewhere to put its exports.
@@ -64,6 +64,7 @@ const SCRIPTS: &[(u16, &str, &str)] = &[
     (STREAMS, "codecs.js", include_str!("globals/codecs.js")),
     (STREAMS, "blob.js", include_str!("globals/blob.js")),
     (STREAMS, "form.js", include_str!("globals/form.js")),
+    (STREAMS, "channel.js", include_str!("globals/channel.js")),
     (ACTIONS, "headers.js", include_str!("globals/headers.js")),
     (ACTIONS, "body.js", include_str!("globals/body.js")),
     (ACTIONS, "fetch.js", include_str!("globals/fetch.js")),
@@ -99,6 +100,9 @@ fn required_by(word: &str) -> u16 {
         | "DecompressionStream"
         | "CountQueuingStrategy"
         | "ByteLengthQueuingStrategy"
+        | "MessageChannel"
+        | "MessagePort"
+        | "MessageEvent"
         | "Blob"
         | "File"
         | "FormData" => STREAMS,
@@ -155,7 +159,7 @@ impl Globals {
     /// The memory that the web APIs of actions may take beyond the heap limit, so that they leave a
     /// bundle as much room as release 0.2.0 did.
     pub fn allowance_bytes(&self) -> u64 {
-        let parts = [(ACTIONS, 384 << 10), (STREAMS, 576 << 10)].into_iter();
+        let parts = [(ACTIONS, 384 << 10), (STREAMS, 592 << 10)].into_iter();
         let present = parts.filter(|(group, _)| self.groups & group != 0);
         present.map(|(_, bytes)| bytes).sum()
     }

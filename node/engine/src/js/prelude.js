@@ -661,7 +661,9 @@
   }
   while (waiting.length > 0) {
     const object = waiting.pop();
-    freeze(object);
+    // reflect-metadata adds functions to Reflect, which is frozen once the bundle has loaded.
+    if (object !== Reflect) freeze(object);
+    else for (const key of ownKeys(object)) defineProperty(object, key, { writable: false, configurable: false });
     visit(getPrototypeOf(object));
     for (const key of ownKeys(object)) {
       const own = getOwnPropertyDescriptor(object, key);

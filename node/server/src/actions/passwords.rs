@@ -1,4 +1,5 @@
-//! Hashes and verifies passwords with Argon2id, one at a time, on a thread that runs nothing else.
+//! Hashes passwords with Argon2id, and also verifies imported bcrypt and scrypt hashes. Operations run
+//! one at a time, on a thread that runs nothing else.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -16,6 +17,7 @@ use parking_lot::Mutex;
 use rand::Rng;
 use serde::Deserialize;
 use serde_json::Value;
+use subtle::ConstantTimeEq;
 use tokio::sync::Semaphore;
 
 use super::{budget::overloaded, requests::Context, stopping};
@@ -31,6 +33,25 @@ const PASSES: u32 = 5;
 const MAX_WORK: u64 = 4 * 64 * 1_024;
 const MAX_LANES: u32 = 16;
 const MIN_OUTPUT_BYTES: usize = 16;
+/// Each step doubles the time. This takes about a second.
+const MAX_BCRYPT_COST: u32 = 14;
+/// better-auth's parameters, which its hashes do not state.
+const SCRYPT_LOG_N: u8 = 14;
+const SCRYPT_R: u32 = 16;
+
+/// A hash whose cost is within the limits.
+enum StoredHash {
+    Argon2 {
+        hash: Box<PasswordHash>,
+        kib: u64,
+    },
+    Bcrypt(String),
+    /// The salt is used as text, although it has only hexadecimal digits.
+    Scrypt {
+        salt: String,
+        key: [u8; 64],
+    },
+}
 
 /// A request of `ctx.hashPassword`, or with `hash`, of `ctx.verifyPassword`.
 #[derive(Deserialize)]
@@ -108,9 +129,9 @@ pub(super) async fn perform(
 ) -> Result<Value, Box<Problem>> {
     let (actions, partition) = (&context.actions, &context.call.partition);
     let (passwords, group) = (&actions.passwords, &actions.node.group);
-    let stored = hash.map(|hash| parse(&hash, actions.full_plan().password_bytes()));
+    let stored = hash.map(|hash| StoredHash::parse(&hash, actions.full_plan().password_bytes()));
     let stored = stored.transpose().map_err(invalid_hash)?;
-    let bytes = stored.as_ref().map(|(_, bytes)| *bytes);
+    let bytes = stored.as_ref().map(StoredHash::bytes);
     let salt: [u8; 16] = actions.random.lock().random();
     let place = passwords.enqueue(partition)?;
     let turn = passwords.turn.clone().acquire_owned().await;
@@ -120,7 +141,7 @@ pub(super) async fn perform(
         let begun = clock.mono();
         place.state.lock().bytes = bytes.unwrap_or(ActionPlan::PASSWORD_BYTES);
         let result = match &stored {
-            Some((hash, _)) => verify(&password, hash).map(Value::from),
+            Some(hash) => hash.verify(password.as_bytes()).map(Value::from),
             None => new_hash(&password, &salt).map(Value::from),
         };
         place.state.lock().bytes = 0;
@@ -135,24 +156,84 @@ pub(super) async fn perform(
     })
 }
 
-fn new_hash(password: &str, salt: &[u8]) -> Result<String, Error> {
+fn new_hash(password: &str, salt: &[u8]) -> anyhow::Result<String> {
     let params = Params::new((ActionPlan::PASSWORD_BYTES / KIB) as u32, PASSES, 1, None)?;
     let hash = Argon2::from(params).hash_password_with_salt(password.as_bytes(), salt)?;
     Ok(hash.to_string())
 }
 
-fn verify(password: &str, hash: &PasswordHash) -> Result<bool, Error> {
-    match Argon2::default().verify_password(password.as_bytes(), hash) {
-        Ok(()) => Ok(true),
-        Err(Error::PasswordInvalid) => Ok(false),
-        Err(other) => Err(other),
+impl StoredHash {
+    /// An error never quotes the text, which may be a password that was passed in its place.
+    fn parse(text: &str, max_bytes: u64) -> Result<Self, String> {
+        let hash = match text.as_bytes() {
+            [b'$', b'2', b'a' | b'b' | b'y', ..] => parse_bcrypt(text)?,
+            [b'$', ..] => parse_argon2(text)?,
+            _ => parse_scrypt(text).ok_or_else(malformed)?,
+        };
+        if hash.bytes() > max_bytes {
+            return Err(format!(
+                "it needs {} KiB of memory, and this node allows {} KiB; a higher memory limit \
+                 allows up to {} KiB",
+                hash.bytes() / KIB,
+                max_bytes / KIB,
+                ActionPlan::MAX_PASSWORD_BYTES / KIB
+            ));
+        }
+        Ok(hash)
+    }
+
+    /// The memory that verifying takes.
+    fn bytes(&self) -> u64 {
+        match self {
+            Self::Argon2 { kib, .. } => kib * KIB,
+            Self::Bcrypt(_) => 4 * KIB,
+            Self::Scrypt { .. } => (128 * u64::from(SCRYPT_R)) << SCRYPT_LOG_N,
+        }
+    }
+
+    fn verify(&self, password: &[u8]) -> anyhow::Result<bool> {
+        match self {
+            Self::Argon2 { hash, .. } => match Argon2::default().verify_password(password, &**hash)
+            {
+                Ok(()) => Ok(true),
+                Err(Error::PasswordInvalid) => Ok(false),
+                Err(other) => Err(other.into()),
+            },
+            Self::Bcrypt(hash) => bcrypt::verify(password, hash).map_err(anyhow::Error::msg),
+            Self::Scrypt { salt, key } => {
+                let params = scrypt::Params::new(SCRYPT_LOG_N, SCRYPT_R, 1)?;
+                let mut derived = [0; 64];
+                scrypt::scrypt(password, salt.as_bytes(), &params, &mut derived)?;
+                Ok(derived[..].ct_eq(&key[..]).into())
+            }
+        }
     }
 }
 
-/// Parses a PHC string, and returns it with the memory that it needs. An error never quotes the
-/// text, which may be a password that was passed in its place.
-fn parse(text: &str, max_bytes: u64) -> Result<(PasswordHash, u64), String> {
-    let malformed = || "it must have the form $argon2id$v=19$m=…,t=…,p=…$SALT$HASH".to_owned();
+fn malformed() -> String {
+    "it must be Argon2id ($argon2id$v=19$m=…,t=…,p=…$SALT$HASH), bcrypt ($2a$…, $2b$… or $2y$…) \
+     or better-auth's scrypt (SALT:HASH)"
+        .to_owned()
+}
+
+fn parse_bcrypt(text: &str) -> Result<StoredHash, String> {
+    let parts: bcrypt::HashParts = text.parse().map_err(|_| malformed())?;
+    match parts.get_cost() {
+        4..=MAX_BCRYPT_COST => Ok(StoredHash::Bcrypt(text.to_owned())),
+        _ => Err(format!("bcrypt's cost must be from 4 to {MAX_BCRYPT_COST}")),
+    }
+}
+
+fn parse_scrypt(text: &str) -> Option<StoredHash> {
+    let (salt, key) = text.split_once(':')?;
+    hex::decode_to_slice(salt, &mut [0; 16]).ok()?;
+    Some(StoredHash::Scrypt {
+        salt: salt.to_owned(),
+        key: hex::decode(key).ok()?.try_into().ok()?,
+    })
+}
+
+fn parse_argon2(text: &str) -> Result<StoredHash, String> {
     let hash = PasswordHash::new(text).map_err(|_| malformed())?;
     let params = Params::try_from(&hash).map_err(|_| malformed())?;
     // The library would fill in defaults, and report a mismatch for every password.
@@ -168,15 +249,8 @@ fn parse(text: &str, max_bytes: u64) -> Result<(PasswordHash, u64), String> {
             "m times t may be at most {MAX_WORK}, and p at most {MAX_LANES}"
         ));
     }
-    if kib * KIB > max_bytes {
-        return Err(format!(
-            "it needs {kib} KiB of memory, and this node allows {} KiB; a higher memory limit \
-             allows up to {} KiB",
-            max_bytes / KIB,
-            ActionPlan::MAX_PASSWORD_BYTES / KIB
-        ));
-    }
-    Ok((hash, kib * KIB))
+    let hash = Box::new(hash);
+    Ok(StoredHash::Argon2 { hash, kib })
 }
 
 fn invalid_hash(why: String) -> Box<Problem> {

@@ -5,7 +5,7 @@
 
   const ERRORS = [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
   const UNCLONEABLE = ["Function", "Symbol", "Promise", "WeakMap", "WeakSet", "Generator", "URL", "URLSearchParams"];
-  const WEB_TYPES = /^(Abort.*|Blob|CryptoKey|.*Event|EventTarget|File|FormData|Headers|Request|Response|.*Stream)$/;
+  const WEB_TYPES = /^(Abort.*|Blob|CryptoKey|.*Event|EventTarget|File|FormData|Headers|MessageChannel|MessagePort|Request|Response|.*Stream)$/;
 
   /**
    * Copies a value that cannot contain itself; returns undefined for containers.
