@@ -145,7 +145,7 @@ export function tenantExtension(rows, { setup, deleteAfter, existingPartition },
     retains(tx, { key }, row, { path }) {
       if (key !== "organization") return path === "/organization/delete" && ["member", "invitation"].includes(key);
       if (row.deleteAt) return true;
-      if (!row.partition) provision(tx, row.authId);
+      if (!row.partition) provision(tx, String(row.authId));
       const [organization] = organizations.find(tx, { id: row.authId });
       const deleteAt = tx.now + deleteAfter * 1_000;
       organizations.update(tx, organization, { deleteAt });

@@ -1,7 +1,7 @@
 import { flowerAuth } from "@flower/auth";
 import { type Context, secret, variable } from "@flower/sdk";
 import { genericOAuth } from "better-auth/plugins/generic-oauth";
-import { teamOfUser } from "./teams";
+import { organization } from "better-auth/plugins/organization";
 
 export const issuer = variable("OIDC_ISSUER", { optional: true });
 const clientId = variable("OIDC_CLIENT_ID", { default: "tracker" });
@@ -18,11 +18,12 @@ const provider = (ctx: Context) => ({
   disableProviderLogout: true,
 });
 
-export const { auth, authRead, authWrite, authMail } = flowerAuth({
+export const { auth, authRead, authWrite, authMail, authTenants, hasRole } = flowerAuth({
   emailAndPassword: { enabled: true },
   configure: (ctx) => ({ plugins: issuer.get(ctx) ? [genericOAuth({ config: [provider(ctx)] })] : [] }),
-  // The team comes from a table that users cannot write. A token without one is limited to `_`.
-  claims: async (ctx, { user }) => ({ partition: await ctx.query(teamOfUser, { subject: user.id }) }),
+  // A team is an organization. Only its members' tokens open its partition, so `allow: "users"` means them.
+  plugins: [organization({ organizationLimit: 10 })],
+  tenants: { quota: { storedBytes: 100_000_000, fileBytes: 1_000_000_000 }, invitationPage: "/v1/p/_/http/web" },
   async sendMail(ctx, { to, subject, text }) {
     const response = await fetch(mailUrl.get(ctx), {
       method: "POST",
@@ -36,3 +37,5 @@ export const { auth, authRead, authWrite, authMail } = flowerAuth({
     if (!response.ok) throw new Error(`the mail service responded with status ${response.status}`);
   },
 });
+
+export const isAdmin = hasRole("owner", "admin");

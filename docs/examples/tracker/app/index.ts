@@ -1,13 +1,12 @@
+import "./schema";
+
 export { api } from "./api";
 export { attached, detach } from "./attachments";
-export { auth, authMail, authRead, authWrite } from "./auth";
+export { auth, authMail, authRead, authTenants, authWrite } from "./auth";
 export { addComment, comments } from "./comments";
-export { invite, isAdmin, joinTeam, storeInvitation, useInvitation } from "./invitations";
 export { assign, issues, openIssue, removeIssue, setClosed } from "./issues";
-export { createKey, isKey, myKeys, revokeKey, storeKey } from "./keys";
-export { endMembership, me, members, removeMember } from "./members";
+export { createKey, isKey, keys, revokeKey, storeKey } from "./keys";
 export { notify } from "./notify";
 export { web } from "./page";
 export { summary, thread } from "./summary";
-export { addMember, createTeam, leave, myState, provision, settle, teamOfUser } from "./teams";
 export { webhook, webhookKey } from "./webhook";

@@ -1,5 +1,4 @@
 import { fault, mutation, query, type Tx, t } from "@flower/sdk";
-import { isMember } from "./access";
 import { notify } from "./notify";
 
 const issue = t.id("issues");
@@ -7,7 +6,7 @@ const optionalText = t.text().optional();
 
 /** A page of issues: the best matches of `search`, or else the newest. */
 export const issues = query(
-  { args: { search: t.text(200).default(""), cursor: optionalText, endCursor: optionalText }, allow: isMember },
+  { args: { search: t.text(200).default(""), cursor: optionalText, endCursor: optionalText }, allow: "users" },
   (db, { search, cursor, endCursor }) => {
     const bounds = { cursor, endCursor, size: 20 };
     const page = search.trim() ? db.issues.byText.search(search).page(bounds) : db.issues.range().desc().page(bounds);
@@ -17,7 +16,7 @@ export const issues = query(
 );
 
 export const openIssue = mutation(
-  { args: { title: t.text(200), description: t.text(20_000).default("") }, allow: isMember, errors: { "no-title": 422 } },
+  { args: { title: t.text(200), description: t.text(20_000).default("") }, allow: "users", errors: { "no-title": 422 } },
   (tx, args) => {
     const title = args.title.trim();
     if (!title) throw fault("no-title", "An issue needs a title");
@@ -33,17 +32,13 @@ export function requireIssue(tx: Tx, id: string) {
   return tx.issues.get(id) ?? fault.throw("no-issue", "The issue has been deleted");
 }
 
-export const setClosed = mutation({ args: { issue, closed: t.bool() }, allow: isMember, errors }, (tx, { issue, closed }) =>
+export const setClosed = mutation({ args: { issue, closed: t.bool() }, allow: "users", errors }, (tx, { issue, closed }) =>
   tx.issues.patch(requireIssue(tx, issue).id, { closed }),
 );
 
-export const assign = mutation(
-  { args: { issue, member: t.id("members").optional() }, allow: isMember, errors: { ...errors, "no-member": 404 } },
-  (tx, { issue, member }) => {
-    if (member && !tx.members.get(member)) throw fault("no-member", "The member has been removed");
-    tx.issues.patch(requireIssue(tx, issue).id, { assignee: member });
-  },
+export const assign = mutation({ args: { issue, member: t.text(255).optional() }, allow: "users", errors }, (tx, { issue, member }) =>
+  tx.issues.patch(requireIssue(tx, issue).id, { assignee: member }),
 );
 
 // The schema's `onDelete` rules delete its comments and attachments.
-export const removeIssue = mutation({ args: { issue }, allow: isMember }, (tx, { issue }) => tx.issues.delete(issue));
+export const removeIssue = mutation({ args: { issue }, allow: "users" }, (tx, { issue }) => tx.issues.delete(issue));

@@ -1,6 +1,5 @@
 import { endpoint, query, secret, t, variable } from "@flower/sdk";
 import OpenAI from "openai";
-import { isMember } from "./access";
 import { refuse } from "./http";
 
 const modelUrl = variable("MODEL_URL", { default: "https://api.openai.com/v1" });
@@ -8,7 +7,7 @@ const modelName = variable("MODEL_NAME", { default: "gpt-4o-mini" });
 const modelKey = secret("MODEL_KEY", { optional: true });
 
 /** The text of an issue and its latest comments; null if it has been deleted. */
-export const thread = query({ args: { issue: t.id("issues") }, allow: isMember }, (db, { issue }) => {
+export const thread = query({ args: { issue: t.id("issues") }, allow: "users" }, (db, { issue }) => {
   const row = db.issues.get(issue);
   const comments = db.comments.byIssue.range({ issue }).desc().take(20).all().toReversed();
   return row && [row.title, row.description, ...comments.map(({ text }) => text)].join("\n\n");

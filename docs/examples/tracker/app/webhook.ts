@@ -1,5 +1,5 @@
 import { action, type Context, endpoint, secret } from "@flower/sdk";
-import { inTeam } from "./access";
+import { isAdmin } from "./auth";
 import { fromHex, toHex } from "./hex";
 import { refuse, refuseBadInput } from "./http";
 import { openIssue } from "./issues";
@@ -14,7 +14,7 @@ async function teamKey(ctx: Context) {
   return toHex(await crypto.subtle.sign("HMAC", await hmacKey(rootKey.get(ctx)), utf8(ctx.partition)));
 }
 
-export const webhookKey = action({ args: {}, allow: inTeam }, teamKey);
+export const webhookKey = action({ args: {}, allow: isAdmin }, teamKey);
 
 /** Opens an issue for an event `{ id, title, description }` that is signed with the team's key. */
 export const webhook = endpoint(async (ctx, request) => {

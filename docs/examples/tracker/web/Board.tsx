@@ -1,20 +1,19 @@
 import { useState } from "react";
 import { Editor } from "./Editor";
-import { useConnection, usePaginatedQuery, useQuery } from "./flower";
+import { useConnection, usePaginatedQuery } from "./flower";
 import { Issue } from "./Issue";
 import { Settings } from "./Settings";
+import type { Member, Team } from "./session";
 
-export function Board({ team }: { team: string }) {
+export function Board({ team, members, me }: { team: Team; members: Member[]; me: string }) {
   const [search, setSearch] = useState("");
   const issues = usePaginatedQuery("issues", { search });
-  const members = useQuery("members").data ?? [];
-  const me = useQuery("me").data;
   const { status } = useConnection();
   const { error } = issues;
   return (
     <main aria-busy={issues.loading}>
       {status === "reconnecting" && <output>Reconnecting…</output>}
-      <Settings team={team} members={members} me={members.find(({ id }) => id === me)} />
+      <Settings team={team} members={members} me={members.find(({ userId }) => userId === me)} />
       <Editor />
       <input
         type="search"
@@ -26,7 +25,7 @@ export function Board({ team }: { team: string }) {
       />
       {error && <p role="alert">{error.message}</p>}
       {issues.rows.map((row) => (
-        <Issue key={row.id} row={row} members={members} />
+        <Issue key={row.id} row={row} partition={team.partition} members={members} />
       ))}
       {issues.rows.length === 0 && !error && <p>{issues.loading ? "Loading…" : "No issues."}</p>}
       {issues.hasMore && (

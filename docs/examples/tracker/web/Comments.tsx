@@ -1,7 +1,7 @@
 import type { SyntheticEvent } from "react";
-import { type Member, useMutation, useQuery } from "./flower";
+import { useMutation, useQuery } from "./flower";
 
-export function Comments({ issue, members }: { issue: string; members: Member[] }) {
+export function Comments({ issue }: { issue: string }) {
   const comments = useQuery("comments", { issue }).data ?? [];
   const { mutate, error } = useMutation("addComment");
   function submit(event: SyntheticEvent<HTMLFormElement>) {
@@ -14,7 +14,7 @@ export function Comments({ issue, members }: { issue: string; members: Member[] 
       <ul>
         {comments.map(({ id, author, text }) => (
           <li key={id}>
-            <b>{members.find((member) => member.id === author)?.name ?? "Former member"}:</b> {text}
+            <b>{author}:</b> {text}
           </li>
         ))}
       </ul>

@@ -2,8 +2,9 @@ import type { Result } from "@flower/client";
 import { useState } from "react";
 import { Attachments } from "./Attachments";
 import { Comments } from "./Comments";
-import { type App, type Member, useMutation } from "./flower";
+import { type App, useMutation } from "./flower";
 import { Summary } from "./Summary";
+import type { Member } from "./session";
 
 type Page = Result<App, "query", "issues">;
 type Row = Page["rows"][number];
@@ -13,7 +14,7 @@ const patch = (issue: string, changes: Partial<Row>) => ({
   issues: (page: Page) => ({ ...page, rows: page.rows.map((row) => (row.id === issue ? { ...row, ...changes } : row)) }),
 });
 
-export function Issue({ row, members }: { row: Row; members: Member[] }) {
+export function Issue({ row, partition, members }: { row: Row; partition: string; members: Member[] }) {
   const issue = row.id;
   const [expanded, setExpanded] = useState(false);
   const [summarized, setSummarized] = useState(false);
@@ -35,7 +36,7 @@ export function Issue({ row, members }: { row: Row; members: Member[] }) {
           onChange={(event) => assign.mutate({ issue, member: event.target.value || undefined })}
         >
           <option value="">Unassigned</option>
-          {members.map(({ id, name }) => (
+          {members.map(({ user: { id, name } }) => (
             <option key={id} value={id}>
               {name}
             </option>
@@ -52,8 +53,8 @@ export function Issue({ row, members }: { row: Row; members: Member[] }) {
         </button>
       </div>
       {error && <p role="alert">{error.message}</p>}
-      {summarized && <Summary issue={issue} />}
-      {expanded && <Comments issue={issue} members={members} />}
+      {summarized && <Summary partition={partition} issue={issue} />}
+      {expanded && <Comments issue={issue} />}
       {expanded && <Attachments issue={issue} />}
     </article>
   );

@@ -1,8 +1,8 @@
 import { useEffect, useState } from "react";
-import { currentUser, userToken } from "./session";
+import { userToken } from "./session";
 
-async function readSummary(issue: string, signal: AbortSignal, append: (text: string) => void) {
-  const url = `/teams/${(await currentUser())?.partition}/summary?${new URLSearchParams({ issue })}`;
+async function readSummary(partition: string, issue: string, signal: AbortSignal, append: (text: string) => void) {
+  const url = `/teams/${partition}/summary?${new URLSearchParams({ issue })}`;
   const response = await fetch(url, { headers: { authorization: `Bearer ${await userToken()}` }, signal });
   if (!response.ok || !response.body) {
     const { message, detail } = await response.json();
@@ -12,18 +12,18 @@ async function readSummary(issue: string, signal: AbortSignal, append: (text: st
 }
 
 /** Shows a summary as it is written. Removing the component also ends the request to the model. */
-export function Summary({ issue }: { issue: string }) {
+export function Summary({ partition, issue }: { partition: string; issue: string }) {
   const [text, setText] = useState("");
   const [isDone, setDone] = useState(false);
   const [error, setError] = useState<string>();
   useEffect(() => {
     const request = new AbortController();
-    readSummary(issue, request.signal, (more) => setText((text) => text + more)).then(
+    readSummary(partition, issue, request.signal, (more) => setText((text) => text + more)).then(
       () => setDone(true),
       ({ message }) => request.signal.aborted || setError(message),
     );
     return () => request.abort();
-  }, [issue]);
+  }, [partition, issue]);
   return (
     <section aria-label="Summary" aria-busy={!isDone && !error}>
       <p>{text}</p>

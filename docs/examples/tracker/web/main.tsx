@@ -4,31 +4,35 @@ import { StrictMode } from "react";
 import { createRoot } from "react-dom/client";
 import { Board } from "./Board";
 import { Login } from "./Login";
-import { currentUser, HOME, signOut, userToken } from "./session";
-import { Team } from "./Team";
+import { auth, change, HOME, loadSession, userToken } from "./session";
+import { Teams } from "./Teams";
 
 const root = createRoot(document.getElementById("root") as HTMLElement);
 
 try {
   const config = await (await fetch(`${HOME}/config.json`)).json();
+  const query = new URLSearchParams(location.search);
   // A reset link shows its form also to a user who is signed in.
-  const user = new URLSearchParams(location.search).has("token") ? null : await currentUser();
-  const client = user && connect(location.origin, { userToken, ordered: true, partition: user.partition ?? "_" });
+  const session = query.has("token") ? null : await loadSession();
+  const team = query.has("invitation") || query.has("teams") ? undefined : session?.team;
   root.render(
     <StrictMode>
       <header>
         <h1>Tracker</h1>
-        {user?.name}
-        {user && (
-          <button type="button" onClick={signOut}>
+        {team && <a href="?teams">All teams</a>}
+        {session?.user.name}
+        {session && (
+          <button type="button" onClick={() => change(auth.signOut()).catch(alert)}>
             Sign out
           </button>
         )}
       </header>
-      {client ? (
-        <FlowerProvider client={client}>{user.partition ? <Board team={user.partition} /> : <Team />}</FlowerProvider>
-      ) : (
-        <Login hasProvider={config.hasProvider} />
+      {!session && <Login hasProvider={config.hasProvider} />}
+      {session && !team && <Teams teams={session.teams} />}
+      {session && team && (
+        <FlowerProvider client={connect(location.origin, { userToken, ordered: true, partition: team.partition })}>
+          <Board team={team} members={session.members} me={session.user.id} />
+        </FlowerProvider>
       )}
     </StrictMode>,
   );

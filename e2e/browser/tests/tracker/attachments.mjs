@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { buffer } from "node:stream/consumers";
 import { connect } from "../../../../node/sdk/client/client.js";
 import { eventually } from "../support.mjs";
-import { article, button, tokenOf } from "./users.mjs";
+import { article, button, teams, tokenOf } from "./users.mjs";
 
 const SCRIPT = '<script>document.title = "ran"</script>';
 const PICTURE = { name: "dot.svg", mimeType: "image/svg+xml", buffer: Buffer.from(`<svg xmlns="http://www.w3.org/2000/svg" width="7" height="7">${SCRIPT}</svg>`) };
@@ -34,7 +34,7 @@ export async function attachFiles({ nodeUrls }, { alice, bob, carol }) {
   for (const node of await nodeUrls()) {
     const response = await fetch(`${node}${link.pathname}${link.search}`, { headers: { range: "bytes=1-3" } });
     assert.deepEqual([response.status, await response.text()], [206, "svg"]);
-    const stranger = connect(node, { userToken: await tokenOf(carol), partition: "acme" });
+    const stranger = connect(node, { userToken: await tokenOf(carol), partition: teams.acme });
     await assert.rejects(stranger.download("attachments", link.pathname.split("/").at(-1)), { code: "forbidden" });
     stranger.close();
   }

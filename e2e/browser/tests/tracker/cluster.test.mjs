@@ -19,7 +19,7 @@ import { buildProject } from "./project.mjs";
 import { startProvider } from "./provider.mjs";
 import { failedNotifications, runScenario, SECRETS, step } from "./scenario.mjs";
 import { startModel } from "./summary.mjs";
-import { call, openIssue, startVisitors } from "./users.mjs";
+import { call, openIssue, startVisitors, teams } from "./users.mjs";
 
 const { NAMESPACE, GATEWAY } = process.env;
 assert.ok(NAMESPACE && GATEWAY && process.env.KUBECONFIG, "the cluster test `tracker` runs this file");
@@ -150,7 +150,7 @@ test("tracker on Kubernetes", async (t) => {
     for (const page of [alice, carol]) await openIssue(page, "Not sent");
     await patiently(async () => {
       const refused = (await failedNotifications(site)).filter(({ error }) => error.message.includes("egress.allow"));
-      assert.deepEqual([...new Set(refused.map(({ partition }) => partition))].toSorted(), ["acme", "globex"]);
+      assert.deepEqual([...new Set(refused.map(({ partition }) => partition))].toSorted(), Object.values(teams).toSorted());
     });
     assert.deepEqual(chat.about("Not sent"), []);
   });

@@ -7,12 +7,11 @@ import { attachFiles } from "./attachments.mjs";
 import { FLAKY } from "./chat.mjs";
 import { limitAttempts, resetPassword } from "./logins.mjs";
 import { streamSummaries } from "./summary.mjs";
-import { article, button, call, deliver, hmac, openIssue, shows, submit, tokenOf } from "./users.mjs";
+import { article, button, call, deliver, hmac, openIssue, shows, submit, teams, tokenOf } from "./users.mjs";
 
 export const SECRETS = { WEBHOOK_SECRET: "first-webhook-secret", NOTIFY_TOKEN: "first-notify-token" };
 const ROTATED = { WEBHOOK_SECRET: "second-webhook-secret", NOTIFY_TOKEN: "second-notify-token" };
 const MARKUP = "<img src=x onerror=alert(1)>";
-const TEAMS = ["acme", "globex"];
 
 /** Runs a check. Its failure ends the test, because later ones depend on it. */
 export async function step(t, name, check) {
@@ -40,17 +39,21 @@ async function signUp(site, pages) {
   for (const [name, team] of [["alice", "acme"], ["carol", "globex"]]) {
     await submit(pages[name], "Create team", { "Team name": team });
     await pages[name].getByText("No issues.").waitFor();
+    teams[team] = await pages[name].locator("samp").textContent();
   }
   await pages.alice.getByText("Team acme").click();
-  await button(pages.alice, "Invite").click();
-  site.usedInvitation = await pages.alice.locator("code").textContent();
-  await submit(pages.bob, "Join team", { Invitation: site.usedInvitation });
+  await submit(pages.alice, "Invite", { Email: "bob@example.com" });
+  site.invitation = await site.mail.link("bob@example.com", "You are invited");
+  await pages.bob.goto(site.invitation);
+  await button(pages.bob, "Join acme").click();
   await pages.bob.getByText("Team acme").click();
+  await pages.alice.reload();
+  await pages.alice.getByText("Team acme").click();
   const members = pages.bob.getByLabel("Members").getByRole("listitem");
-  await eventually(async () => assert.deepEqual(await members.allTextContents(), ["alice (admin)", "bob"]));
+  await eventually(async () => assert.deepEqual(await members.allTextContents(), ["alice (owner)", "bob (member)"]));
 
   const { partitions } = JSON.parse(await flower("partition", "list", "--output=json"));
-  const groups = TEAMS.map((team) => partitions.find(({ name }) => name === team).group);
+  const groups = Object.values(teams).map((team) => partitions.find(({ name }) => name === team).group);
   assert.deepEqual(groups.toSorted(), [0, 1]);
 }
 
@@ -71,34 +74,27 @@ async function shareIssues(site, { alice, bob, carol }) {
   await screenshot(alice, "tracker");
 }
 
-async function keepTeamsApart({ url, visitors, flower, usedInvitation }, { bob, carol }) {
+async function keepTeamsApart({ url, visitors, invitation }, { bob, carol }) {
   const dave = await visitors.signIn("dave");
-  await flower("partition", "create", "reserved");
-  await submit(dave, "Create team", { "Team name": "reserved" });
-  await dave.getByText("That name is taken").waitFor();
-  await submit(dave, "Join team", { Invitation: usedInvitation });
-  await dave.getByText("The invitation is invalid, used or expired").waitFor();
-  await submit(dave, "Create team", { "Team name": "acme" });
-  await dave.getByText("That name is taken").waitFor();
-  const headers = { origin: url };
-  await dave.request.post(`${url}/api/auth/update-user`, { headers, data: { name: "dave", partition: "acme", team: "acme" } });
+  const post = (page, route, data) => page.request.post(`${url}/api/auth${route}`, { headers: { origin: url }, data });
+  assert.equal((await post(dave, "/organization/accept-invitation", { invitationId: new URL(invitation).searchParams.get("invitation") })).status(), 400);
+  await post(dave, "/update-user", { name: "dave", partition: teams.acme });
+  await post(carol, "/organization/update", { data: { name: "globex", partition: teams.acme } });
   const [ofGlobex, ofNoTeam] = [await tokenOf(carol), await tokenOf(dave)];
-  for (const [userToken, partition] of [[ofGlobex, "acme"], [ofGlobex, "_"], [ofNoTeam, "acme"], [ofNoTeam, "_"]]) {
+  for (const [userToken, partition] of [[ofGlobex, teams.acme], [ofGlobex, "_"], [ofNoTeam, teams.acme], [ofNoTeam, "_"]]) {
     const client = connect(url, { userToken, partition });
     await assert.rejects(client.query("issues"), { code: "forbidden" });
     await assert.rejects(client.mutate("openIssue", { title: "Intruder" }), { code: "forbidden" });
     await assert.rejects(client.action("webhookKey"), { code: "forbidden" });
     client.close();
   }
-  const own = connect(url, { userToken: ofGlobex, partition: "globex" });
-  const member = { subject: "carol", name: "carol" };
-  await assert.rejects(own.action("provision", { team: "acme", member, isFounder: false }), { code: "forbidden" });
-  await assert.rejects(own.mutate("createTeam", { name: "acme" }), { code: "forbidden" });
+  const own = connect(url, { userToken: ofGlobex, partition: teams.globex });
+  await assert.rejects(own.action("authTenants"), { code: "forbidden" });
   own.close();
-  const asBob = connect(url, { userToken: await tokenOf(bob), partition: "acme" });
-  await assert.rejects(asBob.action("invite"), { code: "fault:no-admin" });
+  const asBob = connect(url, { userToken: await tokenOf(bob), partition: teams.acme });
+  await assert.rejects(asBob.action("createKey"), { code: "forbidden" });
   asBob.close();
-  assert.equal((await call(url, "acme/http/auth/token")).status, 404);
+  assert.equal((await call(url, `${teams.acme}/http/auth/token`)).status, 404);
   await dave.close();
 }
 
@@ -141,7 +137,7 @@ async function updateOptimistically(_site, { alice, bob }) {
 }
 
 async function notify(site, { carol }) {
-  for (const [title, team] of [["Login fails", "acme"], ["Login is slow", "globex"]]) {
+  for (const [title, team] of [["Login fails", teams.acme], ["Login is slow", teams.globex]]) {
     const [request] = await site.chat.received(title);
     assert.deepEqual([request.team, request.authorization], [team, `Bearer ${SECRETS.NOTIFY_TOKEN}`]);
   }
@@ -151,7 +147,7 @@ async function notify(site, { carol }) {
   assert.deepEqual(second, first);
   await eventually(async () => {
     const failure = (await failedNotifications(site)).find(({ error }) => error.message.includes("status 503"));
-    assert.equal(failure.partition, "globex");
+    assert.equal(failure.partition, teams.globex);
     assert.match(failure.error.message, /cannot check Bearer \[secret\]/);
   });
 }
@@ -160,9 +156,9 @@ async function receiveWebhooks({ nodeUrls, url }, { alice }) {
   await button(alice, "Show webhook key").click();
   await alice.getByText("Webhook key:").waitFor();
   const key = await alice.locator("code").textContent();
-  assert.equal(key, hmac(SECRETS.WEBHOOK_SECRET, "acme"));
+  assert.equal(key, hmac(SECRETS.WEBHOOK_SECRET, teams.acme));
   const nodes = await nodeUrls();
-  for (const team of TEAMS) {
+  for (const team of Object.values(teams)) {
     const send = (node, id) => deliver(node, team, hmac(SECRETS.WEBHOOK_SECRET, team), { id, title: `Alert ${id} ✓` });
     for (const [index, node] of nodes.entries()) {
       const first = await send(node, `n${index}`);
@@ -171,10 +167,10 @@ async function receiveWebhooks({ nodeUrls, url }, { alice }) {
     }
   }
   const event = { id: "refused", title: "Refused" };
-  assert.equal((await deliver(url, "globex", key, event)).status, 401);
-  assert.equal((await call(url, "acme/http/webhook", { body: event })).status, 401);
+  assert.equal((await deliver(url, teams.globex, key, event)).status, 401);
+  assert.equal((await call(url, `${teams.acme}/http/webhook`, { body: event })).status, 401);
   for (const bad of ["{", "null", { title: "No id" }, { id: "a", title: 7 }, { id: "b", title: " " }]) {
-    assert.equal((await deliver(url, "acme", key, bad)).status, 400, JSON.stringify(bad));
+    assert.equal((await deliver(url, teams.acme, key, bad)).status, 400, JSON.stringify(bad));
   }
   await shows(alice, [...nodes.map((_, index) => `Alert n${index} ✓`).toReversed(), "Crème is missing", "Login fails"]);
 }
@@ -192,54 +188,59 @@ async function newKey(page) {
 async function useApiKeys(site, { alice }) {
   const token = await newKey(alice);
   const api = (team, query = "", body = undefined) => call(site.url, `${team}/http/api/issues${query}`, { token, body });
-  const opened = await api("acme", "", { title: "From a script" });
+  const opened = await api(teams.acme, "", { title: "From a script" });
   assert.equal(opened.status, 201);
   await article(alice, "From a script").waitFor();
-  assert.deepEqual((await api("acme", "?search=script")).body.rows.map(({ id }) => id), [opened.body.id]);
-  assert.equal((await api("acme", "", { title: "x".repeat(201) })).status, 400);
-  assert.equal((await api("acme", "?cursor=garbled")).status, 400);
-  assert.equal((await api("globex")).status, 401);
-  const stored = await rowsOf(site, "acme", "apiKeys");
+  assert.deepEqual((await api(teams.acme, "?search=script")).body.rows.map(({ id }) => id), [opened.body.id]);
+  assert.equal((await api(teams.acme, "", { title: "x".repeat(201) })).status, 400);
+  assert.equal((await api(teams.acme, "?cursor=garbled")).status, 400);
+  assert.equal((await api(teams.globex)).status, 401);
+  const stored = await rowsOf(site, teams.acme, "apiKeys");
   assert.deepEqual(stored.map(({ hash }) => hash), [createHash("sha256").update(token).digest("hex")]);
   assert.ok(!JSON.stringify(stored).includes(token));
   await button(alice, "Revoke").click();
   await button(alice, "Revoke").waitFor({ state: "detached" });
-  assert.equal((await api("acme")).status, 401);
+  assert.equal((await api(teams.acme)).status, 401);
 }
 
-async function deleteRelatedRows(site, { alice, bob }) {
-  const token = await newKey(bob);
-  const list = () => call(site.url, "acme/http/api/issues?search=fails", { token });
+async function removeMember({ url }, { alice, bob }) {
   await article(alice, "Login fails").getByLabel("Assignee").selectOption({ label: "bob" });
-  const member = await article(alice, "Login fails").getByLabel("Assignee").inputValue();
-  await eventually(async () => assert.equal((await list()).body.rows[0].assignee, member));
-  const asBob = connect(site.url, { userToken: await tokenOf(bob), partition: "acme" });
-  await assert.rejects(asBob.mutate("removeMember", { member }), { code: "forbidden" });
-  await button(alice, "Remove").click();
-  await button(alice, "Remove").waitFor({ state: "detached" });
-  await assert.rejects(asBob.query("issues"), { code: "forbidden" });
+  await eventually(async () => assert.notEqual(await article(bob, "Login fails").getByLabel("Assignee").inputValue(), ""));
+  const link = await bob.evaluate(() => performance.getEntriesByType("resource").find(({ name }) => name.includes("?grant=")).name);
+  const asBob = connect(url, { userToken: await tokenOf(bob), partition: teams.acme });
+  assert.equal((await fetch(link)).status, 200);
+  await Promise.all([alice.waitForEvent("load"), button(alice, "Remove").click()]);
+  await bob.getByText("does not include partition").first().waitFor();
+  await eventually(() => assert.rejects(asBob.query("issues"), { code: "token-expired" }));
+  await eventually(async () => assert.equal((await fetch(link)).status, 403));
   asBob.close();
-  await eventually(async () => assert.equal(JSON.parse(Buffer.from((await tokenOf(bob)).split(".")[1], "base64url")).partition, null));
-  assert.equal((await list()).status, 401);
-  assert.deepEqual((await rowsOf(site, "acme", "issues")).filter(({ assignee }) => assignee), []);
-  assert.deepEqual((await rowsOf(site, "acme", "comments")).map(({ author, text }) => [author, text]), [[undefined, MARKUP]]);
+}
+
+async function undeleteTeam(_site, { carol }) {
+  await carol.getByText("Team globex").click();
+  for (const name of ["Delete team in 30 days", "Undelete globex", "Open globex"]) await button(carol, name).click();
+  await article(carol, "Login is slow").waitFor();
+}
+
+async function deleteRelatedRows(site, { alice }) {
+  assert.equal((await rowsOf(site, teams.acme, "comments")).length, 1);
   await button(article(alice, "Login fails"), "Delete").click();
   await article(alice, "Login fails").waitFor({ state: "detached" });
-  assert.deepEqual(await rowsOf(site, "acme", "comments"), []);
-  assert.deepEqual(await rowsOf(site, "acme", "attachments"), []);
+  assert.deepEqual(await rowsOf(site, teams.acme, "comments"), []);
+  assert.deepEqual(await rowsOf(site, teams.acme, "attachments"), []);
 }
 
 async function rotateSecrets(site) {
   await site.setSecrets(ROTATED);
   for (const node of await site.nodeUrls()) {
-    for (const team of TEAMS) {
+    for (const team of Object.values(teams)) {
       // An event without an id gets 400 once its signature is accepted, and opens no issue.
       const send = async (secrets) => (await deliver(node, team, hmac(secrets.WEBHOOK_SECRET, team), {})).status;
       await site.patiently(async () => assert.equal(await send(ROTATED), 400));
       assert.equal(await send(SECRETS), 401);
     }
   }
-  for (const team of TEAMS) {
+  for (const team of Object.values(teams)) {
     const title = `Rotated in ${team}`;
     await deliver(site.url, team, hmac(ROTATED.WEBHOOK_SECRET, team), { id: title, title });
     const [{ authorization }] = await site.chat.received(title);
@@ -270,7 +271,9 @@ export async function runScenario(t, site) {
     "notifications carry the secret and are retried, and logs hide the secret": notify,
     "every node accepts signed webhooks, once each": receiveWebhooks,
     "API keys are hashed, belong to one team, and can be revoked": useApiKeys,
-    "deleting a member or an issue applies the schema's rules": deleteRelatedRows,
+    "a removed member loses their page, token and file links": removeMember,
+    "the deletion of a team can be called off": undeleteTeam,
+    "deleting an issue applies the schema's rules": deleteRelatedRows,
     "every node follows a rotation of the secrets": rotateSecrets,
   };
   for (const [name, check] of Object.entries(checks)) await step(t, name, () => check(site, pages));

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { json } from "node:stream/consumers";
 import { eventually } from "../support.mjs";
 import { listen } from "./listen.mjs";
-import { article, button, tokenOf } from "./users.mjs";
+import { article, button, teams, tokenOf } from "./users.mjs";
 
 const KEY = "model-key";
 
@@ -55,7 +55,7 @@ export async function streamSummaries({ model, nodeUrls, flower }, { alice, caro
   await toggle.click();
 
   // Every node relays it, whichever group has the team, and only to that team.
-  for (const [page, team, other] of [[alice, "acme", carol], [carol, "globex", alice]]) {
+  for (const [page, team, other] of [[alice, teams.acme, carol], [carol, teams.globex, alice]]) {
     const [{ id }] = JSON.parse(await flower("query", "issues", `--partition=${team}`)).rows;
     const [token, foreign] = [await tokenOf(page), await tokenOf(other)];
     for (const node of await nodeUrls()) {

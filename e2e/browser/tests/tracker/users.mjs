@@ -8,6 +8,9 @@ export const article = (page, title) => page.locator("article").filter({ has: pa
 export const shows = (page, titles) =>
   eventually(async () => assert.deepEqual(await page.locator("main[aria-busy=false] h2").allTextContents(), titles));
 
+/** The partitions of the teams acme and globex, once they exist. */
+export const teams = {};
+
 export const PASSWORD = "a long enough password";
 
 /** Fills in fields by their labels, and clicks a button. */
@@ -61,7 +64,7 @@ export async function openIssue(page, title, description = "") {
   await eventually(async () => assert.equal(await page.getByLabel("Title").inputValue(), ""));
 }
 
-/** Calls an endpoint, such as `acme/http/api/issues`: with POST if there is a body. */
+/** Calls an endpoint, such as `PARTITION/http/api/issues`: with POST if there is a body. */
 export async function call(url, path, { token, body, headers } = {}) {
   const response = await fetch(`${url}/v1/p/${path}`, {
     method: body === undefined ? "GET" : "POST",
