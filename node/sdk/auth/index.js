@@ -14,7 +14,7 @@ import { declareMail } from "./mail.js";
 import { nodeFor, storeFor } from "./node.js";
 import { notesIn } from "./notes.js";
 import { ADDRESS_HEADER, optionsFor, parseOptions, pluginsOf } from "./options.js";
-import { hasRole } from "./organizations.js";
+import { activeOrganizationExtension, hasRole } from "./organizations.js";
 import { declareRevocations } from "./revocations.js";
 import { declareSecrets, secretExtension } from "./secrets.js";
 import { declareStore } from "./store.js";
@@ -89,6 +89,7 @@ export function flowerAuth(given = {}) {
     /** @type {Extension[]} */
     const extensions = [{ filter: notes.filter }, secretExtension(notes), credentialExtension(rows, notes)];
     extensions.push({ writes: { ...counters, mail: (tx, args) => counters.attempt(tx, args) === 0 && Boolean(authMail.schedule(tx, { sealed: args.sealed })) } });
+    if (schema.session.fields.activeOrganizationId) extensions.push(activeOrganizationExtension(rows));
     if (revocations) extensions.push(revocations.extension);
     if (revocations && options.tenants) extensions.push(tenantExtension(rows, options.tenants, authTenants, revocations.revoke));
     return extensions;

@@ -1,4 +1,4 @@
-// What tenants add to the routes of better-auth's organization plugin, and to tokens.
+// What Flower adds to better-auth's organization plugin, and takes from it for tokens.
 
 import { APIError, createAuthEndpoint, createAuthMiddleware, sensitiveSessionMiddleware } from "better-auth/api";
 import { invitationMail } from "./mail.js";
@@ -33,6 +33,19 @@ export function withTenantFields(plugin) {
   if (taken) throw new TypeError(`flowerAuth(): tenants need the organization's field '${taken[0]}'; rename yours`);
   return { ...plugin, schema: { ...plugin.schema, organization: { ...organization, fields: { ...organization.fields, ...FIELDS } } } };
 }
+
+/**
+ * better-auth leaves an organization active in the sessions of a removed member, where `claims` may read it.
+ * @type {(rows: import("./rows.js").Rows) => import("./store.js").Extension}
+ */
+export const activeOrganizationExtension = (rows) => ({
+  observe(tx, { key, before, after }) {
+    if (key !== "member" || !before || after) return;
+    const sessions = rows.entities("session");
+    const active = sessions.find(tx, { userId: before.userId, activeOrganizationId: before.organizationId });
+    for (const session of active) sessions.update(tx, session, { activeOrganizationId: null });
+  },
+});
 
 /** @type {(pauses: number[], isDone: () => Promise<boolean>) => Promise<boolean>} */
 async function poll(pauses, isDone) {

@@ -58,7 +58,8 @@ test("tenants in two groups", async (t) => {
   await t.test("a node that restarts knows what was revoked, and serves while group 0 is down", async () => {
     await join(ann, bob, far.id);
     const [revoked, valid] = await Promise.all([bob, ann].map(async (user) => client(await user.userToken(), far.partition, { url: nodeOf(1).url })));
-    await bob.call("/organization/leave", { organizationId: far.id });
+    await ann.call("/organization/remove-member", { organizationId: far.id, memberIdOrEmail: bob.email });
+    assert.equal((await bob.call("/get-session")).session.activeOrganizationId, null);
     process.kill(nodeOf(1).pid, "SIGKILL");
     await eventually(() => assert.rejects(revoked.query("notes"), { code: "token-expired" }));
     const { pid } = nodeOf(0);
