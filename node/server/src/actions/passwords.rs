@@ -21,7 +21,7 @@ use subtle::ConstantTimeEq;
 use tokio::sync::Semaphore;
 
 use super::{budget::overloaded, requests::Context, stopping};
-use crate::env::ThreadId;
+use crate::{env::ThreadId, host::release_free_memory};
 
 /// Its number is above those of the threads that run JavaScript.
 const THREAD: ThreadId = ThreadId::Worker(200);
@@ -144,6 +144,10 @@ pub(super) async fn perform(
             Some(hash) => hash.verify(password.as_bytes()).map(Value::from),
             None => new_hash(&password, &salt).map(Value::from),
         };
+        // The plan has only lent this memory, and the allocator would keep it.
+        if bytes > Some(ActionPlan::PASSWORD_BYTES) {
+            release_free_memory();
+        }
         place.state.lock().bytes = 0;
         drop(place);
         (result, clock.mono() - begun)
