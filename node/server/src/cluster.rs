@@ -3,6 +3,8 @@ mod admission;
 mod background;
 mod canaries;
 mod deploy;
+mod expiry;
+mod exposure;
 pub(crate) mod files;
 pub(crate) mod groups;
 mod locate;

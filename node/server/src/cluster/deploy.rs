@@ -16,7 +16,7 @@ use flower_engine::{
 };
 use parking_lot::Mutex;
 
-use super::Coordinator;
+use super::{Coordinator, expiry::ExpiryCounter};
 use crate::{
     env::Mono,
     group::{Group, builds},
@@ -50,6 +50,7 @@ pub(crate) struct Deployer {
     pub(super) cluster: Arc<Coordinator>,
     /// The validation in progress: the bundle's hash, the attempt, and the time of the last request.
     pub(super) validation: Mutex<Option<(String, u64, Mono)>>,
+    pub(super) expiry: ExpiryCounter,
 }
 
 impl Deployer {
@@ -58,6 +59,7 @@ impl Deployer {
             group: cluster.group.clone(),
             cluster: cluster.clone(),
             validation: Mutex::default(),
+            expiry: ExpiryCounter::new(cluster),
         }
     }
 
@@ -123,12 +125,20 @@ impl Deployer {
         };
         // The sequencer checks this again, but by then a long validation would have been wasted.
         let refusal = not_to_deploy(&*self.group.consensus.view(), managed_by.as_deref(), *seen);
-        let mut warnings = match (self.group.stored(refusal)?, reach) {
+        let refusal = self.group.stored(refusal)?;
+        // A finished count is kept while the validation takes further requests, so it comes first.
+        let expiry = match refusal {
+            Some(_) => None,
+            None => self.expiry.warning(manifest).await?,
+        };
+        let mut warnings = match (refusal, reach) {
             (_, DeployScope::Partial) => Vec::new(),
             (Some(problem), _) if self.group.router.leads() => return Err(Box::new(problem)),
             _ => self.validate_partitions(source, manifest, deadline).await?,
         };
         warnings.extend(self.cluster.migration_warnings(manifest).await?);
+        warnings.extend(super::exposure::warnings(&self.group, manifest));
+        warnings.extend(expiry);
         Ok(warnings)
     }
 
