@@ -179,6 +179,11 @@ spec:
                         rule: has(self.secretRef) != has(self.configMapRef)
                     maxItems: 16
                     type: array
+                  refuseExpiry:
+                    description: |-
+                      Rejects a bundle whose `expires` would delete existing rows at once. By default, such a
+                      bundle is deployed, with a warning event.
+                    type: boolean
                 required:
                 - bundle
                 type: object
@@ -3552,7 +3557,7 @@ spec:
                   StaleSpec, AppDeployed, Archiving, BackupVerified, SnapshotsKept, BackupCopied,
                   ReferencesResolved, CertificateValid,
                   VolumesExpandable, MemoryAtRisk, BackupsSuspended, DeletionProtected, RouteAccepted,
-                  SidecarsHealthy, Reconciling, Stalled.
+                  SidecarsHealthy, FileStoreReady, Reconciling, Stalled.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

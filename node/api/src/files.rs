@@ -112,11 +112,15 @@ pub struct Outcome {
     pub done: bool,
     /// Rows that it has seen.
     pub files: u64,
+    /// Further files that it has seen in kept snapshots and in the data for an undo.
+    pub restorable: u64,
+    /// Bytes that it has compared with their hashes.
+    pub verified_bytes: u64,
     /// Files that it has copied from another cluster or partition.
     pub copied: u64,
-    /// Rows whose object is absent or has the wrong size.
+    /// Files whose object is absent, or has the wrong size or hash.
     pub missing: u64,
-    /// The first of those, as `PARTITION/TABLE/ID`.
+    /// The first of those, as `PARTITION/TABLE/ID` for a live row.
     pub missing_files: Vec<String>,
     /// Objects without a row that remain in the store.
     pub unused: u64,
@@ -126,6 +130,10 @@ pub struct Outcome {
     pub skipped: Vec<String>,
     /// The first of its failures.
     pub errors: Vec<String>,
+    /// The folders of other clusters that this cluster's backups may still refer to.
+    pub needed_folders: Vec<String>,
+    /// What it could not cover, and what depends on other clusters' folders.
+    pub warnings: Vec<String>,
 }
 
 /// Rewords an error about the settings of a backup store, which the file store shares.

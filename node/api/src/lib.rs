@@ -18,6 +18,8 @@ pub mod files;
 pub mod formation;
 pub mod ids;
 pub mod integrity;
+#[doc(hidden)]
+pub mod internal;
 pub mod jobs;
 pub mod limits;
 pub mod logs;

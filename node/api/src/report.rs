@@ -403,6 +403,9 @@ pub struct Report {
     /// The variables that the group's bundles need; absent before version 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variables: Option<VariableStatus>,
+    /// The file store; absent until the node has used one, and before version 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<crate::internal::files::FileStoreStatus>,
 }
 
 /// The names of the variables and secrets that a group's active and backfilling bundles require.
@@ -456,6 +459,7 @@ impl Report {
             resources: None,
             integrity: None,
             variables: None,
+            files: None,
         }
     }
 }

@@ -10,16 +10,18 @@ use std::{
 use clap::Args;
 use flower_api::{
     admin::{AdminApi, AdminError, Deploy, Deployed, Endpoint, code, path},
+    internal::expiry::Candidate,
     partitions::{self, WARNING},
     report::BuildInfo,
     transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
+use flower_engine::jobs::expiry;
 use flower_server::config::CallLimits;
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    AdminTarget, Failure, Output, admin_client::AdminClient, bundle, print, progress::with_spinner,
-    status::admin_url,
+    AdminTarget, Failure, Output, admin_client::AdminClient, bundle, expiry::ExpiryGuard, print,
+    progress::with_spinner, status::admin_url,
 };
 
 /// Polling interval for a backfill.
@@ -41,12 +43,14 @@ pub(super) struct DeployArgs {
     #[command(flatten)]
     switch: staging::Switch,
     #[command(flatten)]
+    expiry: ExpiryGuard,
+    #[command(flatten)]
     at: AdminTarget,
 }
 
 pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failure> {
     let Some(app) = &args.app else {
-        return staging::switch(&args.at.client()?, &args.switch, args.allow_partial, output).await;
+        return staging::switch(&args.at.client()?, &args, output).await;
     };
     let source = bundle::given(app).map_err(Failure::here)?;
     let (client, at) = args.at.client()?;
@@ -62,6 +66,11 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
     if let Some((manifest, _)) = &looked {
         crate::versions::warn_of_edits(&client, &at, &call.source, manifest).await;
     }
+    let mut shown = None;
+    if looked.is_none_or(|(manifest, _)| expiry::tables(&manifest).next().is_some()) {
+        let bundle = Candidate::Source(call.source.clone());
+        shown = args.expiry.check_bundle(&client, &at, bundle).await?;
+    }
     if args.stage {
         return staging::stage(&(client, at), call.source, output).await;
     }
@@ -70,16 +79,18 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
         true => partitions::path::DEPLOY_PARTIAL,
         false => path::DEPLOY,
     };
-    let deployed = match with_spinner(&what, deploy_at_leader(&client, &at, path, &call)).await {
+    let deployed = match with_spinner(&what, post_at_leader(&client, &at, path, &call)).await {
         Ok(deployed) => deployed,
         Err(error) => match begun(&error) {
             None => {
                 // The bundle may be active in all but the partitions that rejected it.
-                in_error(&error).iter().for_each(warn);
+                if let Some(deployed) = in_error(&error) {
+                    warn(&deployed, shown.as_deref());
+                }
                 return Err(error.into());
             }
             Some(deployed) => {
-                warn(&deployed);
+                warn(&deployed, shown.as_deref());
                 let ended = built(&client, &at, &deployed.hash, |b| print::error_line(b)).await?;
                 ended.map_err(Failure::here)?;
                 rolled_out(&client, &at, call, &deployed.hash).await?;
@@ -96,10 +107,11 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
     }
 }
 
-/// Prints the warnings of a deployment whose rollout may wait or fail.
-fn warn(deployed: &Deployed) {
+/// Prints the warnings of a deployment whose rollout may wait or fail, except the one `shown` before.
+fn warn(deployed: &Deployed, shown: Option<&str>) {
     let warnings = deployed.changes.iter().filter(|c| c.starts_with(WARNING));
-    warnings.for_each(print::error_line);
+    let new = warnings.filter(|warning| warning.strip_prefix(WARNING) != shown);
+    new.for_each(print::error_line);
 }
 
 /// Waits until the named partitions have accepted or rejected the bundle that `_` runs.
@@ -123,7 +135,7 @@ async fn rolled_out(
             .revision,
     );
     loop {
-        match deploy_at_leader(client, at, path::DEPLOY, &call).await {
+        match post_at_leader::<Deployed>(client, at, path::DEPLOY, &call).await {
             Err(AdminError::Refused(problem)) if problem.code == code::BUILDING => {
                 print::error_line(problem.detail.split(';').next().unwrap_or_default());
             }
@@ -191,13 +203,13 @@ fn is_transient(error: &AdminError) -> bool {
     }
 }
 
-/// Deploys through the given node or, if it does not lead, through the leader that it names.
-async fn deploy_at_leader(
+/// Sends a request to the given node or, if it does not lead, to the leader that it names.
+pub(crate) async fn post_at_leader<T: DeserializeOwned>(
     client: &AdminClient,
     at: &Endpoint,
     path: &'static str,
-    call: &Deploy,
-) -> Result<Deployed, AdminError> {
+    call: &impl Serialize,
+) -> Result<T, AdminError> {
     let refused = match post(client, at, path, call).await {
         Err(error) if error.code() == Some(code::NOT_LEADER) => error,
         other => return other,
@@ -211,13 +223,13 @@ async fn deploy_at_leader(
     }
 }
 
-/// Sends a deployment request, and repeats it while the partitions are being validated.
-pub(crate) async fn post(
+/// Sends a deployment request, and repeats it while the partitions are being read.
+pub(crate) async fn post<T: DeserializeOwned>(
     client: &AdminClient,
     at: &Endpoint,
     path: &'static str,
     body: &impl Serialize,
-) -> Result<Deployed, AdminError> {
+) -> Result<T, AdminError> {
     let request = AdminRequest::with(at, path, TimeoutClass::Long, body)?;
     loop {
         match client.exchange(at, request.clone()).await?.decoded(at) {

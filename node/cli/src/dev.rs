@@ -334,7 +334,7 @@ impl Dev {
 
     /// Deploys, and waits until the deployment is active.
     async fn active(&self, call: &Deploy, reporter: &Reporter) -> Result<Deployed, Refusal> {
-        let post = || deploy::post(&self.client, &self.admin, path::DEPLOY, call);
+        let post = || deploy::post::<Deployed>(&self.client, &self.admin, path::DEPLOY, call);
         let error = match post().await {
             Ok(deployed) => return Ok(deployed),
             Err(error) => error,

@@ -2,6 +2,7 @@
 //! so a lost response or a leader change only delays the import.
 
 mod application;
+mod expired;
 
 use std::{
     fs::File,
@@ -25,6 +26,7 @@ use super::{
     Failure, Output, PartitionTarget,
     admin_client::AdminClient,
     bundle,
+    expiry::ExpiryGuard,
     export::{
         Summary,
         check::{Check, VerifiedExport, kind},
@@ -51,6 +53,8 @@ pub(super) struct ImportArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     timeout: u64,
     #[command(flatten)]
+    expiry: ExpiryGuard,
+    #[command(flatten)]
     at: PartitionTarget,
     #[command(flatten)]
     write: table::import::WriteArgs,
@@ -65,6 +69,7 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
             file: &args.file,
             read: &args.read,
             write: &args.write,
+            expiry: args.expiry,
             timeout: Duration::from_secs(args.timeout),
         };
         return import.run(&args.at, output).await;
@@ -80,6 +85,8 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
         bar: ProgressBar::new_spinner().with_style(style()),
     };
     let (client, at, partition) = (&sender.client, &sender.at, args.at.partition());
+    let expiry = expired::warning(&sender, &partition, &args.file, &file).await?;
+    args.expiry.check(expiry.as_deref())?;
     let before = client.deployment(at).await.ok().flatten();
     sender.send_all(&args.file, file, &whole).await?;
     let unordered = application::unordered_migrations(client, at).await;
@@ -107,6 +114,7 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
             print::printable(gap)
         ));
     }
+    let warning = application::join(expiry, warning);
     let summary = Summary::new(&args.file, &whole);
     match output {
         Output::Json => print::json(&ImportReport { summary, warning }),
@@ -295,24 +303,31 @@ impl Sender {
             import: self.import.clone(),
             step: step.clone(),
         };
+        // Report a wrong address soon.
+        let reach = match step {
+            Step::Begin(_) => REACH,
+            _ => self.retry_limit,
+        };
+        let send = || self.client.import(&self.at, &call, lines);
+        Ok(self.retrying(reach, send).await?)
+    }
+
+    /// Retries transient errors. An unreachable node is tried for as long as `reach`.
+    async fn retrying<T, F: Future<Output = Result<T, AdminError>>>(
+        &self,
+        reach: Duration,
+        request: impl Fn() -> F,
+    ) -> Result<T, AdminError> {
         let start = Instant::now();
         loop {
-            let error = match self.client.import(&self.at, &call, lines).await {
-                Ok(done) => return Ok(done),
-                Err(error) => error,
+            let result = request().await;
+            let retry_limit = match &result {
+                Err(AdminError::Unreachable { .. }) => reach,
+                Err(AdminError::Refused(problem)) if problem.retryable => self.retry_limit,
+                _ => return result,
             };
-            let again = match &error {
-                AdminError::Unreachable { .. } => true,
-                AdminError::Refused(problem) => problem.retryable,
-                AdminError::Garbled { .. } => false,
-            };
-            // Report a wrong address soon.
-            let retry_limit = match (&error, step) {
-                (AdminError::Unreachable { .. }, Step::Begin(_)) => REACH,
-                _ => self.retry_limit,
-            };
-            if !again || start.elapsed() + PAUSE >= retry_limit {
-                return Err(error.into());
+            if start.elapsed() + PAUSE >= retry_limit {
+                return result;
             }
             tokio::time::sleep(PAUSE).await;
         }

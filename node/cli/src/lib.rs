@@ -24,6 +24,7 @@ mod check;
 mod clock;
 mod compact;
 mod deploy;
+mod expiry;
 mod explain;
 mod export;
 mod failure;

@@ -5,6 +5,7 @@ mod export;
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use anyhow::{Result, anyhow, bail, ensure};
@@ -14,7 +15,7 @@ use flower_api::{
     backup::{Restored, Store, Target},
     limits::MIB,
 };
-use flower_engine::partition::Partition;
+use flower_engine::{internal::expired_in_group, partition::Partition};
 use flower_server::{
     backup::{catalog, kept, lineage, plan::Plan, rejoin_timeline, store::Folder},
     consensus::{Detached, Founder},
@@ -169,7 +170,7 @@ pub(super) async fn restore(mut args: RestoreArgs, output: Output) -> Result<(),
         return print::json(&outcome);
     }
     let (restored, data) = (outcome.restored, data.display());
-    let time = catalog::format_time(restored.time_ms.unwrap_or(0));
+    let time = time_and_age(&restored);
     let advertise = args.advertise.map(|at| format!(" --advertise {at}"));
     print::line(format!(
         "Restored revision {} of cluster {}, written at {time}.\n\
@@ -191,6 +192,16 @@ pub(super) async fn restore(mut args: RestoreArgs, output: Output) -> Result<(),
         ));
     }
     Ok(())
+}
+
+/// When the last restored write was made, and how long ago.
+fn time_and_age(restored: &Restored) -> String {
+    let Some(time_ms @ 1..) = restored.time_ms else {
+        return "an unknown time".into();
+    };
+    let age = Duration::from_millis(RealClock::new().wall_ms().saturating_sub(time_ms));
+    let time = catalog::format_time(time_ms);
+    format!("{time} ({} ago)", indicatif::HumanDuration(age))
 }
 
 fn warn(restored: &Restored) {
@@ -322,8 +333,11 @@ async fn build(
     let mut open = create_dir(env, group, founder.member)?;
     let bar = progress::bytes("Restoring", plan.total_bytes());
     let advance = |bytes| bar.inc(bytes);
-    let ((state, ()), restored) = plan.download(env, || async {}, &advance).await?;
+    let ((state, ()), mut restored) = plan.download(env, || async {}, &advance).await?;
     Detached::new(state, &restored, &founder, env.clock.wall_ms())?
         .install_offline(&mut open, cluster)?;
+    let expired = expired_in_group(&*open.state.view(), env.clock.wall_ms())?;
+    let warning = expired.warning("the node starts without --hold-jobs true");
+    restored.warnings.extend(warning);
     Ok(restored)
 }

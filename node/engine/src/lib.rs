@@ -29,6 +29,19 @@ pub use js::{BundleError, Evaluated, Isolate, inspect};
 pub use limits::{Cost, Deadline, Limits, Stamp};
 pub use log_scope::{LogScope, TraceContext};
 
+/// Items that only Flower's own crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::admin::{
+        expired::{
+            ExpiryPage, ExpiryPosition, ExpiryRule, ExpiryRules, count_newly_expired,
+            expired_after_restore, expired_in_group,
+        },
+        files::inventory::{FileInventory, FilePosition, ListedFile},
+    };
+    pub use crate::partition::restore::{rollbacks::is_table_import, swap::expiry_holds};
+}
+
 // Module paths of the first release.
 #[doc(hidden)]
 pub use self::{

@@ -5,13 +5,14 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use flower_api::{
     admin::{AdminError, Deployed, Endpoint},
+    internal::expiry::Candidate,
     partitions,
     staging::{Activate, Deployments, Stage, StageState, path},
     transport::{AdminRequest, AdminTransport},
 };
 use serde::Serialize;
 
-use super::{POLL_INTERVAL, RETRY_TIMEOUT, is_transient};
+use super::{DeployArgs, POLL_INTERVAL, RETRY_TIMEOUT, is_transient};
 use crate::{Failure, Output, admin_client::AdminClient, print, progress::with_spinner};
 
 type Node = (AdminClient, Endpoint);
@@ -25,7 +26,7 @@ pub(super) struct Switch {
     /// Discard the staged bundle, or cancel a running backfill.
     #[arg(long)]
     abort: bool,
-    /// Deploy the previous bundle again. Rows are not changed.
+    /// Deploy the previous bundle again. Rows stay as they are, unless it lets them expire.
     #[arg(long)]
     rollback: bool,
 }
@@ -41,12 +42,9 @@ pub(super) async fn stage(node: &Node, source: String, output: Output) -> Result
     report(&headline, &deployed, output)
 }
 
-pub(super) async fn switch(
-    node: &Node,
-    switch: &Switch,
-    partial: bool,
-    output: Output,
-) -> Result<(), Failure> {
+pub(super) async fn switch(node: &Node, args: &DeployArgs, output: Output) -> Result<(), Failure> {
+    let switch = &args.switch;
+    let partial = args.allow_partial;
     let state = with_spinner("querying the node", deployments(node)).await?;
     let (hash, done) = match (state.pending, state.failed) {
         _ if switch.rollback => (state.previous, "Rolled back to"),
@@ -70,6 +68,11 @@ pub(super) async fn switch(
     let hash = hash.ok_or_else(|| {
         Failure::refused("no previous bundle is stored; deploy it from its source")
     })?;
+    let mut shown = None;
+    if !switch.abort {
+        let bundle = Candidate::Hash(hash.clone());
+        shown = args.expiry.check_bundle(&node.0, &node.1, bundle).await?;
+    }
     let path = match partial {
         true => partitions::path::ACTIVATE_PARTIAL,
         false => path::ACTIVATE,
@@ -83,7 +86,7 @@ pub(super) async fn switch(
         },
     )
     .await?;
-    super::warn(&deployed);
+    super::warn(&deployed, shown.as_deref());
     wait(node, &deployed.hash).await?;
     report(&format!("{done} {:.12}", deployed.hash), &deployed, output)
 }

@@ -36,7 +36,7 @@ pub(super) struct RestoreArgs {
     #[arg(long, group = "action")]
     discard_undo: bool,
     /// Leave out the jobs of this timer or action, or the missed run of this cron schedule, so that
-    /// it does not repeat its damage. Repeatable.
+    /// it does not repeat its damage. expiry.TABLE holds the expiry of that table. Repeatable.
     #[arg(long, visible_alias = "without-job", value_name = "NAME", conflicts_with_all = ["undo", "discard_undo"])]
     without_timer: Vec<String>,
     /// Identifies the restore, which runs once. By default its time.

@@ -10,8 +10,10 @@ use flower_api::{
     jobs::Kind,
 };
 use flower_engine::{
-    Direction, Overlay, PatchBuilder, Space, View,
+    Direction, Overlay, PatchBuilder, Space, View, deploy,
     export::{Exporter, Source},
+    internal::{ExpiryRules, expired_after_restore},
+    jobs::expiry,
     partition::{
         Partition,
         catalog::State,
@@ -25,7 +27,7 @@ use flower_server::{
 use flower_store::RealDisk;
 use serde::Serialize;
 
-use super::{RestoreArgs, create_dir, warn};
+use super::{RestoreArgs, create_dir, time_and_age, warn};
 use crate::{
     Failure, Output,
     export::{
@@ -79,7 +81,10 @@ pub(super) async fn run(args: &RestoreArgs, file: &Path, output: Output) -> Resu
     }
     let group = written.whole.header.group;
     let done = format!("exported partition {partition} of group {group} to");
-    summary.show(&done, output)
+    summary.show(&done, output)?;
+    let time = time_and_age(&written.restored);
+    print::line(format!("Its group's last restored write was at {time}."));
+    Ok(())
 }
 
 /// Restores one group after another until the partition's holder is known.
@@ -196,6 +201,7 @@ impl Scratch {
         restored
             .warnings
             .extend(overdue_timers(&*view, &args.without_timer)?);
+        restored.warnings.extend(expiry_warning(&*view)?);
         let view = without_timers(view, &args.without_timer)?;
         let source = Source {
             cluster: Some(self.restored.source.clone()),
@@ -225,6 +231,12 @@ impl Scratch {
 /// Fails unless the `omitted` jobs exist. Returns a warning for each other timer or action that
 /// would run right after an import.
 fn overdue_timers(view: &dyn View, omitted: &[String]) -> Result<Vec<String>> {
+    if let Some(name) = omitted.iter().find(|name| expiry::table_of(name).is_some()) {
+        bail!(
+            "an export cannot hold {name}; use `flower partition restore`, or import into a cluster \
+             that runs with --hold-jobs true"
+        );
+    }
     let overdue = overdue_jobs(view, omitted, RealClock::new().wall_ms())?.map_err(Error::msg)?;
     // An export does not hold the next run of a cron schedule.
     let exported = overdue.into_iter().filter(|job| job.kind != "cron");
@@ -240,6 +252,13 @@ fn overdue_timers(view: &dyn View, omitted: &[String]) -> Result<Vec<String>> {
         )
     };
     Ok(exported.map(warning).collect())
+}
+
+fn expiry_warning(view: &dyn View) -> Result<Option<String>> {
+    let rules = deploy::current(view)?.map(|active| ExpiryRules::of(&active.manifest));
+    let now_ms = RealClock::new().wall_ms();
+    let expired = expired_after_restore(view, &rules.unwrap_or_default(), now_ms)?;
+    Ok(expired.warning("the export is imported"))
 }
 
 /// Hides the pending and failed jobs of the timers and actions with these names.

@@ -50,6 +50,7 @@ fn report(member: u64, role: Role) -> Report {
         integrity: None,
         feature_levels: None,
         variables: None,
+        files: None,
         backup: None,
         tls: None,
         capacity: None,

@@ -3,7 +3,9 @@
 use std::{collections::HashMap, fs::File, hash::BuildHasher, path::Path, time::Duration};
 
 use clap::Args;
-use flower_api::{limits, manifest::Table};
+use flower_api::{internal::expiry::ExpiredRows, limits, manifest::Table};
+use flower_engine::internal::ExpiryRule;
+use flower_server::env::{Clock, RealClock};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -13,7 +15,9 @@ use super::{
     read::{Invalid, Options, Row, Rows, Source},
     upload::{Report, Upload},
 };
-use crate::{Failure, Output, PartitionTarget, import::opened, print, progress};
+use crate::{
+    Failure, Output, PartitionTarget, expiry::ExpiryGuard, import::opened, print, progress,
+};
 
 /// Further invalid rows are only counted.
 const ERRORS_SHOWN: usize = 10;
@@ -44,7 +48,14 @@ pub(crate) struct Import<'a> {
     pub file: &'a Path,
     pub read: &'a Options,
     pub write: &'a WriteArgs,
+    pub expiry: ExpiryGuard,
     pub timeout: Duration,
+}
+
+/// The rows of a valid file.
+struct Counts {
+    rows: u64,
+    expired: ExpiredRows,
 }
 
 impl Import<'_> {
@@ -52,13 +63,15 @@ impl Import<'_> {
         let file = opened(self.file)?;
         let remote = Remote::new(at)?.with_timeout(self.timeout);
         let table = remote.table(self.table).await?;
-        let (source, rows) = self.validate(&file, &table)?;
+        let (source, Counts { rows, expired }) = self.validate(&file, &table)?;
         for (table, path) in &self.read.map_ids {
             Origin::new(remote.partition(), table).check(path)?;
         }
         if output == Output::Text {
             source.notes().iter().for_each(print::error_line);
         }
+        let warning = expired.warning("they are imported");
+        self.expiry.check(warning.as_deref())?;
         let mut report = Report::default();
         if !self.write.dry_run {
             let bar = progress::rows("importing", rows);
@@ -75,24 +88,30 @@ impl Import<'_> {
         }
         match output {
             Output::Text => print::line(self.summary(rows, report)),
-            Output::Json => print::json(&json!({
-                "table": self.table,
-                "file": self.file.to_string_lossy(),
-                "rows": rows,
-                "inserted": report.inserted,
-                "alreadyImported": report.already_imported,
-                "notes": source.notes(),
-            }))?,
+            Output::Json => {
+                let mut result = json!({
+                    "table": self.table,
+                    "file": self.file.to_string_lossy(),
+                    "rows": rows,
+                    "inserted": report.inserted,
+                    "alreadyImported": report.already_imported,
+                    "notes": source.notes(),
+                });
+                if let Some(warning) = warning {
+                    result["warning"] = warning.into();
+                }
+                print::json(&result)?;
+            }
         }
         Ok(())
     }
 
-    /// Checks every row, and returns the number of rows.
+    /// Checks and counts the rows.
     fn validate<'a>(
         &'a self,
         file: &'a File,
         table: &'a Table,
-    ) -> Result<(Source<'a>, u64), Failure> {
+    ) -> Result<(Source<'a>, Counts), Failure> {
         let bar = progress::bytes("reading", file.metadata().map_or(0, |meta| meta.len()));
         let fatal = |error: Invalid| self.rejected(&error.to_string());
         let check = |rows: &mut Rows| self.check(table, rows);
@@ -107,10 +126,13 @@ impl Import<'_> {
         Ok((source, checked?))
     }
 
-    fn check(&self, table: &Table, reader: &mut Rows) -> Result<u64, Failure> {
+    fn check(&self, table: &Table, reader: &mut Rows) -> Result<Counts, Failure> {
         let mut unique = UniqueValues::default();
         let (mut rows, mut invalid, mut errors) = (0, 0, Vec::new());
         let mut ids = HashMap::new();
+        let rule = ExpiryRule::of(table);
+        let now_ms = RealClock::new().wall_ms();
+        let mut expired = ExpiredRows::default();
         while let Some(row) = reader.next() {
             rows += 1;
             let checked = row.and_then(|row| {
@@ -118,6 +140,9 @@ impl Import<'_> {
                     check_id(reader.take_id(), &row, &mut ids)?;
                 }
                 self.check_size(&row)?;
+                if let Some((rule, fields)) = rule.as_ref().zip(row.value.as_object()) {
+                    expired.add(self.table, rule.has_expired(fields, now_ms).into());
+                }
                 unique.add(table, &row)
             });
             if let Err(error) = checked {
@@ -128,7 +153,7 @@ impl Import<'_> {
             }
         }
         if invalid == 0 {
-            return Ok(rows);
+            return Ok(Counts { rows, expired });
         }
         if invalid > errors.len() {
             errors.push(format!("and {} more", invalid - errors.len()));

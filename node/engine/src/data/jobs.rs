@@ -62,6 +62,15 @@ pub(crate) fn expiry_key(table: &str) -> Vec<u8> {
     [meta::EXPIRY, table.as_bytes()].concat()
 }
 
+/// The retry time in the record of an expiry that a restore holds: the start of the year 9999.
+pub(crate) const HELD_UNTIL_MS: u64 = 253_370_764_800_000;
+
+/// Whether the record at an [`expiry_key`] is a hold.
+pub(crate) fn is_expiry_hold(record: &[u8]) -> bool {
+    let record = serde_json::from_slice::<Value>(record);
+    record.is_ok_and(|record| record["skipped"]["retryAt"] == HELD_UNTIL_MS)
+}
+
 /// The key of the shard of a table's job count that a revision writes.
 pub(crate) fn count_key(table: &str, revision: Revision) -> Vec<u8> {
     let shard = (revision.0 % COUNT_SHARDS) as u8;

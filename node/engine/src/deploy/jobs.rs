@@ -7,8 +7,8 @@ use flower_api::{
 };
 
 use crate::{
-    PatchBuilder, Space,
-    data::jobs::{COUNT_SHARDS, count_key, cron_key, expiry_key, table_name},
+    PatchBuilder, Space, View, ViewError,
+    data::jobs::{COUNT_SHARDS, count_key, cron_key, expiry_key, is_expiry_hold, table_name},
 };
 
 /// Describes the changes that a comparison of tables does not show.
@@ -36,15 +36,25 @@ pub(super) fn changes(old: &Manifest, new: &Manifest) -> Vec<String> {
 }
 
 /// Deletes the counters of removed declarations, the next run of changed schedules, and the
-/// failures of an expiry that has changed.
-pub(super) fn retire(patch: &mut PatchBuilder, old: &Manifest, new: &Manifest) {
+/// failures of an expiry that has changed. A hold stays for as long as the rows could expire.
+pub(super) fn retire(
+    view: &dyn View,
+    patch: &mut PatchBuilder,
+    old: &Manifest,
+    new: &Manifest,
+) -> Result<(), ViewError> {
     for (name, before) in &old.tables {
         let after = new
             .tables
             .get(name)
             .and_then(|table| table.expires.as_ref());
         if before.expires.is_some() && before.expires.as_ref() != after {
-            patch.delete(Space::Meta, expiry_key(name));
+            let record = view.get(Space::Meta, &expiry_key(name))?;
+            let stays = record.is_some_and(|record| is_expiry_hold(&record))
+                && (after.is_some() || super::is_catching_up(view)?);
+            if !stays {
+                patch.delete(Space::Meta, expiry_key(name));
+            }
         }
     }
     for (name, before) in &old.jobs {
@@ -63,4 +73,5 @@ pub(super) fn retire(patch: &mut PatchBuilder, old: &Manifest, new: &Manifest) {
             }
         }
     }
+    Ok(())
 }

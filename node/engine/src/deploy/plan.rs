@@ -150,7 +150,7 @@ pub(super) fn replace(
     (after, kept): (&Manifest, &BTreeSet<String>),
 ) -> Result<(), ViewError> {
     let Some(before) = before else { return Ok(()) };
-    super::jobs::retire(patch, &before.manifest, after);
+    super::jobs::retire(view, patch, &before.manifest, after)?;
     if before.hash != hash {
         history::retire(view, patch, &before.hash, hash)?;
     }

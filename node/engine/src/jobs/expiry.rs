@@ -3,7 +3,7 @@
 //!
 //! Rows are deleted in batches, oldest first. A batch that fails is retried with fewer rows, until
 //! the failure is down to a single one. Later batches start after that row, and a retry starts over
-//! from the oldest. Only such failures store a record, and losing it just repeats them.
+//! from the oldest. Only such failures, and a restore that holds the expiry, store a record.
 //!
 //! Nothing expires while a migration is unfinished, because that may be about to change the times.
 
@@ -21,7 +21,7 @@ use crate::{
     Deployment, Direction, Space, View, ViewError,
     data::{
         codec,
-        jobs::{EXPIRY_INDEX, expiry_key},
+        jobs::{EXPIRY_INDEX, HELD_UNTIL_MS, expiry_key},
         range::KeyRange,
         record,
     },
@@ -118,6 +118,11 @@ impl Progress {
         Ok(true)
     }
 
+    fn is_held(&self) -> bool {
+        let skipped = self.skipped.as_ref();
+        skipped.is_some_and(|skipped| skipped.retry_at == HELD_UNTIL_MS)
+    }
+
     fn skip(&mut self, entry: Entry, mut error: String, now_ms: u64) {
         truncate(&mut error, ERROR_BYTES);
         let delayed = DECLARATION.retry_at(self.retries + 1, now_ms);
@@ -129,6 +134,24 @@ impl Progress {
             retry_at: earlier.map_or(delayed.unwrap_or(u64::MAX), |skipped| skipped.retry_at),
         });
     }
+}
+
+/// The record that holds a table's expiry until an administrator retries it. It has the form of
+/// skipped rows, so that release 0.3.0 obeys it too.
+pub(crate) fn hold_record(expired_rows: u64) -> Vec<u8> {
+    let progress = Progress {
+        skipped: Some(Skipped {
+            rows: expired_rows.max(1),
+            last: Entry {
+                at: HELD_UNTIL_MS as i64,
+                id: "held".into(),
+            },
+            error: "a restore holds the expiry of this table until it is retried".into(),
+            retry_at: HELD_UNTIL_MS,
+        }),
+        ..Progress::default()
+    };
+    json!(progress).to_string().into_bytes()
 }
 
 /// The hidden index of a table.
@@ -170,7 +193,7 @@ impl Index {
     }
 }
 
-/// The next batch of a table, if any of its rows has a time and no migration is unfinished.
+/// The next batch of a table, if any of its rows has a time and nothing holds them.
 ///
 /// # Errors
 /// If the state cannot be read.
@@ -183,6 +206,9 @@ pub fn next(
         return Ok(None);
     }
     let progress = Progress::read(view, table)?;
+    if progress.is_held() {
+        return Ok(None);
+    }
     let index = Index::of(deployment, table);
     let range = index.range(&progress, f64::INFINITY);
     let [from, to] = [&range.from, &range.to].map(|bound| bound.as_ref().map(Vec::as_slice));
@@ -202,6 +228,26 @@ pub fn next(
     }))
 }
 
+/// The number of rows whose time has passed; 0 while their expiry is held.
+pub(crate) fn count_due(
+    view: &dyn View,
+    deployment: &Deployment,
+    table: &str,
+    now_ms: u64,
+) -> std::result::Result<u64, ViewError> {
+    if Progress::read(view, table)?.is_held() {
+        return Ok(0);
+    }
+    let range = Index::of(deployment, table).range(&Progress::default(), now_ms as f64 + 1.0);
+    let [from, to] = [&range.from, &range.to].map(|bound| bound.as_ref().map(Vec::as_slice));
+    let mut count = 0;
+    view.scan(Space::Index, from, to, Direction::Forward, &mut |_, _| {
+        count += 1;
+        true
+    })?;
+    Ok(count)
+}
+
 /// A batch that is about to run.
 pub(crate) struct Batch<'a> {
     table: &'a str,
@@ -210,7 +256,7 @@ pub(crate) struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// `None` if the table's rows no longer expire, or a migration has started.
+    /// `None` if the table's rows no longer expire, or a migration or a restore holds them.
     pub fn open(tx: &mut Transaction, table: &'a str) -> Result<Option<Self>> {
         if !tables(&tx.deployment.manifest).any(|name| name == table)
             || migration::is_unfinished(tx)?
@@ -222,6 +268,9 @@ impl<'a> Batch<'a> {
             progress: Progress::load(tx, table)?,
             entries: Vec::new(),
         };
+        if batch.progress.is_held() {
+            return Ok(None);
+        }
         batch.fill(tx)?;
         // A retry waits for the rows that have had no turn yet.
         let skipped = batch.progress.skipped.as_ref();

@@ -265,7 +265,7 @@ pub fn unordered_migrations(group: &dyn View, view: &dyn View) -> Result<Vec<Str
     Ok(if names.len() > 1 { names } else { Vec::new() })
 }
 
-fn cluster_bundle(group: &dyn View) -> Result<Option<Arc<Deployment>>, ViewError> {
+pub(crate) fn cluster_bundle(group: &dyn View) -> Result<Option<Arc<Deployment>>, ViewError> {
     let hash = catalog::config(group)?.and_then(|config| config.bundle);
     hash.map(|hash| layout::load_shared(group, &hash).map(Arc::new))
         .transpose()

@@ -6,8 +6,8 @@
 
 mod history;
 mod overdue;
-mod rollbacks;
-mod swap;
+pub(crate) mod rollbacks;
+pub(crate) mod swap;
 #[cfg(test)]
 mod tests;
 

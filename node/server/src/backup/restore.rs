@@ -9,7 +9,10 @@ use flower_api::{
     backup::{Job, Restore, Restored, Target},
     wire::Problem,
 };
-use flower_engine::partition::catalog::{CONFIG, Config};
+use flower_engine::{
+    internal::expired_in_group,
+    partition::catalog::{CONFIG, Config},
+};
 use flower_store::Verified;
 use tokio::sync::OwnedMutexGuard;
 
@@ -110,7 +113,7 @@ impl Backups {
         // After a crash between installing and bootstrapping, only the latter remains.
         if consensus.view().installed().is_none() {
             let mut rejoin = None;
-            let ((mut state, guard), restored) = match self.stop_following(call).await? {
+            let ((mut state, guard), mut restored) = match self.stop_following(call).await? {
                 Some(followed) => followed,
                 None => {
                     let mut plan = plan(env, call, mode).await?;
@@ -137,6 +140,9 @@ impl Backups {
             };
             let state = env.run_on(ThreadId::Backup, detach).await??;
             consensus.snapshots().install_restored(state, guard).await?;
+            if mode != Mode::Promotion {
+                restored.warnings.extend(expiry_warning(group).await?);
+            }
             job.update(|job| job.restored = Some(restored));
         }
         let latest = self
@@ -150,6 +156,16 @@ impl Backups {
             .await;
         done.map(drop).map_err(|problem| anyhow!("{problem}"))
     }
+}
+
+/// Counts the restored rows whose time has passed.
+async fn expiry_warning(group: &Group) -> Result<Option<String>> {
+    let view = group.consensus.view();
+    let now_ms = group.env.clock.wall_ms();
+    let count = move || expired_in_group(&*view, now_ms);
+    let expired = group.env.run_on(ThreadId::Backup, count).await??;
+    let warning = expired.warning("the group runs without FLOWER_HOLD_JOBS");
+    Ok(warning.inspect(|why| warn!(why, "the restore needs attention")))
 }
 
 /// The timeline that a lost group's replacement starts.

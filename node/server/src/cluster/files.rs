@@ -2,24 +2,29 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use flower_api::GroupId;
+use flower_api::{GroupId, wire::code};
 use flower_engine::{
-    View,
+    Space, View, ViewError,
     admin::files::{self, Page, Unused},
+    internal::{FileInventory, FilePosition},
+    key::meta,
     partition::{
-        Partition,
+        Command, Partition,
         catalog::{State, Tenancy},
     },
 };
+use serde_json::{Value, json};
 
 use super::{
     Coordinator, Result,
     rpc::{GroupRequest, conflict},
 };
-use crate::env::Mono;
+use crate::{env::Mono, net::problem::malformed};
 
 /// The time limit of one request.
 const LIMIT: Duration = Duration::from_secs(30);
+/// The same for one that an upload may wait for.
+const OWNER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Where the rows of a partition are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,14 +75,24 @@ impl Coordinator {
         }))
     }
 
-    pub(crate) async fn file_page(
+    /// A page of a partition's files, and whether it is whole. Release 0.3.0 lists only the live rows,
+    /// without their hashes.
+    pub(crate) async fn file_inventory(
         &self,
         group: GroupId,
         partition: &Partition,
-        after: Vec<u8>,
-    ) -> Result<Page> {
-        let request = GroupRequest::Files(partition.clone(), after);
-        self.ask(group, &request, self.file_deadline()).await
+        position: FilePosition,
+    ) -> Result<(FileInventory, bool)> {
+        let deadline = self.file_deadline();
+        let request = GroupRequest::FileInventory(partition.clone(), position.clone());
+        match (self.ask(group, &request, deadline).await, position) {
+            (Err(problem), FilePosition::Live(after)) if problem.code == code::MALFORMED => {
+                let request = GroupRequest::Files(partition.clone(), after);
+                let page: Page = self.ask(group, &request, deadline).await?;
+                Ok((page.into(), false))
+            }
+            (inventory, _) => Ok((inventory?, true)),
+        }
     }
 
     /// Those of `objects` that no row refers to. Fails with `conflict` if that cannot be told now.
@@ -107,20 +122,49 @@ impl Coordinator {
         }
     }
 
-    pub(super) fn own_file_page(
-        &self,
-        group: &dyn View,
-        partition: &Partition,
-        after: &[u8],
-    ) -> Result<Page> {
-        if let Some(problem) = self.group.stored(partition.refusal(group))? {
-            return Err(problem);
+    /// What tells this cluster from others with the same id, which people choose and reuse. `None`
+    /// while the group of `_` runs a release that does not say.
+    pub(crate) async fn folder_owner(&self) -> Result<Option<String>> {
+        let root = self.root_group()?;
+        let deadline = self.group.now() + OWNER_LIMIT;
+        loop {
+            match self.ask(root, &GroupRequest::FolderOwner, deadline).await {
+                Ok(None) => self.run_in(root, Command::Identify, deadline).await?,
+                Err(problem) if problem.code == code::MALFORMED => return Ok(None),
+                result => return result,
+            }
         }
-        let page = files::page(&partition.within(group), after);
-        self.group.stored(page)
     }
 
-    pub(super) fn own_unused_files(
+    /// Serves a request about files from a fresh view of this node's group.
+    pub(super) fn respond_on_files(
+        &self,
+        view: &dyn View,
+        request: &GroupRequest,
+    ) -> Result<Value> {
+        let group = &self.group;
+        if let GroupRequest::Files(partition, _) | GroupRequest::FileInventory(partition, _) =
+            request
+            && let Some(problem) = group.stored(partition.refusal(view))?
+        {
+            return Err(problem);
+        }
+        Ok(match request {
+            GroupRequest::Files(partition, after) => {
+                json!(group.stored(files::page(&partition.within(view), after))?)
+            }
+            GroupRequest::FileInventory(partition, position) => {
+                json!(group.stored(FileInventory::read(view, partition, position))?)
+            }
+            GroupRequest::UnusedFiles(partition, objects) => {
+                json!(self.own_unused_files(view, partition, objects)?)
+            }
+            GroupRequest::FolderOwner => json!(group.stored(owner_of(view))?),
+            _ => return Err(malformed("the request is not about files")),
+        })
+    }
+
+    fn own_unused_files(
         &self,
         group: &dyn View,
         partition: &Partition,
@@ -138,4 +182,14 @@ impl Coordinator {
         unused.generation += &format!("-{}", recovery.map_or(0, |last| last.number));
         Ok(unused)
     }
+}
+
+/// The random id of the group's history, and the restore that has continued it.
+fn owner_of(group: &dyn View) -> std::result::Result<Option<String>, ViewError> {
+    let source = group
+        .get(Space::Meta, meta::RESTORED_FROM)?
+        .unwrap_or_default();
+    let source = String::from_utf8_lossy(&source);
+    let history = group.get(Space::Meta, meta::HISTORY)?;
+    Ok(history.map(|history| format!("{} {source}", hex::encode(history))))
 }

@@ -3,6 +3,8 @@
 //! A background task stages the archived copy. Only a later request pauses the partition, so a
 //! restore that nobody waits for any more changes nothing. The engine does the exchange.
 
+mod review;
+
 use std::{
     collections::BTreeMap,
     sync::{Arc, Weak},
@@ -25,7 +27,7 @@ use flower_engine::{
         Command, Partition,
         catalog::State,
         catch_up,
-        restore::{self, Batch, Change, Record, overdue_jobs},
+        restore::{self, Batch, Change, Record},
     },
 };
 use parking_lot::Mutex;
@@ -42,6 +44,7 @@ use crate::{
     group::Group,
     net::problem::malformed,
 };
+use review::Review;
 
 const STEP_LIMIT: Duration = Duration::from_secs(30);
 /// Restores that one leader prepares or has failed.
@@ -314,21 +317,16 @@ impl Restorer {
                 .await
                 .map_err(Refused)
         };
-        let (from, name, omitted) = (
-            archived.clone(),
-            partition.clone(),
-            call.without_timers.clone(),
-        );
+        let from = archived.clone();
+        let name = partition.clone();
+        let omitted = call.without_timers.clone();
         let now_ms = env.clock.wall_ms();
         let live = self.group.consensus.view();
-        let check = move || {
-            let archived = name.within(from.state.view());
-            let mut warnings = check_timers(&archived, &omitted, now_ms)?;
-            let unordered = catch_up::unordered_migrations(&*live, &archived)?;
-            warnings.extend(Gaps::explain_unordered(&unordered));
-            anyhow::Ok(warnings)
-        };
-        let mut warnings = env.run_on(ThreadId::Backup, check).await??;
+        let review = move || Review::of(&*live, &name.within(from.state.view()), &omitted, now_ms);
+        let Review {
+            mut warnings,
+            holds,
+        } = env.run_on(ThreadId::Backup, review).await??;
         warnings.extend_from_slice(&archived.restored.warnings);
         // The copy is staged among the metadata, which no format encodes.
         let mut claim = Claim::new(partition, CopySize::plain(archived.bytes));
@@ -362,6 +360,10 @@ impl Restorer {
                 }
                 batches += 1;
             }
+        }
+        if holds.size() > 0 {
+            step(Change::Stage(batches, holds)).await?;
+            batches += 1;
         }
         let seal = Change::Seal {
             batches,
@@ -483,16 +485,4 @@ fn describe_application(
     };
     report.restore.warnings.extend(warning);
     Ok(())
-}
-
-/// Fails unless the `omitted` jobs exist. Returns a warning for each other one that is overdue.
-fn check_timers(view: &dyn View, omitted: &[String], now_ms: u64) -> anyhow::Result<Vec<String>> {
-    let overdue = overdue_jobs(view, omitted, now_ms)?.map_err(anyhow::Error::msg)?;
-    let warnings = overdue.iter().map(|job| {
-        format!(
-            "{} '{}' was overdue ({} pending) and runs again; to prevent that, restore without it",
-            job.kind, job.name, job.pending
-        )
-    });
-    Ok(warnings.collect())
 }

@@ -344,9 +344,15 @@ impl Coordinator {
         body: &Bytes,
         origin: &Origin,
     ) -> Result<Value> {
-        let fresh = || self.group.reader.view(ReadClass::Fresh, origin.deadline);
+        let deadline = origin.deadline;
+        let fresh = || self.group.reader.view(ReadClass::Fresh, deadline);
         let above = self.group.settings.admin_above_peer;
         let at_leader = || self.group.router.admin_there(PATH, body, origin, above);
+        if let GroupRequest::Run(_) | GroupRequest::Admit(_) | GroupRequest::Restore(..) = request
+            && let Some(response) = at_leader().await
+        {
+            return response;
+        }
         Ok(match request {
             GroupRequest::Locate(partition) if self.serves(partition)? => {
                 json!(self.inspect(&*self.group.consensus.view(), partition)?)
@@ -362,7 +368,7 @@ impl Coordinator {
                 json!(self.group.stored(page)?)
             }
             GroupRequest::Validate(call) => {
-                json!(self.validator.validate(call, origin.deadline).await?)
+                json!(self.validator.validate(call, deadline).await?)
             }
             GroupRequest::SurveyMigrations(survey) => {
                 let findings = migrations::examine(&*fresh().await?, survey.clone());
@@ -384,20 +390,14 @@ impl Coordinator {
             GroupRequest::OwnOutcomes(partition) => {
                 json!(self.group.workers.meters().outcomes(partition.name()))
             }
-            GroupRequest::Run(command) => match at_leader().await {
-                Some(response) => response?,
-                None => json!(self.run_requested(command, origin.deadline).await?),
-            },
-            GroupRequest::Admit(claim) => match at_leader().await {
-                Some(response) => response?,
-                None => json!(self.admit(claim).await?),
-            },
+            GroupRequest::Run(command) => json!(self.run_requested(command, deadline).await?),
+            GroupRequest::Admit(claim) => json!(self.admit(claim).await?),
             GroupRequest::Files(..)
             | GroupRequest::UnusedFiles(..)
             | GroupRequest::FileInventory(..)
             | GroupRequest::FolderOwner => self.respond_on_files(&*fresh().await?, request)?,
             GroupRequest::CountExpired(rules, position) => {
-                json!(expiry::own_page(&self.group, rules, position, origin.deadline).await?)
+                json!(expiry::own_page(&self.group, rules, position, deadline).await?)
             }
             GroupRequest::Revocations(first) => {
                 json!(
@@ -410,14 +410,9 @@ impl Coordinator {
                 let page = restore::History::page(&*fresh().await?, after, HISTORY_PAGE);
                 json!(self.group.stored(page)?)
             }
-            GroupRequest::Restore(partition, action) => match at_leader().await {
-                Some(response) => response?,
-                None => json!(
-                    self.restorer
-                        .act(partition, action, origin.deadline)
-                        .await?
-                ),
-            },
+            GroupRequest::Restore(partition, action) => {
+                json!(self.restorer.act(partition, action, deadline).await?)
+            }
         })
     }
 

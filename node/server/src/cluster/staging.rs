@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use flower_api::{
     admin::{Deployed, code},
+    internal::expiry::{Candidate, CountExpired, ExpiredRows},
     staging::{Activate, Deployments, Stage},
     wire::{Problem, ReadClass},
 };
 use flower_engine::{
-    deploy,
+    Deployment, deploy,
     partition::{self, catalog},
     sequencer::{Command, Reply},
 };
@@ -56,20 +57,7 @@ impl Deployer {
         call: Activate,
         deadline: Mono,
     ) -> Result<Deployed> {
-        let view = self.group.reader.view(ReadClass::Fresh, deadline).await?;
-        // Other keys in the same space belong to named partitions.
-        let stored = match call.hash.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            true => self.group.stored(deploy::load(&*view, &call.hash))?,
-            false => None,
-        };
-        drop(view);
-        let stored = stored.ok_or_else(|| {
-            let detail = format!(
-                "bundle {:.64} is not stored; deploy it from its source",
-                call.hash
-            );
-            Problem::new(409, code::STALE_DEPLOYMENT, "Unknown bundle", detail)
-        })?;
+        let stored = self.stored_bundle(&call.hash, deadline).await?;
         self.check_variables(&stored.hash, &stored.manifest, deadline)
             .await?;
         let work = Command::Deploy {
@@ -82,6 +70,37 @@ impl Deployer {
         let mut deployed = self.start_deployment(work, deadline).await?;
         deployed.changes.extend(warnings);
         Ok(deployed)
+    }
+
+    pub(crate) async fn count_expired(
+        &self,
+        call: CountExpired,
+        deadline: Mono,
+    ) -> Result<ExpiredRows> {
+        match call.bundle {
+            Candidate::Source(source) => {
+                self.admit_bundle(&source)?;
+                let (manifest, _) = self.inspect_bundle(&source.into(), deadline).await?;
+                self.expiry.preview(&call.id, &manifest).await
+            }
+            Candidate::Hash(hash) => {
+                let stored = self.stored_bundle(&hash, deadline).await?;
+                self.expiry.preview(&call.id, &stored.manifest).await
+            }
+        }
+    }
+
+    async fn stored_bundle(&self, hash: &str, deadline: Mono) -> Result<Arc<Deployment>> {
+        let view = self.group.reader.view(ReadClass::Fresh, deadline).await?;
+        // Other keys in the same space belong to named partitions.
+        let stored = match hash.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            true => self.group.stored(deploy::load(&*view, hash))?,
+            false => None,
+        };
+        stored.ok_or_else(|| {
+            let detail = format!("bundle {hash:.64} is not stored; deploy it from its source");
+            Problem::new(409, code::STALE_DEPLOYMENT, "Unknown bundle", detail).into()
+        })
     }
 
     async fn start_deployment(&self, work: Command, deadline: Mono) -> Result<Deployed> {

@@ -6,7 +6,7 @@ use axum::{
     response::Response,
     routing::{get, post},
 };
-use flower_api::{staging::path, wire::Problem};
+use flower_api::{internal::expiry, staging::path, wire::Problem};
 use http::Uri;
 
 use super::{
@@ -22,6 +22,7 @@ pub(super) fn routes() -> Router<Frontend> {
         .route(path::DEPLOYMENTS, get(list))
         .route(path::STAGE, post(stage))
         .route(path::ACTIVATE, post(activate))
+        .route(expiry::PATH, post(count_expired))
 }
 
 async fn list(State(frontend): State<Frontend>, request: Request) -> Response {
@@ -36,6 +37,20 @@ async fn stage(State(frontend): State<Frontend>, request: Request) -> Response {
     handle_on_leader(frontend, request, bound, |node, bytes, deadline| async move {
         node.deployer.stage(body::json(&bytes)?, deadline).await
     })
+    .await
+}
+
+async fn count_expired(State(frontend): State<Frontend>, request: Request) -> Response {
+    let bound = bundle_bound(&frontend);
+    handle_on_leader(
+        frontend,
+        request,
+        bound,
+        |node, bytes, deadline| async move {
+            let call = body::json(&bytes)?;
+            node.deployer.count_expired(call, deadline).await
+        },
+    )
     .await
 }
 

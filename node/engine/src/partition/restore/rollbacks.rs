@@ -34,6 +34,11 @@ struct Rollback {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollbacks(Vec<Rollback>);
 
+/// Whether a mutation with this idempotency key is a batch of `flower import --table`.
+pub fn is_table_import(mutation: &str, key: &str) -> bool {
+    mutation == TABLE_WRITE && key.starts_with(TABLE_IMPORT)
+}
+
 impl Rollbacks {
     /// Those of the partition in `view`.
     ///
@@ -117,7 +122,7 @@ impl Rollbacks {
 
     /// Presents a table import's receipt as a failure if its rows were rolled back.
     pub fn revise_table_import(&self, key: &str, receipt: &mut Receipt) {
-        if receipt.mutation == TABLE_WRITE && key.starts_with(TABLE_IMPORT) {
+        if is_table_import(&receipt.mutation, key) {
             self.revise(receipt);
         }
     }

@@ -1,0 +1,66 @@
+//! Warns of the rows that a deployment or an import lets expire, or refuses it.
+
+use clap::Args;
+use flower_api::{
+    admin::{AdminError, Endpoint},
+    internal::expiry::{Candidate, CountExpired, ExpiredRows, PATH},
+    wire::code::NOT_FOUND,
+};
+
+use crate::{Failure, admin_client::AdminClient, deploy, print, progress::with_spinner};
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct ExpiryGuard {
+    /// Change nothing and exit with 3 if rows would expire at once, or cannot be counted. By
+    /// default, that is a warning.
+    #[arg(long)]
+    refuse_expiry: bool,
+}
+
+impl ExpiryGuard {
+    /// Prints the warning, if there is one, or fails with it.
+    pub fn check(self, warning: Option<&str>) -> Result<(), Failure> {
+        match warning {
+            Some(warning) if self.refuse_expiry => Err(Failure::refused(format!(
+                "nothing was changed: {warning}. To accept that, leave out --refuse-expiry"
+            ))),
+            Some(warning) => {
+                print::error_line(format_args!("warning: {warning}"));
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Call it before the bundle is deployed. Returns the warning that it has printed.
+    pub async fn check_bundle(
+        self,
+        client: &AdminClient,
+        at: &Endpoint,
+        bundle: Candidate,
+    ) -> Result<Option<String>, Failure> {
+        let warning = count(client, at, bundle).await?.deployment_warning();
+        self.check(warning.as_deref())?;
+        Ok(warning)
+    }
+}
+
+/// The rows of all partitions that a bundle would let expire.
+pub(crate) async fn count(
+    client: &AdminClient,
+    at: &Endpoint,
+    bundle: Candidate,
+) -> Result<ExpiredRows, AdminError> {
+    let call = CountExpired {
+        id: uuid::Uuid::now_v7().to_string(),
+        bundle,
+    };
+    let request = deploy::post_at_leader(client, at, PATH, &call);
+    match with_spinner("counting the rows that expire", request).await {
+        Err(error) if error.code() == Some(NOT_FOUND) => Ok(ExpiredRows {
+            uncounted: vec!["the cluster runs a release before 0.4.0".to_owned()],
+            ..ExpiredRows::default()
+        }),
+        result => result,
+    }
+}

@@ -1,0 +1,91 @@
+//! Counts the rows that expire as soon as an export is imported.
+
+use std::{
+    fs::File,
+    io::{self, BufRead, Seek},
+    path::Path,
+};
+
+use flower_api::{
+    PartitionId,
+    export::{Bundle, Line},
+    internal::expiry::{Candidate, ExpiredRows},
+    plain,
+};
+use flower_engine::internal::ExpiryRules;
+use flower_server::{
+    env::{Clock, RealClock},
+    host::text,
+};
+
+use super::{REACH, Sender, bad};
+use crate::{Failure, expiry, export::check::kind, progress};
+
+/// The warning for a verified export, if it needs one.
+pub(super) async fn warning(
+    sender: &Sender,
+    partition: &str,
+    path: &Path,
+    file: &File,
+) -> Result<Option<String>, Failure> {
+    let Some(bundle) = read_bundle(file).map_err(|error| bad(path, error))? else {
+        return Ok(None);
+    };
+    let cluster = sender.client.clone().in_partition(None);
+    let at = &sender.at;
+    let mut rules = ExpiryRules::of(&bundle.manifest);
+    let mut expired = ExpiredRows::default();
+    if partition != PartitionId::ROOT {
+        match sender.retrying(REACH, || cluster.deployment(at)).await {
+            Ok(Some(active)) => {
+                rules = ExpiryRules::after_catch_up(&bundle.manifest, &active.manifest)
+            }
+            Ok(None) => {}
+            Err(error) => expired.uncounted.push(error.to_string()),
+        }
+    } else if !rules.0.is_empty() {
+        // The export's application becomes that of the named partitions too.
+        let count = || expiry::count(&cluster, at, Candidate::Source(bundle.source.clone()));
+        match sender.retrying(REACH, count).await {
+            Ok(others) => expired = others,
+            Err(error) => expired.uncounted.push(error.to_string()),
+        }
+    }
+    if !rules.0.is_empty() {
+        expired.merge(count_rows(file, &rules).map_err(|error| bad(path, error))?);
+    }
+    Ok(expired.warning("the import has finished"))
+}
+
+fn read_bundle(mut file: &File) -> io::Result<Option<Bundle>> {
+    let lines = text::stream(file)?.lines();
+    let is_blank = |line: &String| line.trim_ascii().is_empty();
+    let second = lines
+        .filter(|line| !line.as_ref().is_ok_and(is_blank))
+        .nth(1)
+        .transpose()?;
+    file.rewind()?;
+    Ok(match serde_json::from_str(&second.unwrap_or_default()) {
+        Ok(Line::Bundle(bundle)) => Some(bundle),
+        _ => None,
+    })
+}
+
+/// Leaves it to the node to reject an invalid row.
+fn count_rows(mut file: &File, rules: &ExpiryRules) -> io::Result<ExpiredRows> {
+    let now_ms = RealClock::new().wall_ms();
+    let bar = progress::bytes("counting the rows that expire", file.metadata()?.len());
+    let mut expired = ExpiredRows::default();
+    for line in text::stream(bar.wrap_read(file))?.lines() {
+        let line = line?;
+        if kind(line.trim_ascii().as_bytes()) == "row"
+            && let Ok(Line::Row(row)) = serde_json::from_str(&line)
+            && let Some(rule) = rules.0.get(&row.table)
+            && let Ok(fields) = plain::object(row.value.get())
+        {
+            expired.add(&row.table, rule.has_expired(&fields, now_ms).into());
+        }
+    }
+    file.rewind()?;
+    Ok(expired)
+}
