@@ -2,6 +2,7 @@
 
 mod kept;
 mod keys;
+mod period;
 mod prune;
 
 use std::time::{Duration, Instant};
@@ -70,6 +71,16 @@ struct CreateArgs {
     at: AdminTarget,
 }
 
+/// A job that has completed.
+#[derive(Serialize)]
+struct JobReport {
+    #[serde(flatten)]
+    job: Job,
+    /// Whether its snapshot is an earlier one of the same name.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    existed: bool,
+}
+
 pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failure> {
     let (target, name, verify) = match args.action.unwrap_or(Action::Create(args.create)) {
         Action::Create(CreateArgs { name, at }) => (at, name, false),
@@ -83,16 +94,27 @@ pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failu
         Action::Prune(args) => return prune::run(&args, output).await,
         Action::Keys(args) => return keys::show_ids(&args, output),
     };
+    let is_named = name.is_some();
     let name = name.unwrap_or_else(|| uuid::Uuid::now_v7().to_string());
     let (client, at) = target.client()?;
     let call = TakeBackup { name, verify };
     let label = if verify { "Verifying" } else { "Uploading" };
-    let job = complete(label, || client.backup(&at, &call)).await?;
-    if output == Output::Json {
-        return print::json(&job);
+    let mut report = complete(label, || client.backup(&at, &call)).await?;
+    report.existed &= is_named;
+    if report.existed {
+        print::error_line(format_args!(
+            "warning: nothing new was taken, because a backup named '{}' exists already; use another \
+             name, or none",
+            call.name
+        ));
     }
+    if output == Output::Json {
+        return print::json(&report);
+    }
+    let JobReport { job, existed } = report;
     if let Some(snapshot) = &job.snapshot {
-        print::line(format!("Backed up {}.", describe(snapshot)));
+        let verb = if existed { "Found" } else { "Backed up" };
+        print::line(format!("{verb} {}.", describe(snapshot)));
     }
     if let Some(restored) = &job.restored {
         print::line(format!(
@@ -123,8 +145,9 @@ async fn cancel_promotion(target: &AdminTarget, output: Output) -> Result<(), Fa
 async fn complete<F: Future<Output = Result<Job, AdminError>>>(
     label: &'static str,
     request: impl Fn() -> F,
-) -> Result<Job, Failure> {
+) -> Result<JobReport, Failure> {
     let mut job = request().await?;
+    let was_complete = job.phase == Phase::Completed;
     let bar = progress::bytes(label, 0);
     let mut last_response = Instant::now();
     while job.phase == Phase::Running {
@@ -138,9 +161,12 @@ async fn complete<F: Future<Output = Result<Job, AdminError>>>(
             Err(error) => return Err(error.into()),
         }
     }
-    job.error
-        .take()
-        .map_or(Ok(job), |why| Err(Failure::refused(why)))
+    if let Some(why) = job.error {
+        return Err(Failure::refused(why));
+    }
+    // A leader that does not remember the request finds the snapshot, and uploads nothing.
+    let existed = was_complete || job.total_bytes == 0;
+    Ok(JobReport { job, existed })
 }
 
 fn describe(snapshot: &Snapshot) -> String {

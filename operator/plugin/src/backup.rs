@@ -1,6 +1,7 @@
 //! `backup`: creates a FlowerBackup and waits for it.
 
 use anyhow::{Result, bail, ensure};
+use flower_api::internal::periods::minutes_warning;
 use serde_json::json;
 
 use crate::{cluster::Cluster, kubectl::text, status, wait::Wait};
@@ -29,6 +30,9 @@ pub async fn run(
         "spec": { "clusterName": cluster.name },
     });
     if let Some(period) = keep_for {
+        if let Some(warning) = minutes_warning(&period) {
+            eprintln!("warning: {warning}");
+        }
         manifest["spec"]["keepFor"] = json!(period);
     }
     let file = tempfile::NamedTempFile::new()?;

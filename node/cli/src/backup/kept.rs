@@ -2,17 +2,23 @@
 
 use clap::Args;
 use flower_api::{
-    admin::AdminApi,
+    admin::{AdminApi, AdminError, Endpoint},
     backup::{
-        kept::{KeptSnapshot, PinSnapshot, ReleaseSnapshot, parse_period},
+        kept::{KeptSnapshot, PinSnapshot, ReleaseSnapshot},
         path,
     },
     transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
-use flower_server::backup::catalog::format_time;
+use flower_server::{
+    backup::catalog::format_time,
+    env::{Clock, RealClock},
+};
 
-use super::complete;
-use crate::{AdminTarget, Failure, Output, print, restore::parse_time};
+use super::{JobReport, complete, period::Period};
+use crate::{AdminTarget, Failure, Output, admin_client::AdminClient, print, restore::parse_time};
+
+/// How far the clock of this machine may be ahead of the cluster's.
+const CLOCK_TOLERANCE_MS: u64 = 5_000;
 
 #[derive(Debug, Args)]
 pub(super) struct PinArgs {
@@ -20,8 +26,8 @@ pub(super) struct PinArgs {
     /// is pinned.
     name: String,
     /// How long to keep it, counted from the time of its state, such as 90d or 7y.
-    #[arg(long = "for", value_name = "PERIOD", value_parser = parse_period)]
-    keep_ms: u64,
+    #[arg(long = "for", value_name = "PERIOD", value_parser = Period::parse)]
+    period: Period,
     /// The time of the state, within the recovery window or of another kept snapshot; now by default.
     #[arg(long, value_parser = parse_time)]
     time: Option<u64>,
@@ -39,14 +45,33 @@ pub(super) struct ReleaseArgs {
 
 pub(super) async fn pin(args: PinArgs, output: Output) -> Result<(), Failure> {
     let (client, at) = args.at.client()?;
+    args.period.warn();
     let call = PinSnapshot {
         name: args.name,
         time_ms: args.time,
-        keep_ms: args.keep_ms,
+        keep_ms: args.period.ms,
     };
-    let job = complete("Pinning", || client.pin_snapshot(&at, &call)).await?;
+    let is_named = |kept: &KeptSnapshot| kept.pins.iter().any(|pin| pin.name == call.name);
+    // The pin itself reports a store that stays down.
+    let was_pinned = read(&client, &at)
+        .await
+        .is_ok_and(|all| all.iter().any(is_named));
+    let begun_ms = RealClock::new().wall_ms();
+    let job = complete("Pinning", || client.pin_snapshot(&at, &call))
+        .await?
+        .job;
+    let at_ms = job.snapshot.as_ref().map_or(begun_ms, |state| state.at_ms);
+    let existed = was_pinned || (call.time_ms.is_none() && at_ms + CLOCK_TOLERANCE_MS < begun_ms);
+    if existed {
+        print::error_line(format_args!(
+            "warning: nothing new was taken, because '{}' already names the state at {}; to pin the \
+             present state, use another name",
+            call.name,
+            format_time(at_ms)
+        ));
+    }
     if output == Output::Json {
-        return print::json(&job);
+        return print::json(&JobReport { job, existed });
     }
     if let Some(snapshot) = job.snapshot {
         print::line(format!(
@@ -77,10 +102,17 @@ pub(super) async fn release(args: ReleaseArgs, output: Output) -> Result<(), Fai
     Ok(())
 }
 
+async fn read(client: &AdminClient, at: &Endpoint) -> Result<Vec<KeptSnapshot>, AdminError> {
+    let request = AdminRequest {
+        patience: TimeoutClass::Change,
+        ..AdminRequest::get(path::KEPT)
+    };
+    client.exchange(at, request).await?.decoded(at)
+}
+
 pub(super) async fn list(target: &AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = target.client()?;
-    let response = client.exchange(&at, AdminRequest::get(path::KEPT)).await?;
-    let snapshots: Vec<KeptSnapshot> = response.decoded(&at)?;
+    let snapshots = read(&client, &at).await?;
     if output == Output::Json {
         return print::json(&snapshots);
     }

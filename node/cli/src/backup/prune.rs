@@ -1,7 +1,7 @@
 //! `flower backup prune`: deletes what has expired from a second store.
 
 use clap::Args;
-use flower_api::{ClusterId, backup::kept::parse_period};
+use flower_api::ClusterId;
 use flower_server::{
     backup::{
         catalog::format_time,
@@ -11,6 +11,7 @@ use flower_server::{
 };
 use serde::Serialize;
 
+use super::period::Period;
 use crate::{Failure, Output, print, progress, restore::StoreArgs};
 
 #[derive(Debug, Args)]
@@ -21,8 +22,8 @@ pub(super) struct PruneArgs {
     #[arg(long, value_name = "ID")]
     source: Option<String>,
     /// How far back from the copy's last write a restore can go, such as 30d.
-    #[arg(long, value_name = "PERIOD", value_parser = parse_period)]
-    retention: u64,
+    #[arg(long, value_name = "PERIOD", value_parser = Period::parse)]
+    retention: Period,
     /// Daily snapshots to keep; by default as many as the cluster keeps.
     #[arg(long, value_name = "NUMBER")]
     keep_daily: Option<u32>,
@@ -45,9 +46,10 @@ struct PruneReport {
 }
 
 pub(super) async fn run(args: &PruneArgs, output: Output) -> Result<(), Failure> {
+    args.retention.warn();
     let dry_run = args.dry_run;
     let rules = Rules {
-        retention_ms: args.retention,
+        retention_ms: args.retention.ms,
         counts: [args.keep_daily, args.keep_monthly, args.keep_yearly],
         dry_run,
     };

@@ -1,5 +1,5 @@
-//! Keeps log entries until they are archived, within a limit that protects the volume. Moves,
-//! imports and restores wait for a working archiver, so that they stay within that limit.
+//! Keeps log entries until they are archived, within a limit that protects the volume. Bulk
+//! writes, such as moves, imports and backfills, wait for a working archiver to stay within it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,7 +16,7 @@ use crate::{
 const MAX_GROWTH: u64 = 32;
 /// A store that completes no request for this long counts as failing.
 const STALL: Duration = Duration::from_secs(10);
-/// How long one batch of a move, an import or a restore waits for the archiver.
+/// How long one batch of bulk writes waits for the archiver.
 const BATCH_WAIT: Duration = Duration::from_secs(3);
 /// How long a purge waits for the archiver before it drops unarchived entries.
 const PURGE_WAIT: Duration = Duration::from_millis(500);
@@ -194,8 +194,8 @@ impl LogRetention {
         self.unarchived.wanted.notified().await;
     }
 
-    /// On a leader, delays a batch of a move, an import or a restore while more than half of the
-    /// log's usual size is unarchived and the store works. Never call it for a mutation.
+    /// On a leader, delays a batch of bulk writes while more than half of the log's usual size is
+    /// unarchived and the store works. Never call it for an application's mutation.
     pub(crate) async fn wait_for_archiver(&self) {
         let unarchived = &self.unarchived;
         let progress = *unarchived.progress.borrow();

@@ -197,6 +197,7 @@ impl Task {
             self.partition = progress.partition.clone();
             self.pace = Pace::of(progress.since);
         }
+        self.consensus.retention().wait_for_archiver().await;
         let work = self
             .pace
             .work(self.consensus.volume().backfill_shortage().await);

@@ -129,6 +129,9 @@ impl Scheduler {
         if !self.has_space(is_expiry) {
             return self.pause().await;
         }
+        if migration::name_of(due).is_some() {
+            self.consensus.retention().wait_for_archiver().await;
+        }
         let problem = match submit(sequencer::Command::Fire(due.clone())).await {
             Ok(Reply::Jobs(changed)) if changed.count > 0 => {
                 if migration::name_of(due).is_none() && !is_expiry {
