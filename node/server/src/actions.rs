@@ -187,7 +187,10 @@ impl Actions {
         let waiting = link.disconnected.clone().drop_guard();
         let (actions, name) = (self.clone(), invocation.name.clone());
         self.node.group.env.tasks.spawn_brief("action", async move {
-            let result = actions.run(invocation, &link, std::future::pending()).await;
+            let result = match actions.node.group.admit_action().await {
+                Ok(()) => actions.run(invocation, &link, std::future::pending()).await,
+                Err(problem) => Err(problem.into()),
+            };
             link.reply(result.map(|json| Reply { json, body: None }));
             drop(slot);
         });

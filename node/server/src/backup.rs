@@ -36,6 +36,7 @@ mod retention;
 mod schedules;
 mod segments;
 pub(crate) mod standby;
+mod startup;
 pub mod store;
 mod term;
 #[cfg(test)]
@@ -91,6 +92,7 @@ impl Backups {
         };
         consensus.retention().retain_log_from(0);
         let archive = Arc::new(Archive::new(env, consensus, router, settings, options));
+        startup::start(archive.clone());
         let backups = Arc::new(Self {
             archive: Some(archive.clone()),
             ..Self::default()
@@ -144,8 +146,8 @@ impl Backups {
         }
     }
 
-    fn archive(&self) -> Result<&Archive, Problem> {
-        self.archive.as_deref().ok_or_else(|| {
+    fn archive(&self) -> Result<&Arc<Archive>, Problem> {
+        self.archive.as_ref().ok_or_else(|| {
             let why = "backups are not configured; set FLOWER_BACKUP_URL on every node";
             Problem::new(409, backup::DISABLED, "Backups disabled", why)
         })

@@ -11,7 +11,7 @@ mod salvage;
 mod tenant;
 pub(crate) mod variables;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use flower_api::{
     GroupId,
@@ -20,7 +20,7 @@ use flower_api::{
     wire::{Problem, ReadClass, code},
 };
 use flower_engine::{
-    partition::restore::Rollbacks,
+    partition::{Successor, restore::Rollbacks},
     receipt::{self, IdempotencyKey, Receipt, Scope},
     sequencer::{Command, Mark, Reply, SequencerSettings},
 };
@@ -49,6 +49,9 @@ pub(crate) use tenant::{Tenant, builds};
 
 #[doc(hidden)]
 pub use KeyLookup as Found;
+
+/// How long an action waits on a node that has just restarted.
+const STARTUP_WAIT: Duration = Duration::from_secs(10);
 
 /// This node's part of its group.
 pub(crate) struct Group {
@@ -107,6 +110,9 @@ impl Group {
                 ..SequencerSettings::default()
             },
         );
+        if settings.backup.is_some() && consensus.me().cluster().is_some() {
+            writer.startup().close();
+        }
         writer.set_batch_wait(options.write.batch_wait_ms);
         let bounds = watch::bounds(&settings.watches);
         let cache_bytes = settings.query_cache_bytes;
@@ -192,6 +198,15 @@ impl Group {
         Err(Box::new(
             Problem::new(503, code::NOT_READY, "Not ready", detail).retryable(),
         ))
+    }
+
+    /// Rejects an action or an endpoint once a standby has taken the cluster's place, because it could
+    /// call other services but record nothing.
+    pub async fn admit_action(&self) -> Result<(), Box<Problem>> {
+        let startup = self.router.writer().startup();
+        startup.pass(self.now() + STARTUP_WAIT).await?;
+        let successor = self.stored(Successor::of(&*self.consensus.view()))?;
+        successor.map_or(Ok(()), |successor| Err(successor.refusal().into()))
     }
 
     /// The error for mutations while disk space is low, if it is.

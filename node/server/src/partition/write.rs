@@ -13,6 +13,7 @@ mod quota;
 pub(crate) mod relay;
 pub mod route;
 pub(crate) mod scheduler;
+mod startup;
 pub(crate) mod tracker;
 
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use flower_api::{
 };
 use flower_engine::{
     PatchBuilder, Space,
+    internal::is_table_import,
     key::meta,
     sequencer::{Command, Event, Refusal, Reply, Sequencer, SequencerSettings},
 };
@@ -40,6 +42,7 @@ use crate::{
     workers::Workers,
 };
 use driver::Driver;
+use startup::StartupGate;
 
 /// The writer's dependencies.
 #[derive(Clone)]
@@ -63,6 +66,7 @@ pub struct Writer(Arc<Shared>);
 struct Shared {
     tasks: Tasks,
     gate: Gate,
+    startup: StartupGate,
     /// `None` once the node has stopped or failed.
     driver: Mutex<Option<Driver>>,
 }
@@ -85,6 +89,7 @@ impl Writer {
                 consensus: parts.consensus.clone(),
                 meters: parts.workers.meters().clone(),
             },
+            startup: StartupGate::new(&parts.env),
             driver: Mutex::default(),
         }));
         let (proposals, to_propose) = mpsc::unbounded_channel();
@@ -114,6 +119,10 @@ impl Writer {
         if self.0.gate.consensus.damage().is_withdrawn() {
             return Err(Refusal::NotLeading);
         }
+        if self.0.startup.is_closed() && !prepare::is_upkeep(&command) {
+            let passed = Box::pin(self.0.startup.pass(deadline)).await;
+            passed.map_err(Refusal::Problem)?;
+        }
         // Every mutation arrives here, so its rate is limited for the group as a whole.
         // The leases of scheduled actions must not lapse when a tenant has used up its calls.
         if let Command::Mutate(call) = &command
@@ -121,6 +130,10 @@ impl Writer {
         {
             let admitted = self.0.gate.call(&call.scope.partition, &call.caller);
             admitted.map_err(Refusal::Problem)?;
+        }
+        if matches!(&command, Command::Mutate(call) if is_table_import(&call.name, call.key.as_str()))
+        {
+            Box::pin(self.0.gate.consensus.retention().wait_for_archiver()).await;
         }
         let (response, receiver) = oneshot::channel();
         if !self.drive(|driver| driver.submit(command, permit, deadline, response)) {
@@ -132,6 +145,10 @@ impl Writer {
     /// The quotas on calls and watches, which mutations share with reads.
     pub(crate) fn gate(&self) -> &Gate {
         &self.0.gate
+    }
+
+    pub(crate) fn startup(&self) -> &StartupGate {
+        &self.0.startup
     }
 
     /// Makes every claim of a queue message fail from now on.

@@ -68,7 +68,7 @@ pub fn prepare(
 }
 
 /// Whether a superseded group still runs the command. Its successor needs none of these.
-fn is_upkeep(command: &Command) -> bool {
+pub(super) fn is_upkeep(command: &Command) -> bool {
     use partition::Command::{Identify, SetFirstTimeline, SetSuccessor};
     match command {
         Command::Mark(_) | Command::Trim { .. } => true,
