@@ -6,13 +6,13 @@ use clap::{Args, Subcommand};
 use flower_api::{
     admin::{AdminError, Endpoint},
     files::{Maintain, Outcome, Task, path},
+    internal::files::VERIFY_PATH,
     transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_engine::partition::Partition;
+use indicatif::ProgressBar;
 
-use crate::{
-    AdminTarget, Failure, Output, admin_client::AdminClient, print, progress::with_spinner,
-};
+use crate::{AdminTarget, Failure, Output, admin_client::AdminClient, print};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -20,9 +20,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) enum FilesCommand {
     /// Look up the bytes of every file, and exit with 3 if any are missing.
     ///
-    /// Files that came from a restore, a fork or an import are first copied, so that they no longer
-    /// depend on their source.
-    Check(Scope),
+    /// Files that came from a restore, a fork or an import are first copied. The check includes the
+    /// data for an undo and, without --partition, the kept snapshots. It says what still needs the
+    /// folder of another cluster.
+    Check {
+        /// Also download each file on the leader, and compare it with its hash.
+        #[arg(long)]
+        contents: bool,
+        #[command(flatten)]
+        scope: Scope,
+    },
     /// Mark the objects of deleted files, and delete those that no restore can need any more.
     ///
     /// The cluster also does this on a schedule.
@@ -39,22 +46,44 @@ pub(super) struct Scope {
 }
 
 pub(super) async fn files(command: FilesCommand, output: Output) -> Result<(), Failure> {
-    let (task, scope) = match command {
-        FilesCommand::Check(scope) => (Task::Check, scope),
-        FilesCommand::Sweep(scope) => (Task::Sweep, scope),
+    let (task, contents, scope) = match command {
+        FilesCommand::Check { contents, scope } => (Task::Check, contents, scope),
+        FilesCommand::Sweep(scope) => (Task::Sweep, false, scope),
     };
     let (client, at) = scope.at.client()?;
     let partition = scope.partition.map(|partition| partition.to_string());
-    let outcome = run(&client, &at, task, partition).await?;
+    let path = if contents {
+        VERIFY_PATH
+    } else {
+        path::MAINTAIN
+    };
+    let outcome = run(&client, &at, path, task, partition).await?;
+    for warning in &outcome.warnings {
+        print::error_line(format_args!("warning: {warning}"));
+    }
     let complaint = complaint(&outcome, task);
     if output == Output::Json {
         print::json(&outcome)?;
         return complaint.map_or(Ok(()), |_| Err(Failure::already_reported()));
     }
-    let (files, copied, missing) = (outcome.files, outcome.copied, outcome.missing);
+    let (files, copied, missing) = (
+        outcome.files + outcome.restorable,
+        outcome.copied,
+        outcome.missing,
+    );
     print::line(format_args!(
         "Files: {files}, of which {copied} were copied from another cluster or partition and {missing} are missing."
     ));
+    if outcome.restorable > 0 {
+        let count = outcome.restorable;
+        print::line(format_args!(
+            "Only in kept snapshots or the data for an undo: {count}."
+        ));
+    }
+    if contents {
+        let size = print::bytes(outcome.verified_bytes);
+        print::line(format_args!("Compared {size} with the files' hashes."));
+    }
     if task == Task::Sweep {
         let (deleted, unused) = (outcome.deleted, outcome.unused);
         print::line(format_args!(
@@ -70,6 +99,7 @@ pub(super) async fn files(command: FilesCommand, output: Output) -> Result<(), F
 async fn run(
     client: &AdminClient,
     at: &Endpoint,
+    path: &'static str,
     task: Task,
     partition: Option<String>,
 ) -> Result<Outcome, AdminError> {
@@ -78,17 +108,18 @@ async fn run(
         task,
         partition,
     };
-    let poll = async {
-        loop {
-            let request = AdminRequest::with(at, path::MAINTAIN, TimeoutClass::Long, &call)?;
-            let outcome: Outcome = client.exchange(at, request).await?.decoded(at)?;
-            if outcome.done {
-                return Ok(outcome);
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
+    let bar = ProgressBar::new_spinner();
+    loop {
+        let request = AdminRequest::with(at, path, TimeoutClass::Long, &call)?;
+        let outcome: Outcome = client.exchange(at, request).await?.decoded(at)?;
+        if outcome.done {
+            return Ok(outcome);
         }
-    };
-    with_spinner("reading the file store", poll).await
+        let files = outcome.files + outcome.restorable;
+        bar.set_message(format!("reading the file store: {files} files"));
+        bar.tick();
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// The error to report, if any.
@@ -107,7 +138,7 @@ fn complaint(outcome: &Outcome, task: Task) -> Option<String> {
             "the file store lacks the bytes of {} of {} files, such as {}. If they are in another \
              store, copy its folders into this one and run `flower files check`",
             outcome.missing,
-            outcome.files,
+            outcome.files + outcome.restorable,
             outcome.missing_files.join(", ")
         ));
     }
@@ -121,7 +152,15 @@ pub(super) async fn after_import(
     partition: &str,
 ) -> Option<String> {
     let cluster = client.clone().in_partition(None);
-    let why = match run(&cluster, at, Task::Check, Some(partition.to_owned())).await {
+    let why = match run(
+        &cluster,
+        at,
+        path::MAINTAIN,
+        Task::Check,
+        Some(partition.to_owned()),
+    )
+    .await
+    {
         Ok(outcome) => complaint(&outcome, Task::Check)?,
         Err(error) => error.to_string(),
     };

@@ -5,11 +5,14 @@
 
 mod archives;
 mod budget;
+mod check;
 mod download;
 pub(crate) mod grant;
 mod maintenance;
 pub(crate) mod media;
+mod owner;
 mod rows;
+mod sources;
 mod store;
 mod sweep;
 mod ticket;
@@ -20,17 +23,22 @@ use std::sync::Arc;
 use flower_api::{
     ClusterId,
     files::code,
+    internal::files::FileStoreStatus,
     limits::MIB,
     sizing::{self, MemoryPlan},
     wire::{self, Problem},
 };
-use flower_engine::{admin::files::sweep::object_name, partition::Partition};
+use flower_engine::{
+    admin::files::sweep::object_name,
+    partition::{Partition, Successor},
+};
 use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rand::{Rng, rngs::StdRng};
 
 use crate::{backup::Backups, cluster::Coordinator, config::FileSettings, group::Group};
 use budget::Budget;
+pub(crate) use check::Depth;
 pub(crate) use download::File;
 pub(crate) use rows::{FileCaller, Gateway, Rows};
 use store::{Store, StoreError};
@@ -51,6 +59,7 @@ pub(crate) struct Files {
     budget: Budget,
     random: Mutex<StdRng>,
     jobs: maintenance::Jobs,
+    ownership: owner::Ownership,
 }
 
 impl Files {
@@ -71,6 +80,7 @@ impl Files {
             budget: Budget::new(sizing::files_bytes(limit)),
             random: Mutex::new(group.env.seeds.child("files").rng()),
             jobs: maintenance::Jobs::default(),
+            ownership: owner::Ownership::default(),
         }))
     }
 
@@ -80,6 +90,15 @@ impl Files {
             "this node has no file store; set spec.files, or FLOWER_FILES_URL on every node";
         let problem = Problem::new(409, code::DISABLED, "Files disabled", detail);
         Box::new(problem.setting("FLOWER_FILES_URL"))
+    }
+
+    pub fn status(&self) -> Option<FileStoreStatus> {
+        self.ownership.status()
+    }
+
+    /// Whether a promoted standby has taken this cluster's place, and reads its files.
+    fn is_superseded(&self) -> bool {
+        !matches!(Successor::of(&*self.group.consensus.view()), Ok(None))
     }
 
     /// The client. After a failure it is built again, which rereads the credentials.

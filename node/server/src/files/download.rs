@@ -16,7 +16,8 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use super::{
     Files, Result, overloaded,
     rows::{Access, FileCaller, Rows},
-    store::{self, Items, StoreError},
+    sources,
+    store::{self, Items, Store, StoreError},
 };
 
 /// The buffers of an open request to the store.
@@ -137,27 +138,31 @@ impl Files {
         Ok(futures::stream::unfold((chunks, length), next).boxed())
     }
 
-    async fn reserve_turn(&self, range: &Range<u64>) -> Option<OwnedSemaphorePermit> {
+    pub(super) async fn reserve_turn(&self, range: &Range<u64>) -> Option<OwnedSemaphorePermit> {
         let bytes = TURN_BYTES.min(range.end - range.start);
         self.budget.reserve(bytes).await
     }
 
-    /// Opens this partition's copy of an object, or else the original.
+    /// Opens this partition's copy of an object, or else the original, or another cluster's copy.
     async fn find(
         &self,
         rows: &Rows,
         file: &File,
         range: &Range<u64>,
     ) -> Result<(String, Items<Bytes>)> {
-        let own = self.own_key(&rows.partition, &file.object)?;
-        let mut keys = own.map_or_else(Vec::new, |own| vec![own, file.object.clone()]);
-        keys.dedup();
-        let store = self.store().await?;
-        for key in keys {
-            match store.read(&key, range.clone()).await {
-                Ok((size, body)) if size == file.size => return Ok((key, body)),
-                Err(error) if !error.is_not_found => return Err(error.into()),
-                _ => {}
+        if let Some(own) = self.own_key(&rows.partition, &file.object)? {
+            let store = self.store().await?;
+            let mut keys = vec![own.clone(), file.object.clone()];
+            keys.dedup();
+            let mut found = open_first(&store, keys, file, range).await?;
+            // A row that names its own object was not restored or imported.
+            if found.is_none() && own != file.object {
+                let folders = sources::folders(&store).await;
+                let keys = Vec::from_iter(sources::other_copies(&folders, &own, &file.object));
+                found = open_first(&store, keys, file, range).await?;
+            }
+            if let Some(found) = found {
+                return Ok(found);
             }
         }
         self.group.file_metrics.missing.inc();
@@ -168,6 +173,22 @@ impl Files {
         let detail = "the file store lacks the bytes of this file; run `flower files check`";
         Err(Problem::new(500, code::MISSING, "File missing", detail).into())
     }
+}
+
+async fn open_first(
+    store: &Store,
+    keys: Vec<String>,
+    file: &File,
+    range: &Range<u64>,
+) -> Result<Option<(String, Items<Bytes>)>> {
+    for key in keys {
+        match store.read(&key, range.clone()).await {
+            Ok((size, body)) if size == file.size => return Ok(Some((key, body))),
+            Err(error) if !error.is_not_found => return Err(error.into()),
+            _ => {}
+        }
+    }
+    Ok(None)
 }
 
 impl Pump {

@@ -8,22 +8,18 @@ use std::{
 };
 
 use flower_api::{
-    GroupId,
     files::{Maintain, Outcome, Task},
     partitions::code,
     wire::Problem,
 };
-use flower_engine::{
-    admin::files::{self, FileRow},
-    deploy,
-    partition::Partition,
-};
-use futures::{StreamExt, TryStreamExt, stream};
+use flower_engine::{admin::files, deploy, partition::Partition};
 use parking_lot::Mutex;
-use serde_json::{Value, json};
 
 use super::{
-    Files, Gateway, Rows, overloaded,
+    Files, Gateway,
+    check::{Checker, Depth},
+    overloaded,
+    owner::Refusal,
     store::{Store, StoreError},
 };
 use crate::{
@@ -65,6 +61,22 @@ impl From<StoreError> for Failure {
     }
 }
 
+impl From<anyhow::Error> for Failure {
+    fn from(error: anyhow::Error) -> Self {
+        Self::Error(format!("{error:#}"))
+    }
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::Taken(why) => Self::Error(why),
+            Refusal::Store(error) => error.into(),
+            Refusal::Cluster(problem) => problem.into(),
+        }
+    }
+}
+
 /// The recent requests by id, oldest first.
 #[derive(Default)]
 pub(super) struct Jobs(Mutex<VecDeque<(String, Arc<Mutex<Outcome>>)>>);
@@ -76,6 +88,7 @@ pub(super) struct Run<'a> {
     pub outcome: &'a Mutex<Outcome>,
     gateway: &'a Gateway,
     task: Task,
+    depth: Depth,
 }
 
 pub(super) fn list(entries: &mut Vec<String>, entry: String) {
@@ -93,13 +106,22 @@ fn record(outcome: &Mutex<Outcome>, subject: &str, failure: Failure) {
 }
 
 impl Files {
-    /// Starts or polls a run, on the leader of the group that serves `_`.
-    pub fn maintain(self: &Arc<Self>, gateway: Gateway, call: Maintain) -> super::Result<Outcome> {
+    /// Starts or polls a run, on the leader of the group that serves `_`. `depth` applies to a check.
+    pub fn maintain(
+        self: &Arc<Self>,
+        gateway: Gateway,
+        call: Maintain,
+        depth: Depth,
+    ) -> super::Result<Outcome> {
         if !(1..=128).contains(&call.id.len()) {
             return Err(malformed("'id' must have 1 to 128 bytes"));
         }
         let only = call.partition.as_deref().map(Partition::new);
         let only = only.transpose().map_err(malformed)?;
+        let depth = match call.task {
+            Task::Check => depth,
+            Task::Sweep => Depth::Shared,
+        };
         let mut jobs = self.jobs.0.lock();
         if let Some((_, outcome)) = jobs.iter().find(|(id, _)| *id == call.id) {
             return Ok(outcome.lock().clone());
@@ -113,7 +135,7 @@ impl Files {
         self.group.env.tasks.spawn_brief("files", async move {
             tokio::select! {
                 () = files.group.env.tasks.stopping() => {}
-                () = files.run(&gateway, call.task, only, &outcome) => {}
+                () = files.run(&gateway, call.task, depth, only, &outcome) => {}
             }
         });
         Ok(Outcome::default())
@@ -123,16 +145,19 @@ impl Files {
         &self,
         gateway: &Gateway,
         task: Task,
+        depth: Depth,
         only: Option<Partition>,
         outcome: &Mutex<Outcome>,
     ) {
         let work = async {
+            self.ownership.verify(self).await?;
             let run = Run {
                 files: self,
                 store: self.store().await?,
                 outcome,
                 gateway,
                 task,
+                depth,
             };
             run.visit(only).await
         };
@@ -149,7 +174,7 @@ impl Files {
         (retention.max(self.settings.grace) / 8).max(Duration::from_secs(1))
     }
 
-    /// Sweeps while this node leads the group that serves `_`.
+    /// Sweeps while this node leads the group that serves `_`, and watches the folder's owner.
     pub async fn keep_sweeping(
         self: Arc<Self>,
         gateway: Gateway,
@@ -160,10 +185,17 @@ impl Files {
             let (mut due, mut pause) = (Mono::default(), first_pause);
             loop {
                 env.tick(first_pause).await;
-                if self.group.now() < due || !self.may_sweep() {
+                let failing = &self.group.file_metrics.sweep_failing;
+                if !self.may_sweep() {
+                    failing.set(0);
                     continue;
                 }
-                let wait = match self.sweep_if_due(&gateway).await {
+                if self.group.now() < due {
+                    continue;
+                }
+                let result = self.sweep_if_due(&gateway).await;
+                failing.set(result.is_err().into());
+                let wait = match result {
                     Ok(wait) => {
                         pause = first_pause;
                         wait
@@ -181,6 +213,7 @@ impl Files {
         tokio::select! {
             () = env.tasks.stopping() => {}
             () = schedule => {}
+            () = self.ownership.keep_verifying(&self) => {}
         }
         Ok(())
     }
@@ -189,8 +222,7 @@ impl Files {
         self.group.router.leads()
             && self.cluster.serves(&Partition::ROOT).unwrap_or(false)
             && files::are_enabled(&*self.group.consensus.view()).unwrap_or(false)
-            // A promoted standby reads this cluster's files.
-            && matches!(flower_engine::partition::Successor::of(&*self.group.consensus.view()), Ok(None))
+            && !self.is_superseded()
     }
 
     /// Returns how long to wait.
@@ -204,6 +236,7 @@ impl Files {
         if !is_declared && store.folders(&objects).await?.is_empty() {
             return Ok(interval.min(5 * POLL));
         }
+        self.ownership.verify(self).await?;
         // The backup store can change again before the next sweep.
         self.note_archives(&store).await?;
         let since = self.since_last_sweep(&store).await?;
@@ -211,7 +244,8 @@ impl Files {
             return Ok(left);
         }
         let outcome = Mutex::<Outcome>::default();
-        self.run(gateway, Task::Sweep, None, &outcome).await;
+        self.run(gateway, Task::Sweep, Depth::Shared, None, &outcome)
+            .await;
         let outcome = outcome.into_inner();
         info!(
             files = outcome.files,
@@ -243,6 +277,8 @@ impl Run<'_> {
                 }
             }
         }
+        let checker = Checker::new(self.files, &self.store, self.outcome, self.depth);
+        let mut is_complete = self.outcome.lock().errors.is_empty();
         let mut sweep = None;
         if self.task == Task::Sweep {
             match self.begin_sweep().await {
@@ -260,7 +296,11 @@ impl Run<'_> {
         for (partition, place) in places {
             let work = async {
                 if let RowLocation::Group(group) = place {
-                    self.visit_rows(group, &partition).await?;
+                    let visited = checker
+                        .visit_partition(self.gateway, group, &partition)
+                        .await;
+                    is_complete &= visited.is_ok();
+                    visited?;
                 }
                 // Only now does every row name the copy that it depends on.
                 match &sweep {
@@ -272,72 +312,13 @@ impl Run<'_> {
                 record(self.outcome, &format!("partition {partition}"), failure);
             }
         }
+        if only.is_none() {
+            checker.visit_backups(is_complete).await?;
+        }
         if sweep.is_some() && only.is_none() && self.outcome.lock().errors.is_empty() {
             self.finish_sweep().await?;
+            self.files.group.file_metrics.sweep_failing.set(0);
         }
         Ok(())
-    }
-
-    async fn visit_rows(&self, group: GroupId, partition: &Partition) -> Result<()> {
-        let rows = Rows {
-            gateway: self.gateway.clone(),
-            env: self.files.group.env.clone(),
-            partition: partition.clone(),
-            request_id: None,
-        };
-        let mut next = Some(Vec::new());
-        while let Some(after) = next {
-            let page = self
-                .files
-                .cluster
-                .file_page(group, partition, after)
-                .await?;
-            self.outcome.lock().files += page.rows.len() as u64;
-            let visits = page.rows.into_iter();
-            let visits = Vec::from_iter(visits.map(|row| self.visit_row(partition, row)));
-            let visits = stream::iter(visits).buffer_unordered(CONCURRENCY);
-            let moves: Vec<Option<Value>> = visits.try_collect().await?;
-            let moves = Vec::from_iter(moves.into_iter().flatten());
-            if !moves.is_empty() {
-                let key = format!("file.{}", self.files.new_name());
-                let args = json!({ "moves": moves });
-                rows.mutate("__files.relocate", &key, &args).await?;
-                self.outcome.lock().copied += moves.len() as u64;
-            }
-            next = page.next;
-        }
-        Ok(())
-    }
-
-    /// Copies the object of a row if it is another's, and returns the change to the row.
-    async fn visit_row(&self, partition: &Partition, row: FileRow) -> Result<Option<Value>> {
-        let own = self.files.own_key(partition, &row.object)?;
-        let is_own = own.as_ref() == Some(&row.object);
-        if is_own && self.task == Task::Sweep {
-            return Ok(None);
-        }
-        if let Some(own) = own {
-            let mut is_there = self.has(&own, row.size).await?;
-            if !is_there && !is_own && self.has(&row.object, row.size).await? {
-                self.store.copy(&row.object, &own).await?;
-                is_there = self.has(&own, row.size).await?;
-            }
-            if is_there {
-                let change =
-                    json!({ "table": row.table, "id": row.id, "from": row.object, "to": own });
-                return Ok((!is_own).then_some(change));
-            }
-        }
-        self.files.group.file_metrics.missing.inc();
-        let mut outcome = self.outcome.lock();
-        outcome.missing += 1;
-        let file = format!("{partition}/{}/{}", row.table, row.id);
-        list(&mut outcome.missing_files, file);
-        Ok(None)
-    }
-
-    async fn has(&self, key: &str, size: u64) -> Result<bool> {
-        let found = self.store.head(key).await?;
-        Ok(found.is_some_and(|entry| entry.size == size))
     }
 }

@@ -3,17 +3,14 @@
 //! All progress is in the store, below `CLUSTER/sweep`. Two sweeps may run at once, as after a change
 //! of leader, because each deletes only what its own fresh reads allow.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use flower_engine::{
-    Space, View,
     admin::files::{
         Unused,
         sweep::{Mark, Sweep, SweepDecision, created_ms},
     },
-    key::meta,
-    partition::{Command, Partition},
-    sequencer,
+    partition::Partition,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
@@ -28,10 +25,7 @@ use crate::{backup::KeptFiles, cluster::files::RowLocation};
 
 /// Objects in one mark, and in one question to a group.
 const BATCH: usize = 500;
-const COMMIT_LIMIT: Duration = Duration::from_secs(30);
 
-/// Holds the random id of the cluster that the folder belongs to.
-const OWNER: &str = "owner";
 /// Holds the time at which the last complete sweep ended.
 const FINISHED: &str = "finished";
 /// Written to read the store's clock.
@@ -58,24 +52,6 @@ impl Files {
         let since_ms = at_ms.and_then(|at_ms| self.now_ms().checked_sub(at_ms));
         Ok(since_ms.map(Duration::from_millis))
     }
-
-    /// Tells this cluster from another with the same id. People choose and reuse those.
-    async fn owner(&self) -> Result<String> {
-        let group = &self.group;
-        let read = |key: &[u8]| group.stored(group.consensus.view().get(Space::Meta, key));
-        if read(meta::HISTORY)?.is_none() {
-            let identify = sequencer::Command::Partitions(Arc::new(Command::Identify));
-            group
-                .router
-                .lead(identify, group.now() + COMMIT_LIMIT)
-                .await?;
-        }
-        let unidentified = || Failure::Error("the group has no id yet".to_owned());
-        let history = read(meta::HISTORY)?.ok_or_else(unidentified)?;
-        let source = read(meta::RESTORED_FROM)?.unwrap_or_default();
-        let source = String::from_utf8_lossy(&source);
-        Ok(format!("{} {source}", hex::encode(history)))
-    }
 }
 
 impl Run<'_> {
@@ -84,19 +60,12 @@ impl Run<'_> {
         Ok(self.store.put(key, json).await?)
     }
 
-    /// Claims the cluster's folder, and reads the clocks and the backups.
+    /// Reads the clocks and the backups.
     pub(super) async fn begin_sweep(&self) -> Result<SweepInputs> {
         let (files, store) = (self.files, &self.store);
-        let (key, owner) = (files.sweep_key(OWNER)?, files.owner().await?);
-        match store.get(&key).await? {
-            None => store.put(&key, owner.into_bytes()).await?,
-            Some(stored) if stored == owner.as_bytes() => {}
-            Some(_) => {
-                return Err(Failure::Error(format!(
-                    "the file store's folder belongs to another cluster with the same id; if \
-                     nothing needs that one's files, delete {key}"
-                )));
-            }
+        if files.is_superseded() {
+            let why = "a standby was promoted in place of this cluster, and may need its files";
+            return Err(Failure::Error(why.to_owned()));
         }
         let (key, now_ms) = (files.sweep_key(STARTED)?, files.now_ms());
         self.put_json(&key, &now_ms).await?;

@@ -20,6 +20,7 @@ use axum::{
 use flower_api::{
     admin::{Deploy, Done, path},
     backup, files,
+    internal::files::VERIFY_PATH,
     migrations::{DRY_RUN_PATH, GAPS_PATH, STATUS_PATH},
     partitions::path::{GROUPS, SHRINK, START_CANARIES, scoped},
     report::Report,
@@ -96,6 +97,7 @@ fn routed(frontend: &Frontend) -> Router<Frontend> {
         .route(path::DEPLOY, post(deploy))
         .route(GROUPS, post(partitions::set_groups))
         .route(files::path::MAINTAIN, post(super::files::maintain))
+        .route(VERIFY_PATH, post(super::files::maintain))
         .route(SHRINK, post(partitions::shrink))
         .route(START_CANARIES, post(partitions::start_canaries))
         .route(backup::path::ACCEPT_LOSS, post(partitions::accept_loss));

@@ -11,6 +11,7 @@ use axum::{
 };
 use flower_api::{
     files::code,
+    internal::files::VERIFY_PATH,
     wire::{Problem, header as own},
 };
 use flower_engine::receipt::IdempotencyKey;
@@ -28,7 +29,7 @@ use super::{
 };
 use crate::{
     actions,
-    files::{File, FileCaller, Files, Gateway, Rows, Upload, grant},
+    files::{Depth, File, FileCaller, Files, Gateway, Rows, Upload, grant},
     service::Components,
 };
 
@@ -360,10 +361,14 @@ impl Frontend {
 
 /// The admin route that checks or sweeps the file store.
 pub(super) async fn maintain(State(frontend): State<Frontend>, request: Request) -> Response {
+    let depth = match request.uri().path() {
+        VERIFY_PATH => Depth::Contents,
+        _ => Depth::Sizes,
+    };
     let gateway = frontend.file_gateway();
     handle_on_leader(frontend, request, BODY, |node, bytes, _| async move {
         let files = node.files.as_ref().ok_or_else(Files::disabled)?;
-        files.maintain(gateway, body::json(&bytes)?)
+        files.maintain(gateway, body::json(&bytes)?, depth)
     })
     .await
 }

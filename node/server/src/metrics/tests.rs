@@ -94,6 +94,7 @@ fn report() -> Report {
         integrity: Some(integrity()),
         feature_levels: None,
         variables: None,
+        files: None,
         capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {

@@ -53,7 +53,9 @@ impl Components {
             .spawn("partitions", cluster.clone().lead_partitions());
         env.tasks
             .spawn("worker watch", group.clone().watch_workers());
+        let files = Files::new(&cluster, &backups, plan);
         let status = Status {
+            files: files.clone(),
             group: group.clone(),
             cluster: cluster.clone(),
             capacity: capacity.clone(),
@@ -64,7 +66,7 @@ impl Components {
         };
         Self {
             deployer: Deployer::new(&cluster),
-            files: Files::new(&cluster, &backups, plan),
+            files,
             group,
             cluster,
             capacity,
