@@ -62,6 +62,8 @@ pub enum Type {
     SidecarsHealthy,
     /// Every group of a standby is applying its source's archive. Absent after the promotion.
     Following,
+    /// The pods reach the file store, and no other cluster owns their folder in it.
+    FileStoreReady,
 }
 
 impl Type {
@@ -92,6 +94,7 @@ impl Type {
             Self::RouteAccepted => "RouteAccepted",
             Self::SidecarsHealthy => "SidecarsHealthy",
             Self::Following => "Following",
+            Self::FileStoreReady => "FileStoreReady",
         }
     }
 }
@@ -349,6 +352,10 @@ reasons! {
     // Integrity
     StorageDamaged,
     StatesDiffer,
+    // FileStoreReady
+    FolderOwned,
+    FolderTaken,
+    FileStoreFailed,
 }
 
 impl Reason {

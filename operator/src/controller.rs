@@ -31,6 +31,7 @@ use quiet::Quiet;
 
 pub mod act;
 mod admission;
+mod app_expiry;
 mod app_warnings;
 pub mod apply;
 pub mod backups;

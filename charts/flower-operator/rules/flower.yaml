@@ -233,6 +233,26 @@ groups:
           summary: The second backup store of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is behind
           description: Recent writes can be restored only from the first store.
           runbook_url: RUNBOOKS/FlowerBackupCopyFailing.md
+      - alert: FlowerFilesMissing
+        expr: sum by (namespace, flower_cluster) (increase(flower_files_missing_total[6h])) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: Files of {{ $labels.namespace }}/{{ $labels.flower_cluster }} have lost their bytes
+          description: A download, a sweep or a check found an object missing or changed. Backups do not hold these bytes.
+          runbook_url: RUNBOOKS/FlowerFilesMissing.md
+      - alert: FlowerFileStoreFailing
+        expr: |
+          max by (namespace, flower_cluster) (
+            increase(flower_file_store_errors_total[5m]) > 0 or flower_file_folder_taken == 1 or flower_file_sweep_failing == 1
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The file store of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is failing
+          description: Uploads or downloads fail, or deleted files stay in the store.
+          runbook_url: RUNBOOKS/FlowerFileStoreFailing.md
       - alert: FlowerStandbyBehind
         expr: |
           max by (namespace, flower_cluster) (flower_standby_lag_seconds) > 180

@@ -319,6 +319,58 @@ tests:
               description: The repeated call was not applied, so the data may not show what the action did.
               runbook_url: RUNBOOKS/FlowerRetryMismatch.md
       - { eval_time: 80m, alertname: FlowerRetryMismatch, exp_alerts: [] }
+  - name: FilesMissing
+    interval: 1m
+    input_series:
+      - series: flower_files_missing_total{namespace="shop", flower_cluster="orders", pod="orders-g0-0"}
+        values: 0x10 1x20
+    alert_rule_test:
+      - { eval_time: 10m, alertname: FlowerFilesMissing, exp_alerts: [] }
+      - eval_time: 12m
+        alertname: FlowerFilesMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: Files of shop/orders have lost their bytes
+              description: A download, a sweep or a check found an object missing or changed. Backups do not hold these bytes.
+              runbook_url: RUNBOOKS/FlowerFilesMissing.md
+  - name: FileStoreFailing
+    interval: 1m
+    input_series:
+      - series: flower_file_store_errors_total{namespace="shop", flower_cluster="orders", pod="orders-g0-0"}
+        values: 0x2 1x16 2+1x20 22x80
+      - series: flower_file_folder_taken{namespace="shop", flower_cluster="orders", pod="orders-g0-0"}
+        values: 0x59 1x19 0x40
+      - series: flower_file_sweep_failing{namespace="shop", flower_cluster="orders", pod="orders-g0-0"}
+        values: 0x99 1x20
+    alert_rule_test:
+      - { eval_time: 14m, alertname: FlowerFileStoreFailing, exp_alerts: [] }
+      - eval_time: 35m
+        alertname: FlowerFileStoreFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: The file store of shop/orders is failing
+              description: Uploads or downloads fail, or deleted files stay in the store.
+              runbook_url: RUNBOOKS/FlowerFileStoreFailing.md
+      - { eval_time: 55m, alertname: FlowerFileStoreFailing, exp_alerts: [] }
+      - eval_time: 75m
+        alertname: FlowerFileStoreFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: The file store of shop/orders is failing
+              description: Uploads or downloads fail, or deleted files stay in the store.
+              runbook_url: RUNBOOKS/FlowerFileStoreFailing.md
+      - { eval_time: 95m, alertname: FlowerFileStoreFailing, exp_alerts: [] }
+      - eval_time: 115m
+        alertname: FlowerFileStoreFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: The file store of shop/orders is failing
+              description: Uploads or downloads fail, or deleted files stay in the store.
+              runbook_url: RUNBOOKS/FlowerFileStoreFailing.md
   - name: PartitionsFailed
     interval: 1m
     input_series:

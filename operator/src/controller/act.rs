@@ -391,7 +391,8 @@ async fn send(
             admin.release_app(at, &loose(fence)).await?;
             "release-app"
         }
-        Step::Deploy { .. } => {
+        Step::Deploy { hash } => {
+            super::app_expiry::before_deployment(stage, hash).await?;
             let call = deploy(stage, loose(fence));
             let result = match allows_partial(stage) {
                 true => admin.deploy_partial(at, &call).await,

@@ -18,17 +18,25 @@ pub(super) struct Leader {
     pub fence: Preconditions,
 }
 
+/// The inputs of a request on behalf of a group.
+pub(super) fn stage<'a>(ctx: &'a Ctx, object: &'a FlowerCluster, group: &'a Group) -> Stage<'a> {
+    Stage {
+        ctx,
+        object,
+        cluster: &group.cluster,
+        observed: &group.observed,
+        view: group.view.as_ref(),
+    }
+}
+
 impl Leader {
     pub fn of(ctx: &Ctx, object: &FlowerCluster, group: &Group) -> Self {
-        let stage = Stage {
-            ctx,
-            object,
-            cluster: &group.cluster,
-            observed: &group.observed,
-            view: group.view.as_ref(),
-        };
-        let pod = (stage.view).and_then(|view| group.observed.pods.get(&view.leader_ordinal));
-        let transport = observe::transport(ctx, &group.cluster, &group.observed);
+        Self::at(&stage(ctx, object, group))
+    }
+
+    pub fn at(stage: &Stage<'_>) -> Self {
+        let pod = (stage.view).and_then(|view| stage.observed.pods.get(&view.leader_ordinal));
+        let transport = observe::transport(stage.ctx, stage.cluster, stage.observed);
         Self {
             route: transport.zip(pod.and_then(|pod| pod.endpoint())),
             fence: stage.preconditions(None),

@@ -43,7 +43,7 @@ use super::{
 use observed::{AppView, AuthView, ClaimView, NodeView, Observed, PodView};
 
 use crate::{
-    context::{Ctx, PARTITIONS_REJECTED, Trust},
+    context::{Ctx, EXPIRY_REFUSED, PARTITIONS_REJECTED, Trust},
     crd::FlowerClusterStatus,
     error::Error,
     labels,
@@ -362,6 +362,7 @@ async fn app(
     let hash = hex::encode(Sha256::digest(source.as_bytes()));
     let refused = ctx
         .refusal(&cluster.uid, &hash)
+        .filter(|why| app.refuse_expiry || !why.contains(EXPIRY_REFUSED))
         .filter(|why| !(app.allow_partial && why.starts_with(PARTITIONS_REJECTED)));
     // A decompressed bundle can take megabytes, so it is kept only if it may be deployed.
     let deployable = RaftView::of(&cluster.name, cluster.group, observed).is_ok_and(|view| {

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Reasons that cause a warning event when a condition first has them.
-const RISKS: [Reason; 15] = [
+const RISKS: [Reason; 17] = [
     Reason::VariableMissing,
     Reason::StorageFull,
     Reason::VotersColocated,
@@ -25,6 +25,8 @@ const RISKS: [Reason; 15] = [
     Reason::DrillFailed,
     Reason::KeepFailed,
     Reason::CopyFailed,
+    Reason::FolderTaken,
+    Reason::FileStoreFailed,
     Reason::SecretMissing,
     Reason::ClaimMissing,
     Reason::StorageClassMissing,

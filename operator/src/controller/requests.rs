@@ -9,11 +9,11 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Api;
 
 use super::{
-    act, apply, backups,
+    act, app_expiry, apply, backups,
     build::Kind,
     converge::objection,
     groups::Group,
-    leader::Leader,
+    leader::{Leader, stage},
     plan::cluster::{ClusterRequest, ClusterState, Inspection},
     restore,
 };
@@ -52,7 +52,11 @@ pub(super) async fn send(
                 source: source.ok_or(Error::Incomplete("the bundle"))?,
                 partial: (first.cluster.app.as_ref()).is_some_and(|app| app.allow_partial),
             };
-            responses.start = Some(leader.post(path::START_CANARIES, call).await);
+            let start = async {
+                app_expiry::check(&stage(ctx, &state.object, first)).await?;
+                leader.post(path::START_CANARIES, call).await
+            };
+            responses.start = Some(start.await);
         }
         ClusterRequest::StopCanaries => {
             let stopped = leader.post::<Done>(path::STOP_CANARIES, ()).await;

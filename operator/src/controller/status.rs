@@ -4,6 +4,7 @@
 
 mod advice;
 pub(super) mod backup;
+mod files;
 pub mod footprint;
 pub mod health;
 mod kept;
@@ -141,6 +142,7 @@ pub(super) fn compute_all(
     }
     backup::update(&mut status, all);
     kept::update(&mut status, all);
+    files::update(&mut status, all);
     if inputs.observed.app == AppView::Unmanaged {
         conditions::unset(&mut status.conditions, Type::AppDeployed);
     }

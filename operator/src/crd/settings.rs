@@ -188,6 +188,10 @@ pub struct App {
     /// their previous version. By default, such a bundle is rejected before any partition switches.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_partial: bool,
+    /// Rejects a bundle whose `expires` would delete existing rows at once. By default, such a
+    /// bundle is deployed, with a warning event.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refuse_expiry: bool,
     /// Secrets and ConfigMaps whose keys supply the application's `secret()` and `variable()`
     /// declarations. A change to their contents needs no restart; a change to this list does.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -186,3 +186,29 @@ async fn only_a_return_to_an_earlier_bundle_needs_no_canary() {
     fleet.run(150).await;
     assert_eq!(bundles(&fleet), "first, second");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_bundle_that_lets_rows_expire_can_be_refused() {
+    for has_canary in [true, false] {
+        let mut fleet = with_canary().await;
+        fleet.catalog.lock().operations.expired.add("orders", 300);
+        fleet.env.edit(|spec| {
+            spec["app"]["refuseExpiry"] = json!(true);
+            if !has_canary {
+                spec["rollout"] = Value::Null;
+            }
+        });
+        fleet.env.bundle("second");
+        fleet.run(20).await;
+        assert_eq!(bundles(&fleet), "first, none");
+        assert_app(&fleet, "False BundleRefused");
+        assert_app(&fleet, "300 rows of orders");
+        fleet
+            .env
+            .edit(|spec| spec["app"]["refuseExpiry"] = json!(false));
+        fleet.run(20).await;
+        assert!(bundles(&fleet).contains("second"));
+        let notes = fleet.notes("CheckingApp").join("; ");
+        assert_eq!(notes.contains("300 rows of orders"), has_canary, "{notes}");
+    }
+}

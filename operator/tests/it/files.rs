@@ -1,5 +1,6 @@
 //! `spec.files`.
 
+use flower_api::internal::files::FileStoreStatus;
 use flower_operator::controller::{
     build::statefulset::statefulset,
     preview::{self, EffectKind},
@@ -122,4 +123,39 @@ fn a_preview_warns_of_another_store_but_not_of_other_credentials() {
         let wanted = flower_cluster("orders", json!({ "files": files }));
         assert_eq!(preview::cluster(Some(&live), &wanted)[0].kind, kind);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_condition_says_why_uploads_fail() {
+    let mut env = TestEnv::formed(json!({ "files": bucket() })).await;
+    let status = |folder_taken, error: Option<&str>| FileStoreStatus {
+        folder_taken,
+        error: error.map(Into::into),
+    };
+    for (report, expected) in [
+        (Some(status(false, None)), "True FolderOwned"),
+        (
+            Some(status(false, Some("denied"))),
+            "False FileStoreFailed: denied",
+        ),
+        (
+            Some(status(true, Some("same id"))),
+            "False FolderTaken: same id",
+        ),
+        (None, "False FolderTaken"),
+    ] {
+        env.nodes.0.lock().files = report;
+        env.reconcile().await;
+        let condition = env.condition("FileStoreReady");
+        assert!(condition.starts_with(expected), "{condition}");
+    }
+    assert!(env.published("FolderTaken"));
+    env.edit(|spec| spec["files"] = Value::Null);
+    env.settle().await;
+    let conditions = env.status().conditions;
+    assert!(
+        conditions
+            .iter()
+            .all(|condition| condition.type_ != "FileStoreReady")
+    );
 }

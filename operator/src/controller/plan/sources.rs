@@ -102,6 +102,7 @@ pub(super) fn mount(spec: &mut ValidatedCluster, sources: Vec<EnvSource>) {
             },
         },
         allow_partial: false,
+        refuse_expiry: false,
         env_from: Vec::new(),
         egress: None,
     });

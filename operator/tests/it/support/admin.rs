@@ -116,6 +116,8 @@ pub struct Group {
     pub(super) others: Vec<super::fake::Fake>,
     /// The state of the archive.
     pub backup: BackupStatus,
+    /// The state of the file store.
+    pub files: Option<flower_api::internal::files::FileStoreStatus>,
     /// The response to backup and restore calls.
     pub job: Job,
     /// The promotion in the latest request to the follower.
@@ -315,6 +317,7 @@ impl Group {
             integrity: None,
             feature_levels: self.feature_levels,
             variables: self.variables.clone(),
+            files: self.files.clone(),
             capacity: self.reports_capacity.then(|| node.capacity.clone()),
             state_checksum: format!("{:x}", node.log + u64::from(node.diverged)),
             footprint: node.footprint.clone(),

@@ -164,6 +164,7 @@ impl Case {
             integrity: None,
             feature_levels: None,
             variables: None,
+            files: None,
             backup: None,
             tls: None,
             capacity: None,

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::{
     admin::AdminError,
+    internal::expiry::{self, ExpiredRows},
     partitions::{code, path},
     wire,
 };
@@ -27,6 +28,8 @@ thread_local! {
 /// The state behind these routes.
 #[derive(Debug, Default)]
 pub struct Operations {
+    /// The rows that any bundle would let expire.
+    pub expired: ExpiredRows,
     /// The bundle of each canary, and the cluster's when it began.
     pub canaries: BTreeMap<String, (String, Option<String>)>,
     /// The phase of each restore, by id. Every request advances it.
@@ -67,11 +70,12 @@ impl Catalog {
         route: &str,
         call: &Value,
     ) -> Option<Result<Value, AdminError>> {
-        let is_ours = ["/shrink", "/canaries/", "/restore"]
+        let is_ours = ["/shrink", "/canaries/", "/restore", "/expiry"]
             .iter()
             .any(|part| route.contains(part));
         is_ours.then(|| match route {
             _ if self.released => Err(refuse(wire::code::NOT_FOUND, "no such path")),
+            expiry::PATH => Ok(json!(self.operations.expired)),
             path::SHRINK => {
                 Ok(self.shrink(nodes, call["groups"].as_u64().expect("a number") as usize))
             }
