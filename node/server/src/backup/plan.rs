@@ -17,6 +17,8 @@ use super::{
 use crate::env::{Clock, Mono};
 
 const HEAD_POLL: Duration = Duration::from_secs(1);
+/// How long the head of an active archive may trail its log.
+const MAX_HEAD_LAG: Duration = Duration::from_secs(5);
 const MAX_HEAD_WAIT: Duration = Duration::from_secs(120);
 
 /// The objects that lead to a target.
@@ -59,7 +61,11 @@ impl Plan {
         clock: &dyn Clock,
     ) -> Result<Self> {
         let Target::TimeMs(at_ms) = target else {
-            return Self::in_window(root, source, group, target, clock).await;
+            let mut plan = Self::in_window(root, source, group, target, clock).await?;
+            if target == Target::Latest {
+                plan.check_head(clock).await?;
+            }
+            return Ok(plan);
         };
         let kept = KeptFolder::of(root, &source);
         let (ids, mut notes) = (kept.ids().await?, Vec::new());
@@ -187,6 +193,32 @@ impl Plan {
         }
         let why = unreachable(&source, group, target, damage.pop(), windows);
         bail!(Unreachable(why))
+    }
+
+    /// Warns if the timeline has a snapshot or log beyond its head. Only the head says where the log
+    /// ends and with which checksum, so that log is not replayed.
+    async fn check_head(&mut self, clock: &dyn Clock) -> Result<()> {
+        let newest = Log::of(&self.timeline).reach(self.end.index).await?;
+        let deadline = clock.mono() + MAX_HEAD_LAG;
+        loop {
+            let head = Document::<Head>::read(&self.timeline, HEAD).await?.found();
+            if head.is_some_and(|head| head.end().is_some_and(|end| end.index >= newest)) {
+                return Ok(());
+            }
+            if !self.active || clock.mono() >= deadline {
+                break;
+            }
+            clock.sleep_until(clock.mono() + HEAD_POLL).await;
+        }
+        self.warnings.push(format!(
+            "writes after {} (revision {}) are not restored: the archive has newer objects than {} \
+             covers. The source stopped during an upload, is still copying, or may not overwrite \
+             that object; restore from its other store if it has one",
+            format_time(self.end.time_ms()),
+            self.end.revision,
+            self.timeline.path(HEAD)
+        ));
+        Ok(())
     }
 
     async fn find_segments(&mut self) -> Result<()> {

@@ -55,6 +55,13 @@ impl Log {
         self.list(0, after, end, usize::MAX).await
     }
 
+    /// The index that one listing finds the log to reach.
+    pub async fn reach(&self, after: u64) -> Result<u64> {
+        let near = after.saturating_sub(LOOK_BACK);
+        let found = self.page_from(near, after, u64::MAX).await?;
+        Ok(found.last().map_or(after, |(range, _)| range.1))
+    }
+
     /// The next segments.
     pub async fn page(&self, after: u64, end: u64) -> Result<Chain> {
         let near = after.saturating_sub(LOOK_BACK);

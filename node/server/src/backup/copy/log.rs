@@ -26,6 +26,7 @@ use crate::{
         store::Folder,
     },
     env::Mono,
+    objects::ErrorKind,
 };
 
 /// Segments that are copied at once.
@@ -65,6 +66,16 @@ pub(super) struct Mirror {
 }
 
 impl Mirror {
+    async fn replace(&self, name: &str, document: Vec<u8>) -> Result<()> {
+        let why = "a restore from the second store lacks recent writes until nodes may overwrite \
+                   its JSON documents, which on GCS needs storage.objects.delete for them; see \
+                   docs/operator/second-store.md#permissions";
+        match self.second.put(name, document).await {
+            Err(error) if ErrorKind::Denied.caused(&error) => Err(error.context(why)),
+            result => result,
+        }
+    }
+
     pub async fn read(stores: &Stores, recovery: u32, is_current: bool) -> Result<Self> {
         let second = catalog::timeline_folder(&stores.second, recovery);
         let head = Document::<Head>::read(&second, HEAD).await?.found();
@@ -207,11 +218,11 @@ impl LogCopier {
         // No head may cover a time before the copy knows that it is ambiguous.
         let clock = source.clock.with_expired(&mirror.clock, oldest);
         if clock != mirror.clock {
-            mirror.second.put(CLOCK, format::encode(&clock)?).await?;
+            mirror.replace(CLOCK, format::encode(&clock)?).await?;
             mirror.clock = clock;
         }
         if head != mirror.head {
-            mirror.second.put(HEAD, format::encode(&head)?).await?;
+            mirror.replace(HEAD, format::encode(&head)?).await?;
             mirror.head = head;
         }
         if mirror.is_current {
