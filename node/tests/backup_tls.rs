@@ -1,6 +1,7 @@
 //! Backups and TLS, with node processes and an S3 server on loopback.
 
 mod backup;
+mod bucket_rules;
 mod clocks;
 mod earlier_archives;
 mod encryption;

@@ -44,6 +44,10 @@ pub struct Controls {
     /// Requests to delete, which are refused while `forbid_deletes` is set.
     pub deletes: AtomicU64,
     pub forbid_deletes: AtomicBool,
+    /// Uploads of a head are refused, as where objects cannot be overwritten.
+    pub forbid_heads: AtomicBool,
+    /// The objects of kept snapshots are in an archive class.
+    pub cold: AtomicBool,
     pub last_path: Mutex<String>,
 }
 
@@ -52,6 +56,13 @@ impl Controls {
     async fn interfere(&self, request: &Request<Incoming>) -> Option<(u16, &'static str)> {
         let path = request.uri().path().to_owned();
         let part = path.contains("/parts/");
+        let method = request.method();
+        if self.cold.load(SeqCst) && method == "GET" && path.contains("/kept-") {
+            return Some((403, "<Error><Code>InvalidObjectState</Code></Error>"));
+        }
+        if self.forbid_heads.load(SeqCst) && method == "PUT" && path.ends_with("/head.json") {
+            return Some((403, "Access Denied"));
+        }
         *self.last_path.lock().unwrap() = path;
         if part && self.stall_part.swap(false, SeqCst) {
             std::future::pending::<()>().await;

@@ -283,3 +283,52 @@ fn a_second_store_with_another_history_or_under_another_name_is_left_alone() {
         "one contains the other",
     );
 }
+
+#[test]
+fn a_restore_from_a_copy_that_cannot_overwrite_says_what_it_lacks() {
+    let first = Fixture::new();
+    let second = Fixture::new();
+    let node = first.group(&["a"], &copy_to(&second)).remove(0);
+    add(&node, None);
+    copied(&node);
+    assert_eq!(second.restore("whole", &[])["warnings"], Value::Null);
+    second.s3.controls.forbid_heads.store(true, SeqCst);
+    let last = second.objects("log").pop();
+    add(&node, None);
+    fails_with(&node, "until nodes may overwrite");
+    common::eventually("the write is copied", || {
+        (second.objects("log").pop() != last).then_some(())
+    });
+    let data = second.path("stale");
+    let (code, said, warned) = common::run(&second.with_store(&["restore", "--data", &data], &[]));
+    assert!(code == 0 && said.contains(" ago)"), "{said}");
+    assert!(warned.contains("the archive has newer objects"), "{warned}");
+}
+
+#[test]
+fn the_copy_tells_a_new_leader_of_the_pins_in_an_emptied_store() {
+    let first = Fixture::with_shortest_interval();
+    let second = Fixture::new();
+    let mut node = first.group(&["a"], &copy_to(&second)).remove(0);
+    pin(&node, "audit", &[]);
+    let copied_pin = || {
+        common::json(&second.with_store(&["backup", "list"], &[]))[0]["kept"][0]["pins"][0].take()
+    };
+    common::eventually("the pin and the ledger are copied", || {
+        let ledger = second.s3.objects.join("test/g0/ledger.json");
+        (ledger.exists() && copied_pin().is_object()).then_some(())
+    });
+    node.stop();
+    fs::remove_dir_all(&first.s3.objects).unwrap();
+    node.restart(&settings(&first, &second));
+    leads(&node);
+    archived(&node);
+    common::eventually("the pin is missed", || {
+        let damage = run(&node, &["backup", "kept"])[0]["damage"].to_string();
+        damage.contains("it is missing").then_some(())
+    });
+    run(&node, &["backup", "release", "audit"]);
+    common::eventually("the release is copied", || {
+        (copied_pin()["released"] == true).then_some(())
+    });
+}

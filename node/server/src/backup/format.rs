@@ -31,6 +31,8 @@ pub(super) const CLOCK: &str = "clock.json";
 pub(super) const DIVERGED: &str = "diverged.json";
 pub(super) const MANIFESTS: &str = "snapshots";
 pub(super) const PARTS: &str = "parts";
+/// Starts the name of the folder with a kept snapshot's parts.
+pub(super) const KEPT_PREFIX: &str = "kept-";
 pub(super) const LOG: &str = "log";
 
 /// A state of the live group.

@@ -8,6 +8,9 @@ mod builder;
 pub(super) mod files;
 pub(super) mod index;
 pub(super) mod keeper;
+mod ledger;
+mod listed;
+mod lists;
 mod pins;
 mod placement;
 pub(super) mod policy;
@@ -25,12 +28,23 @@ use flower_api::{
 use super::store::Folder;
 use index::{Entry, KeptFolder};
 
-/// The kept snapshots of a cluster, oldest first. It lists their objects, to report lost ones.
+/// The kept snapshots of a cluster, oldest first. It lists their objects, to report lost and cold ones.
 pub async fn list(root: &Folder, cluster: &ClusterId) -> Result<Vec<KeptSnapshot>> {
     let folder = KeptFolder::of(root, cluster);
     let mut index = folder.read().await?;
     folder.audit(&mut index).await?;
-    Ok(index.entries.iter().map(Entry::summary).collect())
+    let mut snapshots = Vec::new();
+    for entry in &index.entries {
+        let mut snapshot = entry.summary();
+        if folder.is_cold(entry).await {
+            snapshot.warnings.push(format!(
+                "it is in an archive storage class; thaw the objects under {}/ before a restore",
+                folder.data_path(entry.id)
+            ));
+        }
+        snapshots.push(snapshot);
+    }
+    Ok(snapshots)
 }
 
 /// The time of the kept snapshot with this name.

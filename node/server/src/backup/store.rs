@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Result, ensure};
+use anyhow::{Error, Result, ensure};
 use bytes::Bytes;
 use flower_api::{
     ClusterId,
@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     encryption::{self, Keyring},
-    format::{LOG, MAX_OBJECT_BYTES, Pair},
+    format::{KEPT_PREFIX, LOG, MAX_OBJECT_BYTES, Pair},
 };
 use crate::objects::{self, Client, ErrorKind, Purpose, modified_ms};
 
@@ -134,7 +134,8 @@ impl Folder {
     pub(super) async fn get(&self, name: &str) -> Result<Option<Object>> {
         let path = self.path(name);
         self.send(|| async {
-            let Some(found) = self.client.get(&path, None).await? else {
+            let found = self.client.get(&path, None).await;
+            let Some(found) = found.map_err(|error| self.explain(error.into()))? else {
                 return Ok(None);
             };
             ensure!(
@@ -149,6 +150,24 @@ impl Folder {
             Ok(Some(Object { bytes, modified_ms }))
         })
         .await
+    }
+
+    /// Names what to thaw if an object is cold: a whole kept snapshot, or else this folder.
+    fn explain(&self, error: Error) -> Error {
+        if !ErrorKind::Cold.caused(&error) {
+            return error;
+        }
+        let mut folders = std::iter::successors(Some(self.prefix.clone()), Path::parent).take(3);
+        let kept =
+            folders.find(|path| path.filename().unwrap_or_default().starts_with(KEPT_PREFIX));
+        let folder = kept.as_ref().unwrap_or(&self.prefix);
+        error.context(format!("thaw the objects under {folder}/"))
+    }
+
+    /// Whether an object is known to be in an archive class, and not thawed.
+    pub(super) async fn is_cold(&self, name: &str) -> bool {
+        let first_byte = self.client.get(&self.path(name), Some(0..1)).await;
+        first_byte.is_err_and(|error| error.kind == ErrorKind::Cold)
     }
 
     /// When an object was written, by the store's clock. `None` is an unconfirmed 404.

@@ -79,10 +79,7 @@ fn classify(provider: Provider, why: &str) -> (ErrorKind, &'static str) {
     if provider == Provider::Directory {
         (ErrorKind::Other, "")
     } else if mentions(&["<code>invalidobjectstate<", "<code>blobarchived<"]) {
-        (
-            ErrorKind::Cold,
-            "it is in an archive storage class, and must be thawed first: ",
-        )
+        (ErrorKind::Cold, "it is in an archive storage class: ")
     } else if mentions(&["virtual host", "virtual-host"]) {
         let hint = "the store may need virtual-hosted addressing; start the endpoint's host with \
                     '{bucket}.': ";

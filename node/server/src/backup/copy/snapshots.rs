@@ -28,6 +28,7 @@ use crate::{
         store::Folder,
     },
     env::Mono,
+    objects::ErrorKind,
 };
 
 /// How often kept snapshots and earlier timelines are compared while nothing changes.
@@ -75,7 +76,8 @@ impl SnapshotCopier {
     pub async fn follow(&self, stores: &Stores, until: Mono, history: &mut History) -> Result<()> {
         let (env, recovery) = (&self.archive.env, self.archive.timeline_number()?);
         let mut seen = None;
-        self.copy_documents(stores).await?;
+        // A store that refuses to replace a document still gets the snapshots.
+        let mut documents = Some(self.copy_documents(stores).await);
         loop {
             let claims = self.progress.lock().claims;
             let version = (self.keeper.version(), claims);
@@ -96,6 +98,7 @@ impl SnapshotCopier {
                 (history.compared, history.compare_at) =
                     (Some(version), env.clock.mono() + RECHECK);
             }
+            documents.take().transpose()?;
             self.health.set(history.kept_error.clone());
             env.tick(self.archive.settings.interval).await;
             if env.clock.mono() >= until {
@@ -228,7 +231,8 @@ impl SnapshotCopier {
         let cluster = self.archive.cluster()?;
         let from = KeptFolder::of(&self.archive.root().await?, &cluster);
         let to = KeptFolder::of(&stores.root, &cluster);
-        let (ours, theirs) = (from.read().await?, to.read().await?);
+        let theirs = to.read().await?;
+        let ours = self.keeper.ledger.index().await?;
         let mut missing = Vec::new();
         for entry in &ours.entries {
             // Pruning honours the pins that have not ended, so copying these again cannot loop.
@@ -242,7 +246,7 @@ impl SnapshotCopier {
                         to.put_pin(entry.id, pin).await?;
                     }
                 }
-                None if entry.record.is_none() => {}
+                None if entry.record.is_none() || entry.is_missing => {}
                 None if !is_pinned
                     && (entry.is_released() || theirs.pruned.contains(&entry.id)) => {}
                 None => missing.push(entry),
@@ -252,7 +256,7 @@ impl SnapshotCopier {
         set_pending(missing.len());
         while let Some(entry) = missing.pop() {
             match self.copy_entry(&from, &to, entry).await {
-                Err(error) if error.is::<Damaged>() => {
+                Err(error) if error.is::<Damaged>() || ErrorKind::Cold.caused(&error) => {
                     if from.ids().await?.contains(&entry.id) {
                         let name = entry.name();
                         let why = describe(&error);

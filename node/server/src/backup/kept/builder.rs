@@ -21,6 +21,7 @@ use tokio::sync::OwnedMutexGuard;
 use super::{
     files::Lister,
     index::{Entry, FILES, GroupRecord, KeptFolder, PARTIAL, Record, file_list_name},
+    lists,
     placement::Placement,
     policy,
 };
@@ -106,11 +107,14 @@ impl Builder {
         // The record takes precedence over a marker that stays.
         let _ = folder.delete_document(id, PARTIAL).await;
         info!(name = record.name, "kept a snapshot");
-        Ok(Entry {
+        let entry = Entry {
             record: Some(record),
             pins: Vec::from_iter(pin),
             ..Entry::new(id)
-        })
+        };
+        // The keeper's audit tries again, and reports a failure.
+        let _ = lists::duplicate(&folder, &entry).await;
+        Ok(entry)
     }
 
     async fn upload_groups(

@@ -5,16 +5,17 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result};
 use flower_engine::{
     View,
     admin::files::{self, sweep::created_ms},
     partition::{Partition, restore},
 };
+use flower_store::sabotage::{FeatureBug, is_injected};
 use serde::{Deserialize, Serialize};
 
-use super::index::{Entry, FILES, KeptFolder, file_list_name};
-use crate::backup::{Backups, catalog::Document};
+use super::{index::Entry, lists};
+use crate::{backup::Backups, objects::ErrorKind};
 
 /// A list is closed once it has this many entries.
 const LIST_ENTRIES: usize = 5_000;
@@ -25,7 +26,7 @@ const HASHES: u64 = 4;
 
 /// One document of a snapshot's list.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct FileList {
+pub(crate) struct FileList {
     /// Keys in the file store.
     pub objects: Vec<String>,
     /// Partitions that also held data for a restore or its undo, whose files are not listed.
@@ -84,6 +85,8 @@ pub(crate) struct KeptFiles {
     salt: u64,
     /// Partitions in which all objects up to a time are spared.
     partitions: BTreeMap<String, u64>,
+    /// The same for all partitions: the time of the newest snapshot whose lists are out of reach.
+    unlisted_ms: Option<u64>,
 }
 
 impl KeptFiles {
@@ -92,6 +95,7 @@ impl KeptFiles {
             words: vec![0; (files / 4).clamp(MIN_WORDS, MAX_WORDS) as usize],
             salt,
             partitions: BTreeMap::new(),
+            unlisted_ms: None,
         }
     }
 
@@ -119,52 +123,42 @@ impl KeptFiles {
     /// Whether a kept snapshot may need an object. Clocks differ by at most `margin_ms`.
     pub fn spares(&self, partition: &Partition, key: &str, margin_ms: u64) -> bool {
         let until_ms = self.partitions.get(partition.name());
+        let until_ms = until_ms.copied().max(self.unlisted_ms);
         until_ms.is_some_and(|ms| created_ms(key) <= Some(ms.saturating_add(margin_ms)))
             || (self.bits(key)).all(|(word, mask)| self.words[word] & mask != 0)
-    }
-
-    async fn read(&mut self, folder: &KeptFolder, entry: &Entry) -> Result<()> {
-        ensure!(entry.record.is_some(), "{}", entry.damage.join("; "));
-        for (number, group) in entry.groups().iter().enumerate() {
-            let (lists, mut files) = (folder.group(entry.id, number).child(FILES), 0);
-            for name in (0..group.file_lists).map(file_list_name) {
-                match Document::<FileList>::read(&lists, &name).await? {
-                    Document::Found(list, _) => {
-                        files += list.objects.len() as u64;
-                        self.add(list, entry.time_ms());
-                    }
-                    Document::Missing(why) | Document::Corrupt(why) => bail!(why),
-                }
-            }
-            ensure!(
-                files == group.files,
-                "group {number} lists {files} files, not {}",
-                group.files
-            );
-        }
-        Ok(())
     }
 }
 
 impl Backups {
-    /// Fails unless the lists of all kept snapshots can be read. Call it after
-    /// [`Backups::restorable`], since a time becomes a kept snapshot before it leaves the windows.
+    /// Fails if a list is damaged. Call it after [`Backups::restorable`], since a time becomes a kept
+    /// snapshot before it leaves the windows.
     pub(crate) async fn kept_files(&self, salt: u64) -> Result<KeptFiles> {
         let Some(archive) = &self.archive else {
             return Ok(KeptFiles::new(0, salt));
         };
-        let folder = KeptFolder::of(&archive.root().await?, &archive.cluster()?);
-        let entries = folder.read().await?.entries;
+        let leader = self.leader().context("this node no longer leads")?;
+        let folder = archive.kept().await?;
+        let mut entries = leader.keeper.ledger.index().await?.entries;
+        entries.retain(|_| !is_injected(FeatureBug::SweepIgnoresPins));
         let groups = entries.iter().flat_map(Entry::groups);
         let mut files = KeptFiles::new(groups.map(|group| group.files).sum(), salt);
         for entry in &entries {
-            files.read(&folder, entry).await.with_context(|| {
-                format!(
+            let time_ms = entry.time_ms();
+            let read = lists::read_all(&folder, entry, |list| files.add(list, time_ms)).await;
+            if read.is_ok() && !entry.is_missing {
+                continue;
+            }
+            leader.keeper.suspect(entry.id);
+            files.unlisted_ms = files.unlisted_ms.max(Some(time_ms));
+            if let Err(error) = read
+                && !ErrorKind::Cold.caused(&error)
+            {
+                return Err(error.context(format!(
                     "cannot read the files of the kept snapshot '{}' (repair it, or release it and \
                      wait for its deletion)",
                     entry.name()
-                )
-            })?;
+                )));
+            }
         }
         Ok(files)
     }

@@ -15,12 +15,12 @@ use sha2::{Digest, Sha256};
 use super::policy;
 use crate::backup::{
     catalog::Document,
-    format::{self, Manifest, PARTS, Pair},
+    format::{self, KEPT_PREFIX, Manifest, PARTS, Pair},
     store::Folder,
 };
 
 pub(in crate::backup) const FILES: &str = "files";
-const DATA_PREFIX: &str = "kept-";
+const DUPLICATE_LISTS: &str = "lists";
 const RECORD: &str = "json";
 /// Says that objects without a record are being written or deleted, and have not lost it.
 pub(in crate::backup) const PARTIAL: &str = "partial.json";
@@ -58,6 +58,8 @@ pub(in crate::backup) struct Entry {
     pub pins: Vec<Pin>,
     /// Whether a pin is corrupt, so that its end is unknown.
     pub has_corrupt_pin: bool,
+    /// Whether only the ledger knows it. Its record then has no groups.
+    pub is_missing: bool,
     pub damage: Vec<String>,
 }
 
@@ -68,6 +70,7 @@ impl Entry {
             record: None,
             pins: Vec::new(),
             has_corrupt_pin: false,
+            is_missing: false,
             damage: Vec::new(),
         }
     }
@@ -86,6 +89,11 @@ impl Entry {
 
     pub fn pin(&self, name: &str) -> Option<&Pin> {
         self.pins.iter().find(|pin| pin.name == name)
+    }
+
+    pub fn set_pin(&mut self, pin: Pin) {
+        self.pins.retain(|other| other.name != pin.name);
+        self.pins.push(pin);
     }
 
     pub fn policy(&self) -> Option<KeepPolicy> {
@@ -184,12 +192,36 @@ impl KeptFolder {
     }
 
     fn data(&self, id: Pair) -> Folder {
-        self.cluster.child(&format!("{DATA_PREFIX}{}", stem(id)))
+        self.cluster.child(&format!("{KEPT_PREFIX}{}", stem(id)))
     }
 
     /// Holds one group's parts and file lists.
     pub fn group(&self, id: Pair, group: usize) -> Folder {
         self.data(id).child(&format!("g{group}"))
+    }
+
+    pub fn data_path(&self, id: Pair) -> String {
+        self.cluster
+            .path(&format!("{KEPT_PREFIX}{}", stem(id)))
+            .into()
+    }
+
+    fn duplicates(&self, id: Pair) -> Folder {
+        self.cluster.child(DUPLICATE_LISTS).child(&stem(id))
+    }
+
+    pub fn duplicate_lists(&self, id: Pair, group: usize) -> Folder {
+        self.duplicates(id).child(&format!("g{group}"))
+    }
+
+    /// Tries a part of the largest group, because lifecycle rules skip small objects.
+    pub async fn is_cold(&self, entry: &Entry) -> bool {
+        let groups = entry.groups().iter().enumerate();
+        let Some((number, group)) = groups.max_by_key(|(_, group)| group.snapshot.bytes) else {
+            return false;
+        };
+        let parts = self.group(entry.id, number).child(PARTS);
+        parts.is_cold(&group.snapshot.point.id().part(0)).await
     }
 
     /// The id and suffix of each document.
@@ -212,7 +244,7 @@ impl KeptFolder {
     /// Reads all records and pins.
     pub async fn read(&self) -> Result<Index> {
         // A marker precedes its objects, so it must be listed after them.
-        let id_of = |name: &String| Pair::parse(&format!("{}.", name.strip_prefix(DATA_PREFIX)?));
+        let id_of = |name: &String| Pair::parse(&format!("{}.", name.strip_prefix(KEPT_PREFIX)?));
         let stored = Vec::from_iter(self.cluster.children().await?.iter().filter_map(id_of));
         let (mut index, mut pins) = (Index::default(), BTreeMap::<Pair, Vec<String>>::new());
         let mut ids = BTreeSet::new();
@@ -319,6 +351,7 @@ impl KeptFolder {
     pub async fn delete(&self, id: Pair) -> Result<()> {
         self.delete_document(id, RECORD).await?;
         self.data(id).delete(|_| true).await?;
+        self.duplicates(id).delete(|_| true).await?;
         let pins = document_name(id, PIN);
         self.index
             .delete(move |name| name.starts_with(&pins))

@@ -1,7 +1,11 @@
 //! The work of group 0's leader on kept snapshots: it makes those that are due or requested, looks
 //! for damage and deletes the expired. One loop does it all, so no pin races with a deletion.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use anyhow::{Result, bail};
 use flower_api::{
@@ -17,16 +21,19 @@ use tokio::sync::Notify;
 
 use super::{
     builder::{Builder, Purpose},
-    index::{Entry, Index, KeptFolder, PARTIAL},
+    index::{Entry, Index, KeptFolder},
+    ledger::Ledger,
+    lists,
     pins::Pins,
     policy::{self, DAY_MS},
 };
 use crate::{
     backup::{
-        Archive, archiver::Archiver, base::Base, format::Pair, health::Health,
+        Archive, archiver::Archiver, base::Base, chunk::Damaged, format::Pair, health::Health,
         inventory::Inventory, job::Tracker, origin::Ownership, term::Term,
     },
     env::Mono,
+    objects::ErrorKind,
 };
 
 /// The time between two looks at the store while nothing changes.
@@ -41,6 +48,8 @@ const ABANDONED_MS: u64 = 3_600_000;
 struct State {
     version: u64,
     status: Option<KeptStatus>,
+    /// The snapshots whose file lists a sweep could not read.
+    suspects: BTreeSet<Pair>,
 }
 
 /// The state of the loop within a term.
@@ -66,6 +75,7 @@ pub(in crate::backup) struct Keeper {
     archiver: Arc<Archiver>,
     builder: Builder,
     pins: Pins,
+    pub ledger: Arc<Ledger>,
     wake: Notify,
     state: Mutex<State>,
     health: Health,
@@ -73,6 +83,7 @@ pub(in crate::backup) struct Keeper {
 
 impl Keeper {
     pub fn new(base: &Base) -> Self {
+        let ledger = Arc::new(Ledger::new(&base.archive));
         Self {
             archive: base.archive.clone(),
             term: base.term.clone(),
@@ -80,7 +91,8 @@ impl Keeper {
             inventory: base.inventory.clone(),
             archiver: base.archiver.clone(),
             builder: Builder::new(base),
-            pins: Pins::new(base),
+            pins: Pins::new(base, &ledger),
+            ledger,
             wake: Notify::new(),
             state: Mutex::default(),
             health: Health::new("keeping snapshots"),
@@ -99,6 +111,13 @@ impl Keeper {
     fn changed(&self) {
         self.state.lock().version += 1;
         self.wake.notify_one();
+    }
+
+    /// Has a snapshot examined now, so that the status names what a sweep has run into.
+    pub fn suspect(&self, id: Pair) {
+        if self.state.lock().suspects.insert(id) {
+            self.changed();
+        }
     }
 
     pub fn request(&self, call: PinSnapshot) -> Result<Job, Problem> {
@@ -155,17 +174,43 @@ impl Keeper {
 
     async fn tend(&self, start_ms: u64, history: &mut History) -> Result<Index> {
         let folder = self.archive.kept().await?;
-        let mut index = folder.read().await?;
+        let mut index = self.ledger.index().await?;
+        self.ledger.refresh().await?;
         let today = Some(self.archive.now_ms() / DAY_MS);
-        if history.audited != today {
+        if history.audited != today || !self.state.lock().suspects.is_empty() {
             folder.audit(&mut index).await?;
+            self.audit_lists(&folder, &mut index).await?;
             history.audited = today.filter(|_| index.entries.iter().all(Entry::is_sound));
         }
         self.make_due(&mut index, start_ms, history).await;
         self.publish(&index);
-        self.delete_expired(&folder, &mut index, start_ms).await?;
+        self.delete_expired(&mut index, start_ms).await?;
         self.publish(&index);
         Ok(index)
+    }
+
+    /// Gives every file list its duplicate, and reads those of the suspects.
+    async fn audit_lists(&self, folder: &KeptFolder, index: &mut Index) -> Result<()> {
+        let suspects = self.state.lock().suspects.clone();
+        for entry in index.entries.iter_mut().filter(|entry| entry.is_sound()) {
+            let mut result = lists::duplicate(folder, entry).await;
+            if result.is_ok() && suspects.contains(&entry.id) {
+                result = lists::read_all(folder, entry, drop).await;
+            }
+            match result {
+                Err(error) if error.is::<Damaged>() => entry.damage.push(error.to_string()),
+                Err(error) if ErrorKind::Cold.caused(&error) => entry.damage.push(format!(
+                    "its file lists are in cold storage, so no older file is deleted; {error}"
+                )),
+                result => result?,
+            }
+        }
+        let is_confirmed = |id: &Pair| index.get(*id).is_some_and(|entry| !entry.is_sound());
+        self.state
+            .lock()
+            .suspects
+            .retain(|id| is_confirmed(id) || !suspects.contains(id));
+        Ok(())
     }
 
     fn publish(&self, index: &Index) {
@@ -217,12 +262,7 @@ impl Keeper {
         failures.retain(|_, failure| failure.retry_at > began);
     }
 
-    async fn delete_expired(
-        &self,
-        folder: &KeptFolder,
-        index: &mut Index,
-        start_ms: u64,
-    ) -> Result<()> {
+    async fn delete_expired(&self, index: &mut Index, start_ms: u64) -> Result<()> {
         let (now_ms, keep) = (self.archive.now_ms(), self.archive.options.keep);
         // A pin is over once its end has left the recovery window, which no wrong clock can hasten.
         let store_ms = self.inventory.catalog().head_ms.unwrap_or(0);
@@ -235,8 +275,7 @@ impl Keeper {
         for id in garbage {
             self.ownership.claim(None).await?;
             self.term.current().await?;
-            folder.mark(id, PARTIAL).await?;
-            folder.delete(id).await?;
+            self.ledger.delete(id).await?;
             info!(day = policy::date(id.0), "deleted a kept snapshot");
             index.entries.retain(|entry| entry.id != id);
         }

@@ -15,7 +15,8 @@ use parking_lot::Mutex;
 
 use super::{
     builder::{Builder, Purpose},
-    index::{Entry, Index, KeptFolder},
+    index::{Entry, Index},
+    ledger::Ledger,
     policy,
 };
 use crate::backup::{
@@ -25,6 +26,7 @@ use crate::backup::{
     catalog::{self, Catalog, format_time},
     job::Tracker,
     leader::Leader,
+    store::{LONG_RETRY, retrying},
 };
 
 /// Requests that are remembered, whether waiting or finished.
@@ -81,12 +83,10 @@ impl Backups {
     }
 
     pub(crate) async fn kept(&self) -> Result<Vec<KeptSnapshot>, Problem> {
-        let archive = self.archive()?;
-        let read = async {
-            let folder = KeptFolder::of(&archive.root().await?, &archive.cluster()?);
-            folder.read().await
-        };
-        let index = read.await.map_err(unavailable)?;
+        let index = Ledger::new(self.archive()?)
+            .index()
+            .await
+            .map_err(unavailable)?;
         Ok(index.entries.iter().map(Entry::summary).collect())
     }
 }
@@ -95,15 +95,17 @@ pub(super) struct Pins {
     archive: Arc<Archive>,
     archiver: Arc<Archiver>,
     builder: Builder,
+    ledger: Arc<Ledger>,
     requests: Mutex<Vec<(PinSnapshot, Tracker)>>,
 }
 
 impl Pins {
-    pub fn new(base: &Base) -> Self {
+    pub fn new(base: &Base, ledger: &Arc<Ledger>) -> Self {
         Self {
             archive: base.archive.clone(),
             archiver: base.archiver.clone(),
             builder: Builder::new(base),
+            ledger: ledger.clone(),
             requests: Mutex::default(),
         }
     }
@@ -146,7 +148,7 @@ impl Pins {
         // Nothing is uploaded unless the archive is known to be this group's.
         self.archiver.confirm().await?;
         let folder = self.archive.kept().await?.retrying();
-        let index = folder.read().await?;
+        let index = retrying(LONG_RETRY, || self.ledger.index()).await?;
         let named = index.find(&call.name);
         let time_ms = match call.time_ms.or(named.map(Entry::time_ms)) {
             Some(time_ms) => time_ms,
@@ -157,14 +159,16 @@ impl Pins {
         let entry = match named.or(same_time.rfind(|one| one.is_sound())) {
             Some(entry) => {
                 let lost = match entry.record {
-                    Some(_) => folder.lost_objects(entry).await?,
-                    None => entry.damage.first().cloned(),
+                    Some(_) if !entry.is_missing => folder.lost_objects(entry).await?,
+                    _ => entry.damage.first().cloned(),
                 };
                 if let Some(why) = lost {
                     bail!("the kept snapshot '{}' is damaged: {why}", entry.name());
                 }
                 folder.put_pin(entry.id, &pin).await?;
-                entry.clone()
+                let mut entry = entry.clone();
+                entry.set_pin(pin);
+                entry
             }
             None => {
                 self.builder
@@ -172,6 +176,7 @@ impl Pins {
                     .await?
             }
         };
+        retrying(LONG_RETRY, || self.ledger.add(&entry)).await?;
         let first = entry.groups().first();
         let snapshot = first.map(|first| Snapshot {
             name: Some(call.name),
@@ -204,7 +209,7 @@ impl Pins {
     pub async fn release(&self, name: &str) -> Result<Option<KeptSnapshot>> {
         self.archiver.archive_log(true).await?;
         let folder = self.archive.kept().await?;
-        let Some(mut entry) = folder.read().await?.find(name).cloned() else {
+        let Some(mut entry) = self.ledger.index().await?.find(name).cloned() else {
             return Ok(None);
         };
         let until_ms = entry.pin(name).map_or(u64::MAX, |pin| pin.until_ms);
@@ -218,9 +223,9 @@ impl Pins {
             released: true,
         };
         folder.put_pin(entry.id, &pin).await?;
+        entry.set_pin(pin);
+        self.ledger.add(&entry).await?;
         info!(name, "released a kept snapshot");
-        entry.pins.retain(|other| other.name != name);
-        entry.pins.push(pin);
         Ok(Some(entry.summary()))
     }
 }

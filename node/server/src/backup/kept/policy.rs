@@ -98,7 +98,10 @@ pub(super) fn next_due(
     let today = now_ms / DAY_MS;
     let first = from_ms.div_ceil(DAY_MS);
     let days = first.max((today + 1).saturating_sub(CATCH_UP_DAYS))..=today;
-    let exists = |ms: u64| entries.iter().any(|entry| entry.name() == date(ms));
+    let settled = entries
+        .iter()
+        .filter(|entry| !entry.is_missing || entry.is_released());
+    let exists = |ms: u64| settled.clone().any(|entry| entry.name() == date(ms));
     let midnights = days.map(|day| day * DAY_MS);
     let missing = Vec::from_iter(midnights.filter(|ms| !exists(*ms) && !has_failed(*ms)));
     let sound = counted(entries, now_ms).filter(|entry| entry.is_sound());
