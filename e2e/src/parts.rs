@@ -191,6 +191,11 @@ pub const ALL: &[Part] = &[
                 "STANDBY_FIRST_SEED={seed} STANDBY_SEEDS=2 cargo test --quiet -p flower-e2e -p flower-sim --lib -- standby::a_ standby::only_",
             ),
             Check::search(
+                "file-plans",
+                3,
+                "FILE_FIRST_SEED={seed} FILE_SEEDS=2 cargo test --quiet -p flower-e2e -p flower-sim --lib files::tests::searches::random_plans -- --ignored",
+            ),
+            Check::search(
                 "action-plans",
                 5,
                 "WORKFLOW_FIRST_SEED={seed} WORKFLOW_SEEDS=5 cargo test --quiet -p flower-e2e -p flower-sim --lib workflows::tests::random_plans",

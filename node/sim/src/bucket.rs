@@ -1,5 +1,5 @@
 //! An unreliable object store in memory. It replaces the provider's client under the production
-//! backup code.
+//! code of backups and files.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -124,6 +124,12 @@ impl Bucket {
             delay_ms,
             copies: BTreeMap::new(),
         });
+    }
+
+    /// The objects, without delays or failures.
+    #[cfg(test)]
+    pub fn objects(&self) -> &InMemory {
+        &self.objects
     }
 
     /// The objects as they are now.
@@ -300,8 +306,9 @@ impl ObjectStore for Bucket {
         Err(unused("multipart uploads"))
     }
 
-    async fn copy_opts(&self, _: &Path, _: &Path, _: CopyOptions) -> Result<()> {
-        Err(unused("copies"))
+    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
+        self.request(self.objects.copy_opts(from, to, options))
+            .await
     }
 }
 

@@ -6,6 +6,8 @@
 compile_error!("build with --cfg tokio_unstable (.cargo/config.toml): tokio's choices are seeded");
 
 pub mod admin;
+#[cfg(test)]
+mod admin_client;
 pub mod audit;
 mod bucket;
 pub mod bug;
@@ -26,6 +28,8 @@ pub mod fault;
 pub mod faults;
 mod features;
 pub mod figures;
+#[cfg(test)]
+mod files;
 pub mod http;
 #[cfg(test)]
 mod kept;

@@ -3,6 +3,7 @@
 use anyhow::{Result, bail};
 use flower_api::GroupId;
 use flower_engine::admin::files::sweep::{Restorable, Span};
+use flower_store::sabotage::{FeatureBug, is_injected};
 
 use super::{
     Backups,
@@ -16,6 +17,9 @@ impl Backups {
         let Some(archive) = &self.archive else {
             return Ok(None);
         };
+        if is_injected(FeatureBug::SweepIgnoresWindow) {
+            return Ok(None);
+        }
         // The archive may then belong to another copy of this cluster, and so may the files.
         if let Some(why) = self.leader().and_then(|leader| leader.status().error) {
             bail!("backups are failing: {why}");

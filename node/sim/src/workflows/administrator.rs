@@ -1,22 +1,16 @@
 //! Carries out a plan through the admin and client APIs, and checks the tenants against the model
 //! after every operation.
 
-use std::{
-    cell::{Cell, RefCell},
-    rc::Rc,
-    time::Duration,
-};
+use std::time::Duration;
 
 use flower_api::{
     actions::MISSING_VARIABLE,
     migrations::{STATUS_PATH, Status},
-    partitions::{PartitionRestore, RestorePhase, code, path},
+    partitions::{RestorePhase, code, path},
     staging::{Deployments, path::DEPLOYMENTS},
 };
 use flower_load::target::AttemptResult;
 use flower_store::sabotage::reach;
-use http::Method;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
@@ -27,61 +21,18 @@ use super::{
     services::Services,
 };
 use crate::{
+    admin_client::{AdminClient, POLL},
     audit::{Audit, now},
     clocks::true_ms,
     cluster::Cluster,
-    http::Http,
-    node::{ADMIN, CLIENT},
-    simulation::ADMIN_TOKEN,
 };
 
 const APP: &str = include_str!("../../tests/workflows/app.js");
-const POLL: Duration = Duration::from_millis(100);
 const SECOND: Duration = Duration::from_secs(1);
-const REQUEST_LIMIT: Duration = Duration::from_secs(12);
 /// An operation that takes longer violates liveness.
 const OPERATION_LIMIT: Duration = Duration::from_secs(180);
 /// A restore is refused while its target is not archived yet, and for some targets always.
 const RESTORE_ATTEMPTS: usize = 3;
-
-/// Sends admin requests to one node after another.
-#[derive(Clone)]
-struct AdminClient {
-    http: Http,
-    hosts: Vec<String>,
-    turn: Rc<Cell<usize>>,
-    /// The latest reason for waiting, which explains a timeout.
-    obstacle: Rc<RefCell<String>>,
-}
-
-impl AdminClient {
-    async fn attempt(&self, path: &str, body: Option<&Value>) -> AttemptResult {
-        let turn = self.turn.replace(self.turn.get() + 1);
-        let at = format!("{}:{ADMIN}", self.hosts[turn % self.hosts.len()]);
-        let method = body.map_or(Method::GET, |_| Method::POST);
-        let body = body.map(Value::to_string).unwrap_or_default();
-        let sent = self.http.send(&at, method, path, &[], body, REQUEST_LIMIT);
-        sent.await
-            .map_or_else(AttemptResult::None, |response| AttemptResult::of(&response))
-    }
-
-    async fn wait_for(&self, obstacle: String) {
-        self.obstacle.replace(obstacle);
-        sleep(POLL).await;
-    }
-
-    /// Repeats a request until it succeeds.
-    async fn request<T: DeserializeOwned>(&self, path: &str, body: Option<Value>) -> T {
-        loop {
-            match self.attempt(path, body.as_ref()).await {
-                AttemptResult::Result { value, .. } => {
-                    return serde_json::from_value(value).unwrap();
-                }
-                other => self.wait_for(format!("{path}: {other:?}")).await,
-            }
-        }
-    }
-}
 
 pub struct Administrator {
     admin: AdminClient,
@@ -106,12 +57,7 @@ impl Administrator {
         outages: Outages,
     ) -> Result<Self, String> {
         let mut this = Self {
-            admin: AdminClient {
-                http: Http::new(host, &audit, ADMIN_TOKEN, true),
-                hosts: groups.concat(),
-                turn: Rc::default(),
-                obstacle: Rc::default(),
-            },
+            admin: AdminClient::new(host, &audit, groups),
             cluster: Cluster::new(host, &audit),
             audit,
             services,
@@ -120,15 +66,10 @@ impl Administrator {
             serial: 0,
             restores: Default::default(),
         };
-        let node = |host: &String| json!({ "client": format!("{host}:{CLIENT}"), "admin": format!("{host}:{ADMIN}") });
-        let mut addresses = Vec::new();
-        for (group, hosts) in groups.iter().enumerate() {
+        for hosts in groups {
             this.cluster.form(hosts).await;
-            let nodes = Vec::from_iter(hosts.iter().map(node));
-            addresses.push(json!({ "group": group, "nodes": nodes }));
         }
-        let register = json!({ "fence": {}, "groups": addresses });
-        let _: Value = this.admin.request(path::GROUPS, Some(register)).await;
+        this.admin.register(groups).await;
         this.deploy(0).await?;
         for (group, name) in TENANTS.into_iter().enumerate() {
             let create = json!({ "name": name, "group": group });
@@ -353,12 +294,12 @@ impl Administrator {
             let id = self.serial.to_string();
             let began_ms = true_ms();
             let call = json!({ "name": name, "id": id, "timeMs": time_ms });
-            let mut ended = self.await_restore(path::RESTORE, call).await;
+            let mut ended = self.admin.await_restore(path::RESTORE, call).await;
             if ended.phase == RestorePhase::Failed {
                 self.audit.log(format!("restore {id}: {:?}", ended.error));
                 // A delayed request could start it again.
                 let call = json!({ "name": name, "id": id });
-                ended = self.await_restore(path::CANCEL_RESTORE, call).await;
+                ended = self.admin.await_restore(path::CANCEL_RESTORE, call).await;
             }
             if ended.phase == RestorePhase::Completed {
                 self.model.restore(tenant, mark, began_ms);
@@ -373,20 +314,9 @@ impl Administrator {
     async fn undo(&mut self, tenant: usize) {
         if self.model.undo(tenant) {
             let call = json!({ "name": TENANTS[tenant], "id": self.restores[tenant] });
-            let ended = self.await_restore(path::UNDO_RESTORE, call).await;
+            let ended = self.admin.await_restore(path::UNDO_RESTORE, call).await;
             assert_eq!(ended.phase, RestorePhase::Undone);
             reach("tenant restore undone");
-        }
-    }
-
-    async fn await_restore(&self, path: &str, call: Value) -> PartitionRestore {
-        use RestorePhase::{Preparing, Swapping, Undoing};
-        loop {
-            let restore: PartitionRestore = self.admin.request(path, Some(call.clone())).await;
-            if !matches!(restore.phase, Preparing | Swapping | Undoing) {
-                return restore;
-            }
-            self.admin.wait_for(format!("{restore:?}")).await;
         }
     }
 }
