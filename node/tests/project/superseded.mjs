@@ -3,12 +3,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { mockService } from "./actions-support.mjs";
 import { eventually } from "./dev-cluster.mjs";
-import { refusal } from "./files-support.mjs";
+import { fileStore, refusal } from "./files-support.mjs";
 import { newArchive, newNode, startShop } from "./serve-node.mjs";
 
-const app = (bank) => `
-import { action, endpoint, mutation, query, table } from "@flower/sdk";
+const app = (bank, hasFiles) => `
+import { action, endpoint, files, mutation, query, table } from "@flower/sdk";
 table("notes", {});
+${hasFiles ? 'files("papers", { maxBytes: 100 });' : ""}
 const send = () => fetch("${bank.url}/charge", { method: "POST" });
 export const charge = action(async () => { await send(); });
 export const hook = endpoint(async () => new Response(await (await send()).text()));
@@ -21,24 +22,25 @@ const CALLS = ["a/charge", "http/hook", "m/put"];
 const post = (node, route) => fetch(`${node.url}/v1/p/_/${route}`, { method: "POST", body: "{}" });
 
 /** A source with a job that is due, but held. */
-async function startSource(t) {
+async function startSource(t, fileEnv) {
   const bank = await mockService(t);
   bank.route("/charge", (response) => response.end());
   const archive = newArchive();
-  const shop = await startShop(t, app(bank), { ...archive, ...EGRESS, FLOWER_HOLD_JOBS: "true" });
+  const shop = await startShop(t, app(bank, fileEnv), { ...archive, ...fileEnv, ...EGRESS, FLOWER_HOLD_JOBS: "true" });
   await shop.client.mutate("plan");
   await shop.archived();
   return { shop, bank, store: { url: archive.FLOWER_BACKUP_URL }, charges: () => bank.received("/charge").length };
 }
 
-async function promote(t, store, promotion) {
-  const west = await newNode(t, EGRESS);
+async function promote(t, store, promotion, fileEnv) {
+  const west = await newNode(t, { ...EGRESS, ...fileEnv });
   west.start();
   const follow = { cluster: "west", group: 0, store, followers: [new URL(west.adminUrl).host] };
   await west.admin("standby/follow", follow, (status) => status.caughtUp && !status.error && !status.waiting);
   const { source, revision } = await west.admin("standby/follow", { ...follow, promotion }, (status) => status.cut);
   const call = { bootstrap: await west.bootstrap("west"), store, source, target: { revision }, groups: 1 };
   await west.admin("standby/promote", call, ({ phase }) => phase === "completed");
+  return west;
 }
 
 /** The first response of a starting node that is not about its start. */
@@ -52,9 +54,12 @@ const firstAnswer = (node, route) =>
 
 await test("a source", { concurrency: true }, async (t) => {
   const planned = t.test("starts no action or endpoint after a planned switch, until that is cancelled", async (t) => {
-    const { shop, store, charges } = await startSource(t);
-    await promote(t, store, "planned");
+    const { env } = await fileStore(t);
+    const { shop, store, charges } = await startSource(t, env);
+    const link = await shop.client.fileUrl("papers", await shop.client.upload("papers", "terms"));
+    const west = await promote(t, store, "planned", env);
     await eventually(() => assert.equal(charges(), 1));
+    assert.equal(await (await fetch(link.replace(shop.url, west.url))).text(), "terms", "a file link survives the switch");
     for (const route of CALLS) assert.equal(await refusal(post(shop, route)), "503 superseded");
     assert.equal(charges(), 1);
     assert.equal(await shop.client.query("count", {}, { read: "local" }), 0);

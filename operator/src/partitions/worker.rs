@@ -2,6 +2,7 @@
 
 use std::{cmp::Reverse, collections::HashSet, panic::AssertUnwindSafe, time::Duration};
 
+use flower_api::GroupId;
 use futures::{FutureExt, StreamExt, stream};
 use tokio::{
     sync::watch,
@@ -150,7 +151,7 @@ impl Worker {
             .await;
         let listing = self.observe(cluster).await;
         let complete = listing.as_ref().is_ok_and(|one| one.unavailable.is_empty());
-        let has_root = (listing.as_ref()).is_ok_and(|listing| listing.partitions.contains_key("_"));
+        let has_root = (listing.as_ref()).is_ok_and(|all| !all.unavailable.contains(&GroupId(0)));
         if let Some(client) = &self.client
             && has_root
             && cluster.is_some_and(Cluster::accepts_changes)

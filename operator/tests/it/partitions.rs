@@ -56,8 +56,10 @@ async fn a_partition_follows_its_spec_and_outlives_its_object() {
     assert_eq!(fleet.object("acme")["status"]["group"], 0);
 
     assert!(!fleet.is_held("acme"));
+    assert_eq!(fleet.catalog.lock().declared, ["acme_eu"]);
     fleet.delete("acme");
     wait(25).await;
+    assert!(fleet.catalog.lock().declared.is_empty());
     assert_eq!(fleet.partition("acme_eu"), Some(moved));
 }
 

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration}
 use async_trait::async_trait;
 use flower_api::{
     admin::{self, AdminApi, AdminError, Endpoint},
-    partitions::{Quota, SPACE_SETTING, SetQuota, Usage, code, path},
+    partitions::{Quota, SPACE_SETTING, SetQuota, Usage, code, internal::DECLARED_PATH, path},
     report::Disk,
     transport::{AdminRequest, AdminResponse, AdminTransport},
     wire,
@@ -34,6 +34,8 @@ pub struct Partition {
 #[derive(Debug, Default)]
 pub struct Catalog {
     pub partitions: BTreeMap<String, Partition>,
+    /// The names that the application cannot delete.
+    pub declared: Vec<String>,
     /// Groups that do not respond.
     pub down: Vec<u32>,
     /// Moves last until the test ends them.
@@ -173,6 +175,14 @@ impl AdminTransport for Nodes {
                 json!(report)
             }
             None => self.catalog.lock().list(),
+            Some(body) if request.path == DECLARED_PATH => {
+                let mut catalog = self.catalog.lock();
+                if catalog.released {
+                    return Err(refuse(wire::code::NOT_FOUND, "no such route"));
+                }
+                catalog.declared = serde_json::from_slice(&body).expect("names");
+                Value::Null
+            }
             Some(body) => {
                 let (result, hangs) = {
                     let mut catalog = self.catalog.lock();
