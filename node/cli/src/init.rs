@@ -90,6 +90,7 @@ const PACKAGES: Files = embed!(
         "auth/limits.js",
         "auth/links.js",
         "auth/mail.js",
+        "auth/members.js",
         "auth/node.js",
         "auth/notes.js",
         "auth/options.js",

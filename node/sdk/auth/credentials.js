@@ -7,7 +7,7 @@
 // - `pending`: they have signed up, and can never have signed in.
 // - `contested`: someone has signed up with their unverified address and another password.
 
-import { fault } from "@flower/sdk";
+import { refusal } from "./rows.js";
 
 /** @import { Tx } from "@flower/sdk" */
 /** @import { Notes } from "./notes.js" */
@@ -51,7 +51,7 @@ export function credentialExtension(rows, notes) {
    */
   function checkUnchanged(tx, user, { id, since }) {
     if (since !== undefined && notes.list(tx, "change", user).some(({ rowId, request }) => rowId > since && request !== id)) {
-      throw fault("credentials-changed", "The password or the email address has just been changed. Try again.");
+      throw refusal("UNAUTHORIZED", "CREDENTIALS_CHANGED", "The password or the email address has just been changed. Try again.");
     }
   }
 

@@ -49,7 +49,9 @@ export function nodeFor(ctx, store, sessionModel) {
   const watched = (call) =>
     call.catch((error) => {
       if (error.name === "CallError") failures.push(error);
-      throw error.code === "credentials-changed" ? new APIError("UNAUTHORIZED", { code: "CREDENTIALS_CHANGED", message: error.message }) : error;
+      if (error.code === "refused") throw new APIError(error.data.status, { code: error.data.code, message: error.message });
+      const isSlugTaken = error.code === "conflict" && origin.path === "/organization/create";
+      throw isSlugTaken ? new APIError("BAD_REQUEST", { code: "ORGANIZATION_ALREADY_EXISTS", message: "Organization already exists" }) : error;
     });
 
   const noteRoute = createAuthMiddleware(async ({ path, body }) => {

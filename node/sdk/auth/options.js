@@ -53,8 +53,11 @@ function merge(...layers) {
   return merged;
 }
 
-/** @param {BetterAuthOptions} options */
-function checkLibraryOptions(options) {
+/** @type {(options: BetterAuthOptions, revocation: boolean) => void} */
+function checkLibraryOptions(options, revocation) {
+  if (revocation && options.session?.cookieCache?.enabled) {
+    throw new TypeError("flowerAuth(): a cached session would outlast its revocation; remove session.cookieCache");
+  }
   for (const [name, instead] of Object.entries(REFUSED)) {
     if (name in options) throw new TypeError(`flowerAuth() takes no ${name} option; ${instead}`);
   }
@@ -77,7 +80,7 @@ export function parseOptions(options) {
   if (!Number.isInteger(tokenExpiresIn) || tokenExpiresIn < 1 || tokenExpiresIn > 86_400) {
     throw new TypeError("flowerAuth(): tokenExpiresIn must be from 1 to 86400 seconds");
   }
-  checkLibraryOptions(library);
+  checkLibraryOptions(library, revocation);
   if (tenants && !library.plugins?.some(({ id }) => id === "organization")) {
     throw new TypeError('flowerAuth(): tenants need plugins: [organization()], from "better-auth/plugins/organization"');
   }
@@ -120,7 +123,7 @@ export async function optionsFor(options, { ctx, route, secrets, node }) {
   /** @type {typeof schedule} */
   const mail = (message) => waitUntil(schedule(message));
   const configured = (await options.configure?.(ctx, { mail })) ?? {};
-  checkLibraryOptions(configured);
+  checkLibraryOptions(configured, options.revocation);
   const own = merge(options.library, configured);
   const passwords = passwordsFor(node, options.accountLimit, own.emailAndPassword?.password);
   const { hash, verify, unlock } = passwords;

@@ -34,19 +34,6 @@ export function withTenantFields(plugin) {
   return { ...plugin, schema: { ...plugin.schema, organization: { ...organization, fields: { ...organization.fields, ...FIELDS } } } };
 }
 
-/**
- * better-auth leaves an organization active in the sessions of a removed member, where `claims` may read it.
- * @type {(rows: import("./rows.js").Rows) => import("./store.js").Extension}
- */
-export const activeOrganizationExtension = (rows) => ({
-  observe(tx, { key, before, after }) {
-    if (key !== "member" || !before || after) return;
-    const sessions = rows.entities("session");
-    const active = sessions.find(tx, { userId: before.userId, activeOrganizationId: before.organizationId });
-    for (const session of active) sessions.update(tx, session, { activeOrganizationId: null });
-  },
-});
-
 /** @type {(pauses: number[], isDone: () => Promise<boolean>) => Promise<boolean>} */
 async function poll(pauses, isDone) {
   for (const pause of pauses) {
@@ -99,9 +86,17 @@ export function tenantPlugin(store, organizationPlugin, { invitationPage }, mail
     handler: createAuthMiddleware(({ context }) => run(context.returned, context)),
   });
 
-  const afterCreation = after("/organization/create", async (organization) => {
-    const isReady = await poll(PAUSES, async () => (await store.read({ op: "tenantState", id: organization.id })) === "ready");
-    organization.partitionState = isReady ? "ready" : "creating";
+  /** Brings an organization in a response up to date, and returns whether its partition is ready. */
+  const refresh = async (/** @type {Unchecked} */ organization) => {
+    const { deleteAt, ...fields } = await store.read({ op: "tenantFields", id: organization.id });
+    return Object.assign(organization, fields, { deleteAt: deleteAt && new Date(deleteAt) }).partitionState === "ready";
+  };
+  const afterCreation = after("/organization/create", async (organization) => void (await poll(PAUSES, () => refresh(organization))));
+  const afterDeletion = after("/organization/delete", async (organization) => void (await refresh(organization)));
+  const afterList = after("/organization/list", async (/** @type {Unchecked[]} */ organizations) => {
+    const older = organizations.filter(({ partitionState }) => !partitionState);
+    for (const { id } of older) await store.write({ op: "provisionTenant", id });
+    if (older.length > 0) await poll(PAUSES.slice(0, TOKEN_PAUSES), async () => (await Promise.all(older.map(refresh))).every(Boolean));
   });
 
   const afterInvitation = after("/organization/invite-member", async ({ id, email, inviterId }, { baseURL, internalAdapter }) => {
@@ -121,5 +116,5 @@ export function tenantPlugin(store, organizationPlugin, { invitationPage }, mail
     throw new APIError("CONFLICT", { code: "DELETION_HAS_BEGUN", message: "The grace period has ended, and the organization is being deleted" });
   });
 
-  return { id: "flower-tenants", endpoints: { cancelDeletion }, hooks: { after: [afterCreation, afterInvitation] } };
+  return { id: "flower-tenants", endpoints: { cancelDeletion }, hooks: { after: [afterCreation, afterDeletion, afterList, afterInvitation] } };
 }

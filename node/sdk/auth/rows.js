@@ -30,6 +30,12 @@ import { checkField, find } from "./where.js";
 /** An expired row stays this long, so that better-auth can tell it from one that never existed. */
 export const GRACE_MS = 3_600_000;
 
+/**
+ * Undoes an operation, and becomes the error of its request.
+ * @type {(status: string, code: string, message: string) => Error}
+ */
+export const refusal = (status, code, message) => fault("refused", { message, data: { status, code } });
+
 /** @type {(model: Model, data: Record<string, Unchecked>) => Record<string, unknown>} */
 function toColumns(model, data) {
   for (const field of Object.keys(data)) checkField(model, field);

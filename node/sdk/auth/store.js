@@ -48,7 +48,7 @@ export function declareStore(schema, extend = () => []) {
 
   /** @type {(tx: Tx, model: Model, args: Unchecked, origin: Origin) => unknown[]} */
   const updateAll = (tx, model, { where, set }, origin) =>
-    visible(tx, model, { where }, origin).map((row) => toRecord(model, rows.update(tx, model, row.id, set, origin)));
+    visible(tx, model, { where }, origin).flatMap(({ id }) => (tx[model.table].get(id) ? toRecord(model, rows.update(tx, model, id, set, origin)) : []));
 
   /** @type {Record<string, (tx: Tx, model: Model, args: Unchecked, origin: Origin) => unknown>} */
   const writes = {
@@ -95,7 +95,7 @@ export function declareStore(schema, extend = () => []) {
     });
   });
 
-  const errors = { conflict: 409, "credentials-changed": 401 };
+  const errors = { conflict: 409, refused: 403 };
   const authWrite = mutation({ internal: true, retentionMs: RETENTION_MS, errors }, (tx, /** @type {Unchecked} */ args) => {
     if (Object.hasOwn(otherWrites, args.op)) return otherWrites[args.op](tx, args);
     try {

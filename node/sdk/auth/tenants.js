@@ -20,6 +20,8 @@ const CREATION_MS = 60_000;
 const OVERDUE_MS = 86_400_000;
 const PAGE_SIZE = 200;
 
+const isSynchronous = (/** @type {unknown} */ given) => Object.prototype.toString.call(given) === "[object Function]";
+
 /** @param {true | TenantOptions} given */
 export function parseTenantOptions(given) {
   const { quota = {}, setup, deleteAfter = 30 * 86_400, invitationPage, existingPartition, ...rest } = given === true ? {} : given;
@@ -27,7 +29,7 @@ export function parseTenantOptions(given) {
   const problem = [
     Object.keys(rest).length > 0 && "tenants must be true, or { quota, setup, deleteAfter, invitationPage, existingPartition }",
     !(typeof quota === "object" && Object.entries(quota).every(isLimit)) && `tenants.quota takes positive integers for ${QUOTAS.join(", ")}`,
-    [setup, existingPartition].some((given) => given && typeof given !== "function") && "tenants.setup and tenants.existingPartition must be functions",
+    [setup, existingPartition].some((given) => given && !isSynchronous(given)) && "tenants.setup and tenants.existingPartition must be synchronous functions",
     !(Number.isInteger(deleteAfter) && deleteAfter >= 0 && deleteAfter <= 366 * 86_400) && "tenants.deleteAfter must be whole seconds, up to a year",
     invitationPage !== undefined && !/^(\/|https?:\/\/)/.test(invitationPage) && "tenants.invitationPage must be a path or a URL",
   ].find(Boolean);
@@ -54,7 +56,7 @@ async function audit(ctx, store) {
     /** @type {Unchecked} */
     const page = await store.read({ op: "tenants", cursor });
     for (const { hasMembers, ...organization } of page.rows) {
-      if (!unclaimed.delete(organization.partition)) report.withoutPartition.push(organization);
+      if (!unclaimed.delete(organization.partition) || organization.partitionState === "creating") report.withoutPartition.push(organization);
       if (!hasMembers) report.withoutMembers.push(organization);
       if (organization.deleteAt) report.deletions.push(organization);
     }
@@ -70,11 +72,16 @@ async function audit(ctx, store) {
  */
 export function declareTenantAction({ quota }, storeFor) {
   const definition = { args: { organization: t.text().optional() }, internal: true, managesPartitions: true, attempts: 1_000, timeoutMs: 120_000 };
-  return action(definition, async (ctx, { organization: id }) => {
+  /** @type {(ctx: Context, args: { organization?: string }) => Promise<unknown>} */
+  const run = async (ctx, { organization: id }) => {
     const store = storeFor(ctx);
     if (id === undefined) return audit(ctx, store);
-    const { organization, creator } = await store.write({ op: "beginTenantStep", id });
-    if (organization?.partitionState === "creating") {
+    const { organization, creator, existing } = await store.write({ op: "beginTenantStep", id });
+    if (existing) {
+      // This fails unless the partition exists.
+      await storeFor(ctx, existing).read({ op: "position" });
+      await store.write({ op: "endTenantStep", id, state: "creating", partition: existing });
+    } else if (organization?.partitionState === "creating") {
       await ctx.createPartition(organization.partition, { quota });
       await storeFor(ctx, organization.partition).write({ op: "setUpTenant", organization, creator });
       await store.write({ op: "endTenantStep", id, state: "creating" });
@@ -86,7 +93,8 @@ export function declareTenantAction({ quota }, storeFor) {
       await store.write({ op: "endTenantStep", id, state: "deleting" });
     }
     return null;
-  });
+  };
+  return action(definition, Object.assign(run, { [Symbol.for("flower.export")]: "authTenants" }));
 }
 
 /**
@@ -111,10 +119,8 @@ export function tenantExtension(rows, { setup, deleteAfter, existingPartition },
   function provision(tx, id) {
     const organization = organizationOf(tx, id);
     if (!organization || ["ready", "deleting"].includes(organization.partitionState)) return;
-    const existing = !organization.partition && existingPartition?.(/** @type {Unchecked} */ (organization));
-    const partition = existing || organization.partition || partitionOf(id);
-    organizations.update(tx, organization, { partition, partitionState: existing ? "ready" : "creating" });
-    if (!existing) schedule(tx, id);
+    organizations.update(tx, organization, { partitionState: "creating" });
+    schedule(tx, id);
   }
 
   /** @type {(tx: Tx, member: Entity) => void} */
@@ -144,10 +150,9 @@ export function tenantExtension(rows, { setup, deleteAfter, existingPartition },
     // An organization keeps all its rows until its partition is gone, so that the deletion can be called off.
     retains(tx, { key }, row, { path }) {
       if (key !== "organization") return path === "/organization/delete" && ["member", "invitation"].includes(key);
-      if (row.deleteAt) return true;
       if (!row.partition) provision(tx, String(row.authId));
       const [organization] = organizations.find(tx, { id: row.authId });
-      const deleteAt = tx.now + deleteAfter * 1_000;
+      const deleteAt = organization.deleteAt ?? tx.now + deleteAfter * 1_000;
       organizations.update(tx, organization, { deleteAt });
       for (const member of members.find(tx, { organizationId: organization.id })) endAccess(tx, member);
       if (organization.partitionState !== "creating") schedule(tx, organization.id, deleteAt);
@@ -164,7 +169,10 @@ export function tenantExtension(rows, { setup, deleteAfter, existingPartition },
         }
         return found;
       },
-      tenantState: (db, { id }) => organizationOf(db, id)?.partitionState ?? null,
+      tenantFields(db, { id }) {
+        const { partition = null, partitionState = null, deleteAt = null } = organizationOf(db, id) ?? {};
+        return { partition, partitionState, deleteAt };
+      },
       tenants(db, { cursor }) {
         const page = db[organizations.table].range().page({ cursor, size: PAGE_SIZE });
         const describe = (/** @type {Entity} */ { id, slug, partition, partitionState, deleteAt }) => {
@@ -179,6 +187,13 @@ export function tenantExtension(rows, { setup, deleteAfter, existingPartition },
       beginTenantStep(tx, { id }) {
         const found = organizationOf(tx, id);
         if (!found) return {};
+        if (!found.partition) {
+          const existing = existingPartition?.(/** @type {Unchecked} */ (found));
+          if (existing === "_") throw new TypeError("tenants.existingPartition must not return _");
+          if (existing) return { existing };
+          found.partition = partitionOf(id);
+          organizations.update(tx, found, { partition: found.partition });
+        }
         if (found.deleteAt < tx.now - OVERDUE_MS && found.partitionState !== "deleting") {
           found.deleteAt = tx.now + deleteAfter * 1_000;
           organizations.update(tx, found, { deleteAt: found.deleteAt });
@@ -203,11 +218,11 @@ export function tenantExtension(rows, { setup, deleteAfter, existingPartition },
         tx.authTenant.insert({ organization: organization.id });
         if (setup?.(tx, { organization, creator }) instanceof Promise) throw new TypeError("tenants.setup must not be async; schedule an action from it");
       },
-      endTenantStep(tx, { id, state }) {
+      endTenantStep(tx, { id, state, partition }) {
         const organization = organizationOf(tx, id);
         if (!organization || organization.partitionState !== state) return;
         if (state === "deleting") return organizations.remove(tx, organization, {});
-        organizations.update(tx, organization, { partitionState: "ready" });
+        organizations.update(tx, organization, { partition: partition ?? organization.partition, partitionState: "ready" });
         if (organization.deleteAt) schedule(tx, id, organization.deleteAt);
       },
       /** The node has refused the deletion, so it can be called off again. */

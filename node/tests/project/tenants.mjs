@@ -115,13 +115,14 @@ const organizationHooks = { beforeAddMember: ({ organization }) => organization.
 export const { auth, authRead, authWrite, authMail, authTenants } = flowerAuth({
   emailAndPassword: { enabled: true },
   session: { expiresIn: 365 * 86_400 },
-  plugins: [organization({ schema, organizationHooks })],
+  plugins: [organization({ schema, organizationHooks, organizationLimit: 2 })],
   tenants: { invitationPage: "/join", existingPartition: ({ id }) => (id.startsWith("own") ? id : undefined) },
   claims: () => ({ partition: "_" }),
 });
 export const partitions = action({ managesPartitions: true }, (ctx) => ctx.listPartitions());
-export const bring = mutation((tx, { person, id }) => {
-  tx.authCompany.insert({ authId: id, name: id, slug: id, createdAt: tx.now });
+export const invite = mutation((tx, invitation) => tx.authInvitation.insert({ ...invitation, role: "admin", createdAt: tx.now, expiresAt: tx.now + 1e6 }));
+export const bring = mutation((tx, { person, id, ...fields }) => {
+  tx.authCompany.insert({ authId: id, name: id, slug: id, createdAt: tx.now, ...fields });
   tx.authMember.insert({ authId: id, organizationId: id, person, role: "owner", createdAt: tx.now });
 });`;
 
@@ -158,6 +159,15 @@ test("tenants over time, with renamed models", async (t) => {
     assert.deepEqual([claimsOf(await bob.userToken()).tenant_roles, await partitions()], [{ [partition]: ["admin"] }, [partition]]);
   });
 
+  await t.test("a second invitation gives no second membership, and ends with the first", async () => {
+    await app.client.mutate("invite", { authId: "second", organizationId, email: "bob@example.com", inviterId: person });
+    const accept = () => bob.call("/organization/accept-invitation", { invitationId: "second" });
+    await assert.rejects(accept(), /ALREADY_A_MEMBER/);
+    await ann.call("/organization/remove-member", { organizationId, memberIdOrEmail: "bob@example.com" });
+    await assert.rejects(accept(), /INVITATION_NOT_FOUND/);
+    assert.deepEqual(await granted(bob), ["_"]);
+  });
+
   await t.test("after the grace period the partition goes, unless it is declared or long overdue", async () => {
     await declare([partition]);
     await ann.call("/organization/delete", { organizationId });
@@ -172,11 +182,32 @@ test("tenants over time, with renamed models", async (t) => {
 
   await t.test("an older organization gets a partition, and a token holds the active one among many", async () => {
     await app.client.mutate("bring", { person, id: "Old-1" });
-    await eventually(async () => assert.deepEqual(await granted(ann), ["_", "org_old1"]));
-    for (let number = 0; number < 30; number++) await app.client.mutate("bring", { person, id: `own-${number}` });
+    await app.createPartition("own");
+    for (const id of ["own", "own-mistyped"]) await app.client.mutate("bring", { person, id });
+    const listed = async () => (await ann.call("/organization/list")).map((organization) => organization.partition);
+    await eventually(async () => assert.deepEqual(await listed(), ["org_old1", "own", null]));
+    await app.advance(0);
+    for (let number = 0; number < 30; number++) await app.client.mutate("bring", { person, id: `${number}`, partition: `own-${number}`, partitionState: "ready" });
     assert.deepEqual((await granted(ann)).slice(1, 3), ["own-29", "own-28"]);
     await ann.call("/organization/set-active", { organizationId: "Old-1" });
     const names = await granted(ann);
     assert.deepEqual([names[1], names.length], ["org_old1", 26]);
   });
+
+  await t.test("concurrent creations keep to the limit", async () => {
+    const responses = await Promise.all(["a", "a", "b", "c"].map((slug) => bob.request("/organization/create", { name: slug, slug })));
+    assert.deepEqual(responses.map(({ status }) => Math.floor(status / 100)).toSorted(), [2, 2, 4, 4]);
+  });
+});
+
+test("mistakes in the options are refused before a deployment", (t) => {
+  const { run, write } = authProject(t, { "app.js": "" });
+  for (const [right, wrong, message] of [
+    ["session: {", "session: { cookieCache: { enabled: true },", /remove session.cookieCache/],
+    ["tenants: {", "tenants: { async setup() {},", /must be synchronous/],
+    [", authTenants }", " }", /export authTenants/],
+  ]) {
+    write("app.js", RENAMED.replace(right, wrong));
+    assert.match(run("flower check app.js", 1), message);
+  }
 });

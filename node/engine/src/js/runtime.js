@@ -418,6 +418,11 @@
           problems.push(`the function of derived value '${name}' is ${why}; it must be a plain synchronous function`);
         }
       }
+      // A library marks the functions that it cannot work without.
+      for (const made of sdk.declared().functions) {
+        const name = made.handler?.[Symbol.for("flower.export")];
+        if (name && namespace[name] !== made) problems.push(`a library needs its function; export ${name} under that name`);
+      }
       for (const [name, { allow }] of actions(namespace)) {
         if (typeof allow === "function" && (unfit(allow) !== "" || allow.length > 2)) {
           problems.push(`the allow rule of action '${name}' must be a synchronous function of (caller, args); it has no db`);
