@@ -71,8 +71,13 @@ pub(super) async fn files(command: FilesCommand, output: Output) -> Result<(), F
         outcome.copied,
         outcome.missing,
     );
+    // A sweep looks up only the files that it must copy.
+    let finding = match task == Task::Sweep && missing == 0 {
+        true => String::new(),
+        false => format!(" and {missing} are missing"),
+    };
     print::line(format_args!(
-        "Files: {files}, of which {copied} were copied from another cluster or partition and {missing} are missing."
+        "Files: {files}, of which {copied} were copied from another cluster or partition{finding}."
     ));
     if outcome.restorable > 0 {
         let count = outcome.restorable;

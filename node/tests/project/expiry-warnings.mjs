@@ -5,8 +5,8 @@ import { eventually, startDev } from "./dev-cluster.mjs";
 import { moment, newArchive, newNode, startShop } from "./serve-node.mjs";
 
 const app = (expires, fields = "") => `
-import { mutation, query, t, table } from "@flower/sdk";
-table("orders", { made: t.time().optional(), paid: t.time().optional(), ${fields} }, { expires: ${JSON.stringify(expires)} });
+import { migration, mutation, query, t, table } from "@flower/sdk";
+const orders = table("orders", { made: t.time().optional(), paid: t.time().optional(), ${fields} }, { expires: ${JSON.stringify(expires)} });
 table("controls", { until: t.time() }, { expires: "until" });
 export const add = mutation((tx, { table, count, row }) => { for (let i = 0; i < count; i++) tx[table].insert(row); });
 export const count = query((db, { table }) => db[table].count());
@@ -42,6 +42,8 @@ test("a deployment counts the rows of all partitions before they expire", async 
     assert.match(await dev.flower(`deploy ${how} --refuse-expiry`, 3), /nothing was changed: expiry deletes 4523 rows of orders as/);
   }
   assert.match(await dev.flower("deploy default.js --refuse-expiry", 3), /4525 rows of orders/);
+  dev.write("filled.js", `${app("due", "due: t.time().optional()")} migration("fill", orders, () => ({ due: 1 }));`);
+  assert.match(await dev.flower("deploy filled.js --refuse-expiry", 3), /cannot count .* migration 'fill'/);
   assert.equal(await survivors(acme), 4502);
 
   assert.match(await dev.flower("deploy made.js --stage"), /warning: expiry deletes 4523 rows/);
@@ -73,7 +75,7 @@ test("restores and imports report expired rows, and a restore can hold them", as
 
   await t.test("a partition goes by the cluster's application", async () => {
     const restore = (flags, code) => shop.flower(`partition restore acme --confirm acme --time ${time} ${flags}`, code);
-    assert.match(await restore("--id plain"), /deletes 7 rows of orders.*without the timer expiry.orders/);
+    assert.match(await restore("--id plain"), /deletes 7 rows of orders.*undo this restore first.*without the timer expiry.orders/);
     await shrinksTo(acme, 0);
     assert.match(await restore("--id typo --without-timer expiry.order", 1), /no table 'order' whose rows expire/);
     const held = await restore("--id held --without-timer expiry.orders");

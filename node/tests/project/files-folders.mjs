@@ -31,6 +31,9 @@ test("a second cluster with the same id stores nothing", async (t) => {
   utimesSync(claim, 1, 1);
   assert.equal(await read(second.client, await second.client.upload("blobs", "second")), "second");
   assert.deepEqual((await second.report()).files, { folderTaken: false });
+  assert.match(await second.flower("files sweep"), /0 kept for now.*\n.*delete shop\/sweep\/inherited/);
+  rmSync(join(store.root, "shop/sweep/inherited"));
+  assert.equal((await second.json("files sweep")).unused, 1);
 });
 
 test("the check covers pins and undos, which then outlive the source's folder", async (t) => {
@@ -85,4 +88,9 @@ test("the check covers pins and undos, which then outlive the source's folder", 
     await north.flower("backup");
     assert.match(await north.flower("files check"), /no longer needs the folder west, but the backups and pins/);
   });
+
+  assert.match(await west.flower("files check --contents"), /1 of the files are only in kept snapshots/);
+  rmSync(ofPin);
+  await west.flower("backup release cutover");
+  assert.equal((await west.json("files check")).missing, 0);
 });

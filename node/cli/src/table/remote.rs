@@ -206,7 +206,7 @@ impl Remote {
             let transient = match &error {
                 AdminError::Unreachable { .. } => true,
                 AdminError::Refused(problem) => {
-                    problem.code != code::BUDGET
+                    ![code::BUDGET, code::SUPERSEDED].contains(&&*problem.code)
                         && (problem.retryable || problem.outcome == Outcome::Unknown)
                 }
                 AdminError::Garbled { .. } => false,

@@ -67,6 +67,7 @@ impl ExpiryCounter {
         let mut expired = self.count(Some(id), rules).await?;
         // A group that is down gets unchanged rules anyway, so it must not hold up a deployment.
         expired.uncounted.retain(|_| is_change);
+        expired.uncounted.extend(self.migrated(manifest)?);
         Ok(expired)
     }
 
@@ -76,11 +77,33 @@ impl ExpiryCounter {
         if rules.0.is_empty() || !self.is_change(&rules)? || self.has_begun(&rules)? {
             return Ok(None);
         }
-        let warning = self.count(None, rules).await?.deployment_warning();
-        Ok(warning.map(|warning| {
+        let mut expired = self.count(None, rules).await?;
+        expired.uncounted.extend(self.migrated(manifest)?);
+        Ok(expired.deployment_warning().map(|warning| {
             warn!("{warning}");
             format!("{WARNING}{warning}")
         }))
+    }
+
+    /// Why the count cannot cover the tables that get a rule together with a migration.
+    fn migrated(&self, manifest: &Manifest) -> Result<Vec<String>> {
+        let group = &self.cluster.group;
+        let Some(active) = group.stored(deploy::current(&*group.consensus.view()))? else {
+            return Ok(Vec::new());
+        };
+        let mut reasons = Vec::new();
+        for migration in &manifest.migrations {
+            let mut rules = ExpiryRules::of(manifest);
+            rules.0.retain(|table, _| *table == migration.table);
+            if rules.affect(&active.manifest) && !active.manifest.migrations.contains(migration) {
+                reasons.push(format!(
+                    "migration '{}' may set the times of {}. To count them, let it finish before \
+                     you deploy the table's expires",
+                    migration.name, migration.table
+                ));
+            }
+        }
+        Ok(reasons)
     }
 
     fn is_change(&self, rules: &ExpiryRules) -> Result<bool> {

@@ -400,10 +400,8 @@ impl Coordinator {
                 json!(expiry::own_page(&self.group, rules, position, deadline).await?)
             }
             GroupRequest::Revocations(first) => {
-                json!(
-                    self.group
-                        .stored(revocations::page(&*fresh().await?, first))?
-                )
+                let page = revocations::page(&*fresh().await?, first);
+                json!(self.group.stored(page)?)
             }
             GroupRequest::OwnVolume => json!(self.own_volume().await),
             GroupRequest::Histories(after) => {

@@ -171,6 +171,7 @@ impl<'a> Checker<'a> {
             return Ok(());
         }
         let mut unlisted_ms = u64::MAX;
+        let with_rows = self.outcome.lock().restorable;
         for document in self.files.backups.kept_lists().await? {
             let listed = document.read().await?;
             if !listed.partitions.is_empty() {
@@ -183,6 +184,14 @@ impl<'a> Checker<'a> {
         }
         // So far, only a group that has left out some of its files causes a warning.
         let is_complete = is_complete && self.outcome.lock().warnings.is_empty();
+        let unverified = self.outcome.lock().restorable - with_rows;
+        if unverified > 0 && self.depth == Depth::Contents {
+            let why = format!(
+                "{unverified} of the files are only in kept snapshots, which list no hashes, so their \
+                 contents were not compared; restore the snapshot and check that cluster"
+            );
+            list(&mut self.outcome.lock().warnings, why);
+        }
         self.sources
             .report(is_complete, unlisted_ms, self.outcome)
             .await

@@ -22,12 +22,14 @@ use super::{
 
 /// Identifies the cluster that the folder belongs to.
 const OWNER: &str = "owner";
+/// Exists if the folder had objects when the cluster took it. Its time says which those are.
+pub(super) const INHERITED: &str = "inherited";
 const CLAIMS: &str = "claims";
 /// An older claim is left over from a crash. It exceeds the time limits of a claim's requests.
 const CLAIM_MS: u64 = 300_000;
 /// When a node first reads the owner, unless an upload comes earlier.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_secs(60);
+pub(super) const PAUSE: Duration = Duration::from_secs(60);
 
 /// Why the cluster may not use its folder at present.
 pub(super) enum Refusal {
@@ -91,7 +93,8 @@ impl Ownership {
 
     /// Reads the owner, and takes a folder that has none.
     pub async fn verify(&self, files: &Files) -> Result<(), Refusal> {
-        let notes = format!("{}/sweep", files.own_folder().map_err(Refusal::Cluster)?);
+        let folder = files.own_folder().map_err(Refusal::Cluster)?;
+        let notes = format!("{folder}/sweep");
         let identity = files.cluster.folder_owner().await;
         let Some(identity) = identity.map_err(Refusal::Cluster)? else {
             // Uploads continue during a rolling upgrade.
@@ -101,7 +104,7 @@ impl Ownership {
             let store = files.store().await?;
             match store.get(&format!("{notes}/{OWNER}")).await? {
                 Some(owner) => Ok(owner == identity.as_bytes()),
-                None => claim(&store, &notes, &identity, &files.new_name()).await,
+                None => claim(&store, &folder, &identity, &files.new_name()).await,
             }
         };
         let is_ignored = is_injected(FeatureBug::FolderOwnerIgnored);
@@ -142,20 +145,29 @@ impl Ownership {
 
 /// Takes the folder unless it has an owner by now, and returns whether it is this cluster's. Several
 /// of its nodes may do that at once, each with a `unique` name.
-async fn claim(store: &Store, notes: &str, identity: &str, unique: &str) -> store::Result<bool> {
+async fn claim(store: &Store, folder: &str, identity: &str, unique: &str) -> store::Result<bool> {
+    let notes = format!("{folder}/sweep");
     let cluster = format!("{:.16}", hex::encode(Sha256::digest(identity)));
     let claims = format!("{notes}/{CLAIMS}");
     let own_claim = format!("{claims}/{cluster}-{unique}");
     let attempt = async {
         store.put(&own_claim, identity.into()).await?;
         let is_contested = is_contested(store, &claims, &cluster).await?;
+        let partitions = store.folders(&format!("{folder}/files")).await?;
         let key = format!("{notes}/{OWNER}");
         match store.get(&key).await? {
             Some(owner) => Ok(owner == identity.as_bytes()),
             None if is_contested => Err(StoreError::new(format!(
                 "another cluster with the same id has a recent claim in {claims}"
             ))),
-            None => store.put(&key, identity.into()).await.map(|()| true),
+            None => {
+                // The record of the owner may have been lost while that cluster still runs.
+                if !partitions.is_empty() {
+                    let note = format!("{notes}/{INHERITED}");
+                    store.put(&note, identity.into()).await?;
+                }
+                store.put(&key, identity.into()).await.map(|()| true)
+            }
         }
     };
     let is_own = attempt.await;

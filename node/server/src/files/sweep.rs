@@ -19,6 +19,7 @@ use super::{
     Files,
     archives::EarlierArchive,
     maintenance::{CONCURRENCY, Failure, Result, Run, list},
+    owner,
     store::Store,
 };
 use crate::{backup::KeptFiles, cluster::files::RowLocation};
@@ -36,7 +37,7 @@ const MARKS: &str = "marks";
 pub(super) struct SweepInputs {
     sweep: Sweep,
     kept: KeptFiles,
-    /// An earlier archive may refer to any object that was uploaded up to this time.
+    /// An earlier archive or owner may refer to any object that was uploaded up to this time.
     spared_until_ms: Option<u64>,
 }
 
@@ -80,6 +81,16 @@ impl Run<'_> {
         };
         let kept = files.backups.kept_files(now_ms).await.map_err(failed)?;
         let mut spared_until_ms = None;
+        let key = files.sweep_key(owner::INHERITED)?;
+        if let Some(note) = store.head(&key).await? {
+            // An earlier owner goes on uploading until it has noticed.
+            let margin_ms = sweep.grace_ms.max(2 * owner::PAUSE.as_millis() as u64);
+            spared_until_ms = Some(note.modified_ms.saturating_add(margin_ms));
+            let why = format!(
+                "the objects from before this cluster took its folder; if no other cluster needs them, delete {key}"
+            );
+            list(&mut self.outcome.lock().skipped, why);
+        }
         for EarlierArchive { url, left_ms, key } in files.note_archives(store).await? {
             spared_until_ms = spared_until_ms.max(Some(left_ms.saturating_add(sweep.grace_ms)));
             let why = format!(

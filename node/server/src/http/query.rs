@@ -8,7 +8,11 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
-use flower_api::{access::Caller, logs::Kind, wire::ReadClass};
+use flower_api::{
+    access::Caller,
+    logs::Kind,
+    wire::{Problem, ReadClass},
+};
 use http::{HeaderValue, StatusCode, header as standard};
 
 use super::{
@@ -42,12 +46,7 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
         None => ReadClass::Local,
     };
     let (args, permit) = args::read(&call, body).await?;
-    let args = match is_canonical(&args) {
-        true => args,
-        false => {
-            canonical(&args).map_err(|why| malformed(format!("the arguments are wrong: {why}")))?
-        }
-    };
+    let args = canonical_args(args)?;
     let node = call.node()?;
     if let ReadClass::Session { min } = &mut class {
         *min = call.session_floor(&node, *min);
@@ -107,6 +106,15 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
     headers.insert(standard::VARY, VARY);
     headers.insert(standard::CACHE_CONTROL, CACHE_CONTROL);
     Ok(response)
+}
+
+fn canonical_args(args: String) -> Result<String, Box<Problem>> {
+    match is_canonical(&args) {
+        true => Ok(args),
+        false => {
+            canonical(&args).map_err(|why| malformed(format!("the arguments are wrong: {why}")))
+        }
+    }
 }
 
 /// Whether a query applies a file's rule to an anonymous caller. Anyone can cause that in any

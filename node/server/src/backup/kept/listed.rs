@@ -30,7 +30,7 @@ impl KeptList {
 }
 
 impl Backups {
-    /// The lists of all kept snapshots; none without backups. Fails if a snapshot has vanished.
+    /// The lists of the kept snapshots that are not released. Fails if one of those has vanished.
     pub(crate) async fn kept_lists(&self) -> Result<Vec<KeptList>> {
         let mut lists = Vec::new();
         let Some(archive) = &self.archive else {
@@ -39,6 +39,11 @@ impl Backups {
         let leader = self.leader().context("this node no longer leads")?;
         let folder = Arc::new(archive.kept().await?);
         for entry in leader.keeper.ledger.index().await?.entries {
+            let mut pins = entry.pins.iter();
+            let is_pinned = pins.any(|pin| !pin.released && pin.until_ms > archive.now_ms());
+            if entry.is_released() && !is_pinned {
+                continue;
+            }
             ensure!(
                 entry.record.is_some() && !entry.is_missing,
                 "cannot check the kept snapshot '{}': {}",

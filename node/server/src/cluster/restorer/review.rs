@@ -69,7 +69,8 @@ fn expiry_warning(expired: &ExpiredRows) -> Option<String> {
     let warning = expired.warning("the partition is restored")?;
     let timers = expired.tables.keys().map(|table| format!("expiry.{table}"));
     Some(format!(
-        "{warning}; to keep them, restore without the timer {}",
+        "{warning}; to keep them, undo this restore first, because another would discard the data \
+         that it replaced. Then restore under a new id, without the timer {}",
         Vec::from_iter(timers).join(" and ")
     ))
 }
