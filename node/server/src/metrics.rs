@@ -137,6 +137,7 @@ pub struct Metrics {
     registry: Registry,
     pub(crate) timers: timers::TimerMetrics,
     pub(crate) functions: functions::FunctionMetrics,
+    pub(crate) mapped_bytes: prometheus::IntGauge,
     pub(crate) files: FileMetrics,
     pub(crate) revocations: RevocationMetrics,
     calls: CallMetrics,
@@ -174,6 +175,10 @@ impl Metrics {
         Self {
             timers: timers::TimerMetrics::new(&registry),
             functions: functions::FunctionMetrics::new(&registry),
+            mapped_bytes: registered(
+                &registry,
+                prometheus::IntGauge::with_opts(opts("flower_resident_mapped_bytes")),
+            ),
             files: FileMetrics::new(&registry),
             revocations: RevocationMetrics::new(&registry),
             calls: CallMetrics::new(

@@ -40,6 +40,11 @@ impl Meter {
         Some(kib * 1024)
     }
 
+    /// The part of the resident set that maps files, which the kernel can reclaim.
+    pub(crate) fn mapped_bytes(&self) -> Option<u64> {
+        Some(self.host.field("/proc/self/status", "RssFile:")? * 1024)
+    }
+
     /// The memory that counts towards `limit` and cannot be reclaimed. If `limit` is the cgroup's,
     /// that includes its other processes.
     pub(crate) fn unreclaimable_bytes(&self, limit: u64) -> Option<u64> {

@@ -199,6 +199,11 @@ pub const METRICS: &[Metric] = &[
         "Resident set size of the process.",
     ),
     gauge(
+        "flower_resident_mapped_bytes",
+        &[],
+        "The part of the resident set that maps files, mostly the program; 0 except on Linux.",
+    ),
+    gauge(
         "flower_cgroup_limit_bytes",
         &[],
         "Memory limit of the container.",

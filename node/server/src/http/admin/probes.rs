@@ -53,6 +53,8 @@ pub(super) async fn metrics(State(frontend): State<Frontend>) -> Response {
                 Err(_) if report.damage().is_some() => Default::default(),
                 Err(problem) => return text(StatusCode::INTERNAL_SERVER_ERROR, problem.detail),
             };
+            let mapped = node.status.meter.mapped_bytes().unwrap_or(0);
+            frontend.0.metrics.mapped_bytes.set(mapped as i64);
             observed.apply_lag_seconds = *frontend.0.lag_seconds.lock();
             let mut response = text(StatusCode::OK, "");
             let exposition = frontend
