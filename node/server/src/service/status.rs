@@ -30,7 +30,7 @@ pub(crate) struct Status {
     pub(super) backups: Arc<Backups>,
     pub(super) files: Option<Arc<Files>>,
     pub(super) watches: Watches,
-    pub(super) meter: Meter,
+    pub meter: Meter,
     pub(super) variables: VariableSurvey,
 }
 
