@@ -372,7 +372,7 @@ pub const ALL: &[Part] = &[
     Part {
         name: "docs",
         checks: &[Check::command("site", "node e2e/docs/check-site.mjs")],
-        exclusive: &[t::tutorial::TEST],
+        exclusive: &[t::tutorial::TEST, t::dashboards::TEST],
         ..EMPTY
     },
     Part {

@@ -20,6 +20,7 @@ mod conditions;
 pub mod copied;
 pub mod cordon;
 pub mod damaged_file;
+pub mod dashboards;
 pub mod deletion_protection;
 pub mod derived;
 pub mod dns_outage;

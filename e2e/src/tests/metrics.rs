@@ -90,7 +90,8 @@ async fn run(fixture: Fixture) -> Result<String> {
 }
 
 async fn have_data(flower: &Flower, panels: &[(String, String)]) -> Result<()> {
-    for (title, expression) in panels {
+    // The test `dashboard-pictures` has a standby.
+    for (title, expression) in panels.iter().filter(|(title, _)| title != "Standby lag") {
         wait_for(&format!("the panel {title} shows data"), || async {
             let expression = filled(expression, &flower.fixture.namespace, &flower.name);
             let result = query("query", &[("query", &expression)]).await?;
