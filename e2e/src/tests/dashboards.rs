@@ -27,9 +27,11 @@ pub const TEST: Test = Test {
 /// `fill` writes about 1 MB.
 const EXTRAS: &str = r#"
 sdk.files("photos", { maxBytes: 1_000_000 });
+sdk.derived("length", { entry: t.id(entries) }, t.int(), (db, { entry }) => db.entries.get(entry).note.length, { materialize: { each: entries } });
 table("bulk", { text: t.text() });
 export const fill = mutation((tx) => {
-  for (let i = 0; i < 100; i++) tx.bulk.insert({ text: Array.from({ length: 280 }, () => tx.uuid()).join("") });
+  const text = Array.from({ length: 280 }, () => tx.uuid()).join("");
+  for (let i = 0; i < 100; i++) tx.bulk.insert({ text: text.slice(i) });
 });
 "#;
 /// Several scrapes.
@@ -90,7 +92,7 @@ async fn start(fixture: &Fixture, server: &S3) -> Result<Flower> {
     let app = format!("{LEDGER}{JOBS}{EXTRAS}");
     let flower = Flower::new(fixture, "db");
     let mut spec = json!({
-        "groups": 2, "tls": {"allowPlaintextClients": true},
+        "groups": 2,
         "snapshot": {"afterLogBytes": "1Mi", "bandwidth": "1Mi"},
         "backup": store("db"), "files": store("files"),
     });

@@ -18,6 +18,8 @@ const FOLDER = here("../../../../charts/flower-operator/dashboards");
 const RANGE = { from: Number(FROM), to: Number(TO), step: 5 };
 const WIDTH = 1_600;
 const STANDBY_PANEL = "Standby lag";
+/** `db` has no TLS. The cluster test `metrics` checks these panels. */
+const EMPTY = [STANDBY_PANEL, "Certificate lifetime", "TLS failures"];
 
 function bundle() {
   const tools = join(TOOLS, "../grafana");
@@ -25,7 +27,7 @@ function bundle() {
   copyFileSync(here("package.json"), join(tools, "package.json"));
   execFileSync("npm", ["install", "--prefer-offline", "--legacy-peer-deps", "--no-audit", "--no-fund", "--loglevel=error"], { cwd: tools });
   const define = { "process.env.NODE_ENV": '"production"', global: "globalThis" };
-  const options = { entryPoints: [here("page.jsx")], nodePaths: [join(tools, "node_modules")], jsx: "automatic", define };
+  const options = { entryPoints: [here("page.jsx")], nodePaths: [join(tools, "node_modules")], jsx: "automatic", define, external: ["monaco-editor"] };
   const { outputFiles } = requireTool("esbuild").buildSync({ ...options, bundle: true, write: false, outdir: tools, logLevel: "error" });
   return Object.fromEntries(outputFiles.map(({ path, text }) => [path.split(".").at(-1), text]));
 }
@@ -60,7 +62,7 @@ test("dashboards", async (t) => {
   const all = [];
   for (const file of readdirSync(FOLDER)) {
     await t.test(`every panel of ${file} has data, under distinct names`, async () => {
-      const panels = (await draw(file, "db")).filter(({ title }) => title !== STANDBY_PANEL);
+      const panels = (await draw(file, "db")).filter(({ title }) => !EMPTY.includes(title));
       all.push(...panels);
       const titlesOf = (isWrong) => panels.filter(isWrong).map(({ title }) => title);
       assert.deepEqual(titlesOf((panel) => numbersOf(panel).length === 0), []);
