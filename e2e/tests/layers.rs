@@ -1,5 +1,5 @@
 //! Checks that the top-level modules of a crate import only from the layers below them, so that
-//! there are no cycles between them. Test code may import from any layer.
+//! there are no cycles between them. Tests and hidden aliases may import from any layer.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,7 +9,7 @@ use std::{
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-/// Each crate's modules, from the top layer down.
+/// The modules of each crate, or of one of its top-level modules, from the top layer down.
 const CRATES: &[(&str, &str)] = &[
     (
         "node/engine/src",
@@ -23,8 +23,12 @@ const CRATES: &[(&str, &str)] = &[
     ),
     (
         "operator/src",
-        "runtime partitions controller admin context health events pki conditions error failpoint \
+        "runtime controller admin context health events pki conditions error failpoint \
          metrics backoff labels names crd amount",
+    ),
+    (
+        "operator/src/controller",
+        "resources preview status execute plan observe build validate",
     ),
 ];
 
@@ -35,7 +39,12 @@ fn modules_import_only_from_lower_layers() {
     for (root, order) in CRATES {
         let mut files = BTreeMap::new();
         read_sources(&repository.join(root), "", &mut files);
-        let found = violations(&files, order);
+        let parent = root.split_once("/src/").map(|(_, module)| module);
+        if parent.is_some() {
+            let source = fs::read_to_string(repository.join(format!("{root}.rs"))).unwrap();
+            files.insert("lib.rs".to_owned(), source);
+        }
+        let found = violations(&files, order, parent);
         problems.extend(found.iter().map(|problem| format!("{root}/{problem}")));
     }
     assert!(
@@ -51,7 +60,7 @@ fn every_form_of_upward_import_is_found() {
     let check = |file: &str, source: &str| {
         let files = [("lib.rs", "pub use top::{Item, a as b};"), (file, source)];
         let files = files.map(|(name, source)| (name.to_owned(), source.to_owned()));
-        violations(&files.into(), "top bottom")
+        violations(&files.into(), "top bottom", None)
     };
     for source in [
         "use crate::top::Item;",
@@ -68,6 +77,7 @@ fn every_form_of_upward_import_is_found() {
     }
     for source in [
         "use super::top;",
+        "#[doc(hidden)] pub use crate::top::{Item, a};",
         "fn f() { crate::exported!() }",
         "pub(crate) fn top() {}",
         "/// See [`crate::top`].\nfn f() {}",
@@ -77,6 +87,21 @@ fn every_form_of_upward_import_is_found() {
         assert_eq!(check("bottom/part.rs", source), [""; 0], "{source}");
     }
     assert_eq!(check("other.rs", ""), ["other.rs is in no layer"]);
+}
+
+#[test]
+fn upward_imports_within_a_module_are_found() {
+    for (source, count) in [
+        ("use crate::parent::top::Item;", 1),
+        ("use crate::{other, parent::{bottom, top::Item}};", 1),
+        ("use super::top;", 1),
+        ("use crate::{top, parent::bottom};", 0),
+    ] {
+        let files = [("lib.rs", ""), ("bottom.rs", source)];
+        let files = files.map(|(name, source)| (name.to_owned(), source.to_owned()));
+        let found = violations(&files.into(), "top bottom", Some("parent"));
+        assert_eq!(found.len(), count, "{source}");
+    }
 }
 
 /// Reads the Rust files under `directory`, without tests, by their relative path.
@@ -95,7 +120,8 @@ fn read_sources(directory: &Path, prefix: &str, files: &mut BTreeMap<String, Str
     }
 }
 
-fn violations(files: &BTreeMap<String, String>, order: &str) -> Vec<String> {
+/// `parent` is the module that holds the layers, unless the crate root does.
+fn violations(files: &BTreeMap<String, String>, order: &str, parent: Option<&str>) -> Vec<String> {
     let layer = |name: &str| order.split_whitespace().position(|module| module == name);
     let exports = root_exports(&files["lib.rs"]);
     let mut found = Vec::new();
@@ -109,7 +135,7 @@ fn violations(files: &BTreeMap<String, String>, order: &str) -> Vec<String> {
             continue;
         };
         let mut names = BTreeSet::new();
-        root_names(source.parse().unwrap(), path.len(), &mut names);
+        root_names(source.parse().unwrap(), path.len(), parent, &mut names);
         for name in &names {
             let module = exports.get(name).filter(|_| layer(name).is_none());
             let module = module.unwrap_or(name);
@@ -136,8 +162,8 @@ fn root_exports(source: &str) -> BTreeMap<String, String> {
     exports
 }
 
-/// Collects the names in the crate root that code `depth` modules below it refers to.
-fn root_names(code: TokenStream, depth: usize, names: &mut BTreeSet<String>) {
+/// Collects the names in `parent`, or the crate root, that code `depth` modules below it refers to.
+fn root_names(code: TokenStream, depth: usize, parent: Option<&str>, names: &mut BTreeSet<String>) {
     let tokens: Vec<_> = code.into_iter().collect();
     let is = |at: usize, text: &str| match tokens.get(at) {
         Some(TokenTree::Group(group)) => {
@@ -149,7 +175,7 @@ fn root_names(code: TokenStream, depth: usize, names: &mut BTreeSet<String>) {
     let mut at = 0;
     while at < tokens.len() {
         let supers = (0..).take_while(|n| is(at + 3 * n, "super")).count();
-        if is(at, "[cfg(test)]") {
+        if is(at, "[cfg(test)]") || (is(at, "[doc(hidden)]") && is(at + 2, "use")) {
             while at < tokens.len() && !is(at, ";") && !is_block(at) {
                 at += 1;
             }
@@ -157,24 +183,38 @@ fn root_names(code: TokenStream, depth: usize, names: &mut BTreeSet<String>) {
             at += 3 * supers.max(1);
             // Exported macros live in the crate root, whichever module defines them.
             if !is(at + 1, "!") {
-                names.extend(first_segments(&tokens[at]));
+                names.extend(first_segments(
+                    &tokens[at..],
+                    parent.filter(|_| supers == 0),
+                ));
             }
         } else if let TokenTree::Group(group) = &tokens[at] {
             let is_module = at >= 2 && is(at - 2, "mod");
-            root_names(group.stream(), depth + usize::from(is_module), names);
+            root_names(
+                group.stream(),
+                depth + usize::from(is_module),
+                parent,
+                names,
+            );
         }
         at += 1;
     }
 }
 
-/// The first segment of a path, or of each path in braces.
-fn first_segments(token: &TokenTree) -> Vec<String> {
-    let TokenTree::Group(group) = token else {
-        return vec![token.to_string()];
-    };
-    let tokens: Vec<_> = group.stream().into_iter().collect();
-    let paths = tokens.split(|token| token.to_string() == ",");
-    paths
-        .filter_map(|path| Some(path.first()?.to_string()))
-        .collect()
+/// The first segment of a path, or of each path in braces. With `parent`, the segment after that.
+fn first_segments(path: &[TokenTree], parent: Option<&str>) -> Vec<String> {
+    match (path, parent) {
+        ([TokenTree::Group(group), ..], _) => {
+            let tokens: Vec<_> = group.stream().into_iter().collect();
+            let paths = tokens.split(|token| token.to_string() == ",");
+            paths
+                .flat_map(|path| first_segments(path, parent))
+                .collect()
+        }
+        ([first, ..], None) => vec![first.to_string()],
+        ([TokenTree::Ident(first), _, _, rest @ ..], Some(parent)) if first == parent => {
+            first_segments(rest, None)
+        }
+        _ => Vec::new(),
+    }
 }

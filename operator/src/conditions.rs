@@ -6,6 +6,7 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 
+pub(crate) mod hold;
 pub(crate) mod kstatus;
 
 #[doc(hidden)]

@@ -1,6 +1,5 @@
-//! The Kubernetes operator: a library with a thin binary. `controller` reconciles FlowerClusters
-//! and FlowerBackups, with its pure decisions in `controller::{validate, plan, build}`, and
-//! `partitions` reconciles FlowerPartitions and FlowerRestores. `runtime` is the process around them.
+//! The Kubernetes operator: a library with a thin binary. `controller` reconciles the four
+//! resources, and `runtime` is the process around it.
 #![forbid(unsafe_code)]
 
 pub mod admin;
@@ -17,10 +16,11 @@ mod health;
 pub mod labels;
 pub mod metrics;
 pub mod names;
-pub mod partitions;
 pub mod pki;
 pub mod runtime;
 
-// Module paths of the first release.
+// Module paths of earlier releases.
+#[doc(hidden)]
+pub use controller::resources::partitions;
 #[doc(hidden)]
 pub use runtime::{run, web};

@@ -1,10 +1,19 @@
 //! Reads the state for one reconciliation, and makes no decisions. Only a read-only reconciliation
 //! sees cached objects, because stale data must not authorize the removal of a member.
 
+pub(super) mod admission;
+pub(super) mod archives;
 mod bundle;
+pub(super) mod classes;
+pub(super) mod cordons;
+pub(super) mod expansions;
+pub(super) mod groups;
 pub mod observed;
 pub mod pinned;
+mod quota;
 pub mod raft_view;
+pub(super) mod references;
+pub(super) mod sources;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +22,7 @@ use std::{
 };
 
 use flower_api::{
-    admin::{AdminApi, Endpoint},
+    admin::{AdminApi, AdminError, Endpoint},
     limits::CONFIG_MAP_BUNDLE_BYTES,
     ports,
     transport::AdminTransport,
@@ -30,18 +39,15 @@ use k8s_openapi::{
 use kube::{
     Api, ResourceExt,
     api::{DynamicObject, ListParams},
+    runtime::watcher,
 };
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::{
     build::{self, Kind},
-    plan::copies,
     validate::ValidatedCluster,
 };
-
-use observed::{AppView, AuthView, ClaimView, NodeView, Observed, PodView};
-
 use crate::{
     context::{Ctx, EXPIRY_REFUSED, PARTITIONS_REJECTED, Trust},
     crd::FlowerClusterStatus,
@@ -50,10 +56,20 @@ use crate::{
     names::Ordinal,
     pki::Pki,
 };
+use observed::{AppView, AuthView, ClaimView, NodeView, Observed, PodView};
 use raft_view::{NoLeader, RaftView};
 
 /// How long the result of PodMonitor CRD discovery is cached.
 const DISCOVERY_SECONDS: u64 = 60;
+
+/// Objects per page of a list. Only one page is in memory at a time, and even an object's metadata
+/// can take 256 KiB, because `kubectl apply` copies the object into an annotation.
+const PAGE_SIZE: u32 = 16;
+
+/// Watches that list in small pages.
+pub(super) fn paged() -> watcher::Config {
+    watcher::Config::default().page_size(PAGE_SIZE)
+}
 
 /// Reads the cluster's Kubernetes objects without contacting its nodes.
 pub(super) async fn objects(
@@ -96,7 +112,7 @@ pub async fn observe(
     if let Some(admin) = connect(ctx, cluster, &observed) {
         let (nodes, locked_out) = nodes(ctx, &admin, cluster, &observed.pods).await;
         observed.nodes = nodes;
-        observed.foreign_addresses = copies::foreign_addresses(cluster, &observed);
+        observed.foreign_addresses = groups::foreign_addresses(cluster, &observed);
         // Nodes load a changed Secret one by one, so the leader may be among those that reject the
         // tokens.
         let view = RaftView::of(&cluster.name, cluster.group, &observed);
@@ -458,4 +474,12 @@ async fn pod_monitors(ctx: &Ctx) -> Result<bool, Error> {
 /// The live object of a manifest.
 pub fn live<'a>(observed: &'a Observed, manifest: &build::Manifest) -> Option<&'a Value> {
     observed.live.get(&(manifest.kind, manifest.name.clone()))
+}
+
+/// Whether the node, or one that it asked, runs a release without the requested feature.
+pub(crate) fn is_unsupported(error: &AdminError) -> bool {
+    let AdminError::Refused(problem) = error else {
+        return false;
+    };
+    problem.code == wire::code::NOT_FOUND || problem.detail.contains("run the same release")
 }

@@ -10,12 +10,14 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::{
     observe::{
+        groups::Group,
         observed::{AppView, AuthView, Observed},
         raft_view::{NoLeader, RaftView},
     },
     validate::ValidatedCluster,
 };
 use crate::{conditions::Reason, names::Ordinal};
+use limits::Limits;
 
 mod app_canary;
 mod app_rollout;
@@ -36,6 +38,7 @@ pub mod membership;
 mod memory_scaling;
 pub(super) mod origin;
 pub mod recovery;
+mod refusals;
 pub(super) mod removal;
 mod replacement;
 pub(super) mod resize;
@@ -50,11 +53,13 @@ pub(crate) mod spread;
 pub(super) mod standby;
 pub mod step;
 pub(super) mod storage;
+pub(super) mod support;
 pub(crate) mod tasks;
+pub(super) mod template;
 pub mod volumes;
 pub(super) mod work;
 
-use limits::Limits;
+pub use crate::conditions::hold::Hold;
 pub use step::Step;
 
 /// The plan for one group in one reconciliation.
@@ -97,37 +102,6 @@ impl Plan {
         if self.requeue == Requeue::Later {
             self.requeue = Requeue::Soon;
         }
-    }
-}
-
-/// A reason for waiting.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Hold {
-    /// For conditions and events.
-    pub reason: Reason,
-    /// Human-readable message.
-    pub message: String,
-}
-
-impl Hold {
-    /// Creates a hold.
-    pub fn new(reason: Reason, message: impl Into<String>) -> Self {
-        Self {
-            reason,
-            message: message.into(),
-        }
-    }
-    /// Whether the desired state has yet to be reached, as opposed to reached with an anomaly.
-    pub fn is_progress(&self) -> bool {
-        !matches!(
-            self.reason,
-            Reason::Paused
-                | Reason::NewerSpecSeen
-                | Reason::CompactionBlocked
-                | Reason::Hibernated
-                | Reason::Following
-                | Reason::WaitingForMaintenance
-        )
     }
 }
 
@@ -215,12 +189,29 @@ impl<'a> Facts<'a> {
     }
 }
 
+impl Group {
+    pub fn facts(&self) -> Facts<'_> {
+        Facts {
+            cluster: &self.cluster,
+            observed: &self.observed,
+            template_hash: &self.template_hash,
+        }
+    }
+
+    /// Whether the group's members cannot be assessed or changed.
+    pub fn is_frozen(&self) -> bool {
+        standstill(self.facts(), self.view.as_ref()).is_some()
+            || hibernation::is_active(&self.cluster, &self.observed)
+            || !matches!(self.observed.auth, AuthView::Present(_))
+    }
+}
+
 /// Plans one reconciliation of a group that no rollout or maintenance policy restricts.
 pub fn plan(facts: Facts<'_>) -> Plan {
     plan_within(facts, &Limits::default())
 }
 
-pub(super) fn plan_within(facts: Facts<'_>, limits: &Limits) -> Plan {
+fn plan_within(facts: Facts<'_>, limits: &Limits) -> Plan {
     let Facts {
         cluster, observed, ..
     } = facts;

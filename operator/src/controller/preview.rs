@@ -94,6 +94,9 @@ pub fn observed_cluster(
         ),
         Ok((state, plan)) => {
             let new = &state.groups[0].cluster;
+            for why in plan.refusals(&state) {
+                effects.add(Refused, why);
+            }
             if !new.paused {
                 pods(new, &plan, &mut effects);
                 volumes(new, &plan, &mut effects);
@@ -103,7 +106,6 @@ pub fn observed_cluster(
             if let Some(old) = &old {
                 settings(old, new, wanted, &mut effects);
                 protection(old, new, &mut effects);
-                late_restore(old, new, wanted, &mut effects);
             }
         }
     }
@@ -231,13 +233,6 @@ fn volumes(new: &ValidatedCluster, plan: &ClusterPlan, effects: &mut Effects) {
         );
         effects.add(Move, message);
     }
-    let refusal = plan.work.iter().find_map(|one| match one.kind {
-        WorkKind::Refusal(why) => Some(why),
-        _ => None,
-    });
-    if let Some(why) = refusal {
-        effects.add(Refused, format!("spec.storage cannot be applied: {why}"));
-    }
 }
 
 /// Describes the operations that span groups.
@@ -265,22 +260,18 @@ fn operations(state: &ClusterState, plan: &ClusterPlan, effects: &mut Effects) {
         effects.add(Info, format!("checks image {image} in group {group} first"));
     }
     for hold in &plan.holds {
-        match hold.reason {
-            Reason::RolledBack | Reason::RollbackUnsafe => effects.add(Refused, &hold.message),
-            Reason::WaitingForMaintenance => {
-                let pending = plan.status.maintenance.as_ref();
-                let start = pending.and_then(|one| one.window_start.as_ref());
-                let policy = state.object.spec.maintenance.as_ref();
-                let is_approved = pending.is_some_and(|one| one.approved);
-                let needs_approval = policy.is_some_and(|one| one.require_approval) && !is_approved;
-                let awaited = match (needs_approval, start) {
-                    (false, Some(start)) => format!("the maintenance window at {}", start.0),
-                    (true, Some(_)) => "approval and the maintenance window".to_owned(),
-                    (_, None) => "approval".to_owned(),
-                };
-                effects.add(Info, format!("the restarts wait for {awaited}"));
-            }
-            _ => {}
+        if hold.reason == Reason::WaitingForMaintenance {
+            let pending = plan.status.maintenance.as_ref();
+            let start = pending.and_then(|one| one.window_start.as_ref());
+            let policy = state.object.spec.maintenance.as_ref();
+            let is_approved = pending.is_some_and(|one| one.approved);
+            let needs_approval = policy.is_some_and(|one| one.require_approval) && !is_approved;
+            let awaited = match (needs_approval, start) {
+                (false, Some(start)) => format!("the maintenance window at {}", start.0),
+                (true, Some(_)) => "approval and the maintenance window".to_owned(),
+                (_, None) => "approval".to_owned(),
+            };
+            effects.add(Info, format!("the restarts wait for {awaited}"));
         }
     }
 }
@@ -367,31 +358,6 @@ fn files(live: &FlowerCluster, wanted: &FlowerCluster, effects: &mut Effects) {
             effects.add(DataAtRisk, "deletes the bytes of deleted files sooner");
         }
         _ => {}
-    }
-}
-
-fn late_restore(
-    old: &ValidatedCluster,
-    new: &ValidatedCluster,
-    wanted: &FlowerCluster,
-    effects: &mut Effects,
-) {
-    let Some(status) = &wanted.status else {
-        return;
-    };
-    let has_data = status.groups.iter().any(|group| group.bootstrapped);
-    // A standby restores the latest state of its archive, although it makes no request.
-    let previous = old.restore.clone().and_then(|mut restore| {
-        restore.standby = None;
-        restore.request()
-    });
-    let requested = new.restore.as_ref().and_then(|restore| restore.request());
-    let carried_out = [previous, status.restore_request.clone(), None];
-    if has_data && !carried_out.contains(&requested) {
-        effects.add(
-            Refused,
-            "the cluster already has data, so spec.restore has no effect; to restore, delete the FlowerCluster and its claims first",
-        );
     }
 }
 

@@ -9,10 +9,13 @@ pub mod footprint;
 pub mod health;
 mod kept;
 mod keys;
+mod measure;
 mod merge;
 pub(super) mod outlook;
 mod progress;
+pub(super) mod protection;
 pub mod refused;
+pub(super) mod report;
 pub(super) mod restore;
 pub(super) mod risks;
 pub(super) mod setup;
@@ -24,10 +27,9 @@ use flower_api::{
     report::{Lifecycle, Report, Role},
 };
 use k8s_openapi::jiff::Timestamp;
-use kube::{Api, ResourceExt, api::PostParams};
 
 use super::{
-    act::StepOutcome,
+    execute::act::StepOutcome,
     observe::{
         observed::{AppView, NodeView, Observed},
         raft_view::RaftView,
@@ -35,19 +37,18 @@ use super::{
     plan::{Hold, Plan, Step, copies, restore::restored_groups},
     validate::{Refusal, ValidatedCluster},
 };
-
 use crate::{
     amount,
     conditions::{self, DesiredCondition, Reason, Type},
-    context::Ctx,
     crd::{
-        FlowerCluster, FlowerClusterStatus,
+        FlowerClusterStatus,
         status::{AppStatus, GroupStatus, MemberState, MemberStatus, PlanStatus},
     },
-    error::Error,
-    failpoint, labels,
+    labels,
     names::Ordinal,
 };
+
+pub use super::execute::save::write;
 
 /// The length of `status.app.previousHashes`.
 const PREVIOUS_BUNDLES: usize = 5;
@@ -357,43 +358,4 @@ fn app(inputs: &Inputs<'_>) -> Option<AppStatus> {
         app.hash = Some(active);
     }
     (app != AppStatus::default()).then_some(app)
-}
-
-/// Changes the status ahead of the write that ends a reconciliation. Writes only a difference.
-pub(super) async fn update(
-    ctx: &Ctx,
-    object: &mut FlowerCluster,
-    change: impl FnOnce(&mut FlowerClusterStatus),
-) -> Result<(), Error> {
-    let old = object.status.clone().unwrap_or_default();
-    let mut new = old.clone();
-    change(&mut new);
-    if new != old {
-        object.status = Some(new);
-        *object = write(ctx, object).await?;
-    }
-    Ok(())
-}
-
-/// Writes the object's status, conditional on its resourceVersion.
-///
-/// # Errors
-/// On a write conflict, or if the API server rejects the update.
-pub async fn write(ctx: &Ctx, object: &FlowerCluster) -> Result<FlowerCluster, Error> {
-    let namespace = object.namespace().unwrap_or_default();
-    let name = object.name_any();
-    let api: Api<FlowerCluster> = Api::namespaced(ctx.client.clone(), &namespace);
-    let params = PostParams {
-        field_manager: Some(format!("{}-status", labels::MANAGER)),
-        ..PostParams::default()
-    };
-    let saved = api
-        .replace_status(&name, &params, object)
-        .await
-        .map_err(Error::kube(
-            "writing the status of",
-            format!("FlowerCluster {namespace}/{name}"),
-        ))?;
-    failpoint::reach("status-save");
-    Ok(saved)
 }

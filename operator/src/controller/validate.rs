@@ -16,7 +16,6 @@ use k8s_openapi::{
 };
 use kube::ResourceExt;
 
-use super::metadata::Common;
 use crate::{
     amount::{self, Amount},
     conditions::Reason,
@@ -28,10 +27,12 @@ use crate::{
     labels,
     names::ClusterName,
 };
+use common::Common;
 
 mod autoscaling;
 pub mod backup;
 pub mod capacity;
+pub(super) mod common;
 mod containers;
 pub(super) mod files;
 pub(super) mod maintenance;

@@ -10,22 +10,19 @@ use futures::future::join_all;
 use k8s_controller::LeaderElection;
 use kube::{Api, Client, Config, api::ListParams, client::ClientBuilder};
 use parking_lot::Mutex;
-
 use tokio_util::sync::CancellationToken;
 use tower::timeout::TimeoutLayer;
 
+use super::web::{self, Health};
 use crate::{
     admin::HttpConnect,
     backoff::Backoff,
     context::{Ctx, Settings},
-    controller,
+    controller::{self, resources::partitions},
     crd::FlowerCluster,
     events::Events,
     metrics::Metrics,
-    partitions,
 };
-
-use super::web::{self, Health};
 
 /// Time that running reconciliations get to finish after SIGTERM.
 const DRAIN: Duration = Duration::from_secs(15);

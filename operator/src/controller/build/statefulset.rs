@@ -10,11 +10,14 @@ use serde_json::{Map, Value, json};
 use super::{CONTAINER, Kind, Manifest, containers, hash, manifest, mounts, sealed};
 use crate::{
     amount,
-    controller::{metadata::Common, observe::observed::Observed, validate::ValidatedCluster},
+    controller::validate::{ValidatedCluster, common::Common},
     crd::pod::STOP_DELAY_SECONDS,
     labels,
     names::CLAIM_TEMPLATE,
 };
+
+#[doc(hidden)]
+pub use crate::controller::plan::template::equivalent_template;
 
 /// User and group of the image.
 const USER: u32 = 65_532;
@@ -97,29 +100,6 @@ pub(crate) fn with_schedules_of(
     backup.schedule = schedule.to_owned();
     backup.drill_schedule = drill_schedule.map(str::to_owned);
     Some(cluster)
-}
-
-/// The hash of a live template or pod that equals the wanted template by value, apart from its
-/// backup schedules. Reusing it avoids a restart when `0.5Gi` becomes `512Mi` or a schedule changes.
-pub fn equivalent_template(cluster: &ValidatedCluster, observed: &Observed) -> Option<String> {
-    let wanted = value_hash(cluster);
-    let template = observed.statefulset.iter().filter_map(|set| {
-        let template = &set.spec.as_ref()?.template;
-        Some((template.metadata.as_ref()?, template.spec.as_ref()))
-    });
-    let pods = observed.pod_objects.values();
-    template
-        .chain(pods.map(|pod| (&pod.metadata, pod.spec.as_ref())))
-        .find_map(|(metadata, pod)| {
-            let annotations = metadata.annotations.as_ref()?;
-            let live = annotations.get(labels::VALUE_HASH)?;
-            let is_equivalent =
-                *live == wanted || *live == value_hash(&with_schedules_of(cluster, pod?)?);
-            annotations
-                .get(labels::TEMPLATE_HASH)
-                .filter(|_| is_equivalent)
-                .cloned()
-        })
 }
 
 /// Keeps a live template of the first release while the spec leaves it unchanged, because an

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     conditions::Reason,
     context::PARTITIONS_REJECTED,
-    controller::{groups::Group, leader::is_unsupported, observe::observed::AppView},
+    controller::observe::{groups::Group, is_unsupported, observed::AppView},
     crd::rollout::{AppPhase, AppPolicy, AppRolloutStatus},
 };
 

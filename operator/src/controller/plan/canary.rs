@@ -12,8 +12,8 @@ use super::{Facts, image_rollout::live_image, replacement};
 use crate::{
     controller::{
         build::statefulset,
-        groups::Group,
         observe::{
+            groups::Group,
             observed::{NodeView, PodView},
             raft_view::RaftView,
         },

@@ -18,16 +18,17 @@ use super::{
     Facts, Hold, Plan, Requeue, Step, app_rollout, groups, hibernation,
     image_rollout::{self, Assignment},
     limits::Limits,
-    maintenance, memory_scaling, removal, restore, schedules,
-    sources::SourceKeys,
-    specs, spread, standby,
+    maintenance, memory_scaling, refusals, removal, restore, schedules, specs, spread, standby,
     tasks::{self, Task},
+    template,
     work::{self, PendingChange},
 };
 use crate::{
     conditions::Reason,
     controller::{
-        build::statefulset, groups::Group, references::Unresolved, validate::ValidatedCluster,
+        build::statefulset,
+        observe::{groups::Group, references::Unresolved, sources::SourceKeys},
+        validate::ValidatedCluster,
     },
     crd::{FlowerCluster, FlowerClusterStatus},
 };
@@ -138,6 +139,11 @@ impl ClusterPlan {
         self.holds.push(Hold::new(reason, message));
     }
 
+    /// The parts of the spec that will not be carried out.
+    pub fn refusals(&self, state: &ClusterState) -> Vec<String> {
+        refusals::of(state, self)
+    }
+
     /// Whether any group has a step or a task.
     pub fn acts_on_groups(&self) -> bool {
         let acts = |one: &GroupPlan| one.plan.step != Step::None || !one.tasks.is_empty();
@@ -152,6 +158,8 @@ pub(in crate::controller) struct GroupPlan {
     pub template_hash: String,
     pub limits: Limits,
     pub plan: Plan,
+    /// Replaces `plan` in the status if the group refuses the bundle that it deploys.
+    pub without_deployment: Option<Plan>,
     pub tasks: Vec<Task>,
     /// Why the plan's step cannot be taken.
     pub obstacle: Option<Hold>,
@@ -253,7 +261,7 @@ fn add_holds(
 }
 
 fn with_hash(mut spec: ValidatedCluster, group: &Group) -> (ValidatedCluster, String) {
-    spec.equivalent_template = statefulset::equivalent_template(&spec, &group.observed);
+    spec.equivalent_template = template::equivalent_template(&spec, &group.observed);
     let hash = statefulset::template_hash(&spec);
     (spec, hash)
 }
@@ -279,11 +287,19 @@ fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> Grou
         Step::Bootstrap { .. } | Step::Restore { .. } => checks.survey.and_then(|one| one.hold),
         step => blocked_restart(facts, step, &checks.unresolved),
     };
+    let without_deployment = matches!(plan.step, Step::Deploy { .. }).then(|| {
+        let limits = Limits {
+            defers_deployment: true,
+            ..limits.clone()
+        };
+        super::plan_within(facts, &limits)
+    });
     GroupPlan {
         spec,
         template_hash,
         limits,
         plan,
+        without_deployment,
         tasks,
         obstacle,
         rejoins,

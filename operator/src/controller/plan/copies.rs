@@ -1,7 +1,7 @@
 //! Volumes copied from another FlowerCluster. They stay untouched until the user requests a fork,
 //! which turns exactly one of them into a new cluster. Pure.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::cmp::Reverse;
 
 use flower_api::report::{CopiedData, Lifecycle, Report};
 
@@ -14,26 +14,8 @@ use crate::{
     names::Ordinal,
 };
 
-/// Finds nodes that run consensus with addresses of another namespace or name. Older node
-/// versions do so on a copied volume.
-pub fn foreign_addresses(
-    cluster: &ValidatedCluster,
-    observed: &Observed,
-) -> BTreeMap<Ordinal, String> {
-    let (name, group) = (&cluster.name, cluster.group);
-    let is_ours = |address: &str| {
-        name.ordinal_of_address(group, address)
-            .is_some_and(|ordinal| address == name.peer_address(&cluster.namespace, group, ordinal))
-    };
-    observed
-        .reports()
-        .filter(|(_, report)| report.identity.lifecycle == Lifecycle::Member)
-        .filter_map(|(ordinal, report)| {
-            let mut addresses = report.configuration.as_ref()?.members.values();
-            Some((ordinal, addresses.find(|one| !is_ours(one))?.clone()))
-        })
-        .collect()
-}
+#[doc(hidden)]
+pub use crate::controller::observe::groups::foreign_addresses;
 
 /// Plans for a leaderless group whose volumes may be copies.
 pub fn fork(facts: Facts<'_>) -> Verdict {

@@ -1,7 +1,5 @@
 //! Expansion of claims, for `storage.size` and `storage.autoGrow`. It needs no leader. Pure.
 
-use std::collections::BTreeMap;
-
 use flower_api::limits::MIB;
 
 use super::{
@@ -10,22 +8,16 @@ use super::{
     tasks::Task,
 };
 use crate::{
-    controller::observe::{observed::ClaimView, raft_view::RaftView},
+    controller::observe::{
+        expansions::{Failure, Failures},
+        observed::ClaimView,
+        raft_view::RaftView,
+    },
     names::Ordinal,
 };
 
 /// Time that the kubelet gets to grow a mounted file system.
 const ONLINE_RESIZE_SECONDS: i64 = 180;
-
-/// An expansion that the storage driver reports as failed.
-#[derive(Debug, Clone)]
-pub(crate) struct Failure {
-    /// Kubernetes has stopped retrying at this size.
-    pub infeasible: bool,
-    pub message: String,
-}
-
-pub(crate) type Failures = BTreeMap<Ordinal, Failure>;
 
 /// Whether the claim's class is known not to allow expansion. A rejected patch proves nothing,
 /// because a quota or a webhook may be the cause.

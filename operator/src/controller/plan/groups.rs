@@ -9,7 +9,10 @@ use flower_api::{
 use super::{Facts, Hold, Verdict, tasks::Task};
 use crate::{
     conditions::Reason,
-    controller::{groups::Group, observe::raft_view::RaftView, validate::ValidatedCluster},
+    controller::{
+        observe::{groups::Group, raft_view::RaftView},
+        validate::ValidatedCluster,
+    },
 };
 
 /// Postpones a new group while its pods would refuse to start.

@@ -14,7 +14,7 @@ use crate::{
     conditions::Reason,
     controller::{
         build::{self, statefulset},
-        groups::Group,
+        observe::groups::Group,
         validate::{ValidatedCluster, maintenance::Window},
     },
     crd::{

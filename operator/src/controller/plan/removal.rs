@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     conditions::Reason,
-    controller::{groups::Group, leader::is_unsupported, observe::observed::Observed},
+    controller::observe::{groups::Group, is_unsupported, observed::Observed},
     crd::WhenDeleted,
 };
 

@@ -1,11 +1,18 @@
 //! Whether a new group starts from a backup or empty. Pure.
 
-use flower_api::ids::{ClusterId, MemberId};
+use flower_api::{
+    backup::Phase,
+    ids::{ClusterId, MemberId},
+};
 
 use super::{Facts, Hold, Plan, Step, Verdict, rollout, standby};
 use crate::{
     conditions::Reason,
-    controller::{observe::observed::Observed, validate::ValidatedCluster},
+    controller::{
+        observe::{groups::Group, observed::Observed},
+        validate::ValidatedCluster,
+    },
+    crd::FlowerClusterStatus,
     labels,
 };
 
@@ -91,5 +98,38 @@ pub(crate) fn rejoin_step(facts: Facts<'_>, plan: &Plan) -> Option<Step> {
     (lost && possible && facts.requested(0, labels::RESTORE)).then_some(Step::Restore {
         cluster: facts.observed.status.cluster_id.clone()?,
         member: facts.observed.member(0)?,
+    })
+}
+
+/// Starts the warning about a `spec.restore` that came too late.
+pub(in crate::controller) const NO_EFFECT: &str = "spec.restore has no effect";
+const START_OVER: &str =
+    "to restore, delete this FlowerCluster and its claims, and create it again";
+
+/// Records the request until a restore begins, and warns if the data does not come from the
+/// current one.
+pub(in crate::controller) fn check_request(
+    status: &mut FlowerClusterStatus,
+    groups: &[Group],
+) -> Option<String> {
+    let request = groups[0].cluster.restore.as_ref()?.request()?;
+    let has_data = status.groups.iter().any(|group| group.bootstrapped);
+    if has_data && status.restored_groups == 0 {
+        return Some(format!(
+            "{NO_EFFECT}, because the volumes already held data; {START_OVER}. To keep the data, remove spec.restore"
+        ));
+    }
+    let mut jobs = groups
+        .iter()
+        .filter_map(|group| group.observed.report(0)?.backup.as_ref()?.restore.as_ref());
+    let has_begun = has_data || jobs.any(|job| job.phase != Phase::Failed);
+    let recorded = status.restore_request.take().filter(|_| has_begun);
+    let recorded = status
+        .restore_request
+        .insert(recorded.unwrap_or_else(|| request.clone()));
+    (*recorded != request).then(|| {
+        format!(
+            "{NO_EFFECT}, because it changed after the restore of {recorded} began; {START_OVER}"
+        )
     })
 }

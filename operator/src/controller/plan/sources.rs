@@ -1,66 +1,27 @@
 //! Keeps a Secret or ConfigMap mounted after it has left `spec.app.envFrom`, for as long as an
 //! active bundle takes a required value from it. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use flower_api::report::Lifecycle;
-use k8s_openapi::api::core::v1::PodSpec;
 
 use super::cluster::{ClusterPlan, ClusterState};
 use crate::{
     conditions::Reason,
     controller::{
-        groups::Group, observe::observed::AppView, references::Unresolved,
+        observe::{
+            groups::Group,
+            observed::AppView,
+            references::Unresolved,
+            sources::{retired, retired_in, title},
+        },
         validate::ValidatedCluster,
     },
-    crd::{App, Bundle, ConfigMapKey, EnvSource, LocalName},
+    crd::{App, Bundle, ConfigMapKey, EnvSource},
 };
 
 /// The names in a message.
 const LISTED: usize = 10;
-
-/// The keys with a value in each source, by [`title`]; `None` if it may not be read.
-pub(in crate::controller) type SourceKeys = BTreeMap<String, Option<BTreeSet<String>>>;
-
-/// `Secret NAME` or `ConfigMap NAME`.
-pub(in crate::controller) fn title(source: &EnvSource) -> String {
-    match (&source.secret_ref, &source.config_map_ref) {
-        (Some(secret), _) => format!("Secret {}", secret.name),
-        (_, Some(map)) => format!("ConfigMap {}", map.name),
-        (None, None) => String::new(),
-    }
-}
-
-/// The sources that a template or a pod has and the spec lacks, each with its position.
-pub(in crate::controller) fn retired(groups: &[Group]) -> Vec<(usize, EnvSource)> {
-    retired_in(
-        groups,
-        groups.iter().flat_map(|group| group.observed.pod_specs()),
-    )
-}
-
-fn retired_in<'a>(
-    groups: &[Group],
-    pods: impl Iterator<Item = &'a PodSpec>,
-) -> Vec<(usize, EnvSource)> {
-    let volumes = pods.flat_map(|pod| pod.volumes.iter().flatten());
-    let mut found: Vec<(usize, EnvSource)> = Vec::new();
-    for volume in volumes.filter(|volume| volume.name == "app-env") {
-        let projections = volume.projected.iter().flat_map(|one| &one.sources);
-        for (position, projection) in projections.flatten().enumerate() {
-            let named = |name: &String| LocalName { name: name.clone() };
-            let source = EnvSource {
-                secret_ref: projection.secret.as_ref().map(|one| named(&one.name)),
-                config_map_ref: projection.config_map.as_ref().map(|one| named(&one.name)),
-            };
-            let is_known = found.iter().any(|(_, known)| *known == source);
-            if !is_known && !groups[0].cluster.env_from().contains(&source) {
-                found.push((position, source));
-            }
-        }
-    }
-    found
-}
 
 /// The sources to mount, unless they are those of the spec. A retained one keeps its position, so
 /// that the template and the precedence of keys stay as they are.

@@ -3,12 +3,12 @@
 use super::{
     Hold,
     cluster::{ClusterPlan, ClusterState},
-    image_rollout, sources,
+    image_rollout, sources, support,
 };
 use crate::{
     controller::{
         build::mounts::{self, BACKUP_VARIABLE, TLS_VARIABLE},
-        groups,
+        observe::groups::Group,
         validate::{ValidatedCluster, backup::Backup},
     },
     crd::security::TlsMode,
@@ -18,7 +18,7 @@ use crate::{
 pub(super) fn wanted(state: &ClusterState, plan: &mut ClusterPlan) -> Vec<ValidatedCluster> {
     let image = image(state);
     let sources = sources::with_retained(state, plan);
-    let spec = |group: &groups::Group| {
+    let spec = |group: &Group| {
         let mut spec = group.cluster.clone();
         spec.image.clone_from(&image);
         if let Some(sources) = &sources {
@@ -49,20 +49,20 @@ pub(super) fn staged(
     let mount_tls = match &groups[0].observed.pki {
         Some(pki) => pki.mode != TlsMode::Off,
         // The pods of a new cluster wait for the Secret instead of starting in plaintext.
-        None => spec.tls.is_some() && groups::setting(groups, TLS_VARIABLE).max() != Some(false),
+        None => spec.tls.is_some() && support::setting(groups, TLS_VARIABLE).max() != Some(false),
     };
     let backup = spec.backup.as_ref();
-    let hold = backup.and_then(|_| groups::postponed(groups, BACKUP_VARIABLE, "backup"));
+    let hold = backup.and_then(|_| support::postponed(groups, BACKUP_VARIABLE, "backup"));
     let encryption = backup.and_then(|one| one.encryption.as_ref());
-    let keys_hold = encryption.and_then(|_| groups::postponed_encryption(groups));
+    let keys_hold = encryption.and_then(|_| support::postponed_encryption(groups));
     let keep = backup
         .and_then(|one| one.keep)
         .filter(|keep| *keep != Default::default());
-    let keep_hold =
-        keep.and_then(|_| groups::postponed_addition(groups, mounts::KEEP_VARIABLE, "backup.keep"));
+    let keep_hold = keep
+        .and_then(|_| support::postponed_addition(groups, mounts::KEEP_VARIABLE, "backup.keep"));
     let copy = backup.and_then(|one| one.copy.as_ref());
-    let copy_hold =
-        copy.and_then(|_| groups::postponed_addition(groups, mounts::COPY_VARIABLE, "backup.copy"));
+    let copy_hold = copy
+        .and_then(|_| support::postponed_addition(groups, mounts::COPY_VARIABLE, "backup.copy"));
     let supported = |backup: Backup| Backup {
         keep: backup.keep.filter(|_| keep_hold.is_none()),
         copy: backup.copy.filter(|_| copy_hold.is_none()),

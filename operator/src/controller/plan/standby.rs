@@ -19,7 +19,7 @@ use super::{
 use crate::{
     conditions::Reason,
     controller::{
-        groups::Group, leader::is_unsupported, observe::observed::Observed,
+        observe::{groups::Group, is_unsupported, observed::Observed},
         validate::ValidatedCluster,
     },
     crd::standby::{StandbyGroup, StandbyMode, StandbyPhase, StandbyStatus},

@@ -5,20 +5,18 @@
 //! the spec and the StatefulSet's claim template. The edit is recorded on the affected claims, and
 //! then the StatefulSet is recreated around its pods, because its claim template is immutable.
 
-use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt;
 
 use super::{Facts, Hold, Step, Verdict, expansion, replacement, space, tasks::Task};
 use crate::{
     conditions::Reason,
-    controller::observe::{observed::ClaimView, raft_view::RaftView},
+    controller::observe::{classes::is_default, observed::ClaimView, raft_view::RaftView},
     labels,
 };
 
 pub(super) const TOO_SMALL: &str = "the data would not fit in spec.storage.size; raise it";
 pub(super) const NO_CLASS: &str =
     "the StorageClass does not exist; create it or change spec.storage.storageClassName";
-const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
 /// An edit that a claim has yet to follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,13 +62,6 @@ pub(super) fn class_exists(facts: Facts<'_>) -> Option<bool> {
         Some(name) => class.name_any() == *name,
         None => is_default(class),
     }))
-}
-
-pub(crate) fn is_default(class: &StorageClass) -> bool {
-    class
-        .annotations()
-        .get(DEFAULT_CLASS)
-        .is_some_and(|value| value == "true")
 }
 
 /// Whether a claim or an edit waits for a class that does not exist. Volumes that are provisioned

@@ -6,7 +6,10 @@ use flower_api::{backup::Schedules, ids::MemberId, partitions::GroupAddresses};
 use super::{
     Facts, Plan, Step, catch_up, compaction, expansion, hibernation, resize, schedules, storage,
 };
-use crate::{controller::observe::raft_view::RaftView, names::Ordinal};
+use crate::{
+    controller::observe::{expansions::Failures, raft_view::RaftView},
+    names::Ordinal,
+};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Task {
@@ -61,7 +64,7 @@ pub(crate) fn due(
     facts: Facts<'_>,
     view: Option<&RaftView>,
     plan: &Plan,
-    failures: &expansion::Failures,
+    failures: &Failures,
 ) -> Vec<Task> {
     let mut tasks = Vec::new();
     if !plan.apply || hibernation::is_active(facts.cluster, facts.observed) {

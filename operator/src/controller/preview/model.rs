@@ -19,8 +19,10 @@ use serde_json::{Value, from_value, json};
 use crate::{
     controller::{
         build::{CONTAINER, statefulset},
-        groups::{self, Group},
-        observe::observed::{AuthView, ClaimView, NodeView, Observed, PodView},
+        observe::{
+            groups::{self, Group},
+            observed::{AuthView, ClaimView, NodeView, Observed, PodView},
+        },
         plan::{cluster::ClusterState, resize},
         validate::{self, Refusal, ValidatedCluster},
     },
@@ -79,6 +81,12 @@ fn with_status(wanted: &FlowerCluster, old: Option<&ValidatedCluster>) -> Flower
         for group in (0..old.groups).map(GroupId) {
             status.group_mut(group);
         }
+    }
+    if let Some(mut restore) = old.and_then(|old| old.restore.clone()) {
+        // The data comes from the live spec's restore. That of a standby has no recorded request.
+        restore.standby = None;
+        status.restore_request = status.restore_request.take().or(restore.request());
+        status.restored_groups = status.restored_groups.max(1);
     }
     for group in &mut status.groups {
         // The modelled members know of no recovery.

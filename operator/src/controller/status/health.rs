@@ -2,18 +2,17 @@
 
 use flower_api::report::Lifecycle;
 
+use super::{Inputs, advice, risks};
 use crate::{
     conditions::{DesiredCondition, Reason, Type},
     context::PARTITIONS_REJECTED,
     controller::{
-        act::StepOutcome,
+        execute::act::StepOutcome,
         observe::observed::{AppView, AuthView, NodeView, PodView},
         plan::{Hold, Step, hibernation},
     },
     crd::FlowerClusterStatus,
 };
-
-use super::{Inputs, advice, risks};
 
 type ConditionState = (bool, Reason, String);
 

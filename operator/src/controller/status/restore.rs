@@ -1,20 +1,16 @@
 //! `status.restore` and its events. Pure.
 
-use flower_api::backup::Phase;
-
 use super::backup::time;
 use crate::{
-    controller::groups::Group,
+    controller::{
+        observe::groups::Group,
+        plan::restore::{NO_EFFECT, check_request},
+    },
     crd::{
         FlowerClusterStatus,
         backup::{RestoreStatus, RestoredGroup},
     },
 };
-
-/// Starts the warning about a `spec.restore` that came too late.
-const NO_EFFECT: &str = "spec.restore has no effect";
-const START_OVER: &str =
-    "to restore, delete this FlowerCluster and its claims, and create it again";
 
 pub(in crate::controller) fn update(status: &mut FlowerClusterStatus, groups: &[Group]) {
     let survey = groups[0]
@@ -66,31 +62,6 @@ pub(in crate::controller) fn update(status: &mut FlowerClusterStatus, groups: &[
     restore.warnings.extend(check_request(status, groups));
     restore.groups.sort_by_key(|one| one.group);
     status.restore = (restore != RestoreStatus::default()).then_some(restore);
-}
-
-/// Records the request until a restore begins, and warns if the data does not come from the
-/// current one.
-fn check_request(status: &mut FlowerClusterStatus, groups: &[Group]) -> Option<String> {
-    let request = groups[0].cluster.restore.as_ref()?.request()?;
-    let has_data = status.groups.iter().any(|group| group.bootstrapped);
-    if has_data && status.restored_groups == 0 {
-        return Some(format!(
-            "{NO_EFFECT}, because the volumes already held data; {START_OVER}. To keep the data, remove spec.restore"
-        ));
-    }
-    let mut jobs = groups
-        .iter()
-        .filter_map(|group| group.observed.report(0)?.backup.as_ref()?.restore.as_ref());
-    let has_begun = has_data || jobs.any(|job| job.phase != Phase::Failed);
-    let recorded = status.restore_request.take().filter(|_| has_begun);
-    let recorded = status
-        .restore_request
-        .insert(recorded.unwrap_or_else(|| request.clone()));
-    (*recorded != request).then(|| {
-        format!(
-            "{NO_EFFECT}, because it changed after the restore of {recorded} began; {START_OVER}"
-        )
-    })
 }
 
 /// Notes about the groups that were restored since `old`, and the warnings that are new.

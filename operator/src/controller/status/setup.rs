@@ -11,7 +11,7 @@ use crate::{
     conditions::{self, DesiredCondition, Reason, Type},
     controller::{
         build::CONTAINER,
-        groups::{Checks, Group},
+        observe::groups::{Checks, Group},
         plan::{expansion, schedules},
     },
     crd::{FlowerClusterStatus, security::TlsMode},

@@ -1,0 +1,60 @@
+//! Counts the rows that a bundle lets expire before any partition runs it, for a warning or for
+//! `spec.app.refuseExpiry`.
+
+use flower_api::{
+    admin::{AdminError, code},
+    internal::expiry::{Candidate, CountExpired, ExpiredRows, PATH},
+    wire::{self, Problem},
+};
+
+use super::{act::Stage, leader::Leader};
+use crate::{conditions::Reason, context::EXPIRY_REFUSED};
+
+/// A deployment has its own warning, so this only refuses.
+pub(in crate::controller) async fn before_deployment(
+    stage: &Stage<'_>,
+    hash: &str,
+) -> Result<(), AdminError> {
+    let report = (stage.view).and_then(|view| stage.observed.report(view.leader_ordinal));
+    let active = report.and_then(|report| report.deployment.as_ref());
+    let backfill = active.and_then(|active| active.build.as_ref());
+    let has_begun = active.is_some_and(|active| active.hash == hash)
+        || backfill.is_some_and(|backfill| backfill.hash == hash && backfill.stage.is_none());
+    if has_begun || !refuses(stage) {
+        return Ok(());
+    }
+    check(stage).await
+}
+
+/// Publishes the warning, or fails with it. Fails with `building` until the count is complete.
+pub(in crate::controller) async fn check(stage: &Stage<'_>) -> Result<(), AdminError> {
+    let call = CountExpired {
+        id: format!("{}/{}", stage.cluster.uid, stage.cluster.generation),
+        bundle: Candidate::Source(stage.observed.bundle.clone().unwrap_or_default()),
+    };
+    let warning = match Leader::at(stage).post::<ExpiredRows>(PATH, call).await {
+        Err(error) if error.code() == Some(wire::code::NOT_FOUND) => {
+            let why = "the running version cannot count the rows that expire; upgrade spec.image";
+            refuses(stage).then(|| why.to_owned())
+        }
+        counted => counted?.deployment_warning(),
+    };
+    let Some(warning) = warning else {
+        return Ok(());
+    };
+    if refuses(stage) {
+        let detail = format!("{EXPIRY_REFUSED}: {warning}");
+        let problem = Problem::new(422, code::BAD_BUNDLE, "Bundle rejected", detail);
+        return Err(AdminError::Refused(Box::new(problem)));
+    }
+    let events = &stage.ctx.events;
+    events
+        .warning(stage.object, Reason::CheckingApp, &warning)
+        .await;
+    Ok(())
+}
+
+fn refuses(stage: &Stage<'_>) -> bool {
+    let app = stage.cluster.app.as_ref();
+    app.is_some_and(|app| app.refuse_expiry)
+}

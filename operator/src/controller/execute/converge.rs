@@ -1,0 +1,184 @@
+//! Executes one group's plan: applies its objects, runs its tasks and takes its step.
+
+use super::{
+    act::{self, Stage, StepOutcome},
+    apply, maintain, metadata,
+};
+use crate::{
+    conditions::Reason,
+    context::Ctx,
+    controller::{
+        build,
+        observe::{
+            self,
+            groups::Group,
+            observed::{AppView, Observed},
+            raft_view::RaftView,
+        },
+        plan::{Hold, Plan, Step, cluster::GroupPlan},
+        validate::ValidatedCluster,
+    },
+    crd::FlowerCluster,
+    error::Error,
+};
+
+/// The result for one group. A failure is recorded here so that it stops no other group.
+pub(in crate::controller) struct GroupOutcome {
+    pub plan: Plan,
+    pub acted: StepOutcome,
+    /// Returned after the status has been written, to retry with a backoff.
+    pub error: Option<Error>,
+}
+
+/// Converges one group. `object` is replaced if the step saved it.
+///
+/// # Errors
+/// A write conflict, which makes the whole reconciliation stale.
+pub(in crate::controller) async fn run(
+    ctx: &Ctx,
+    object: &mut FlowerCluster,
+    group: &mut Group,
+    mut planned: GroupPlan,
+) -> Result<GroupOutcome, Error> {
+    std::mem::swap(&mut group.cluster, &mut planned.spec);
+    group.template_hash.clone_from(&planned.template_hash);
+    let (acted, error) = match attempt(ctx, object, group, &mut planned).await {
+        Ok(ended) => ended,
+        Err(error) if error.is_conflict() => return Err(error),
+        Err(error) => (
+            StepOutcome::Held(Hold::new(Reason::ApplyFailed, error.to_string())),
+            Some(error),
+        ),
+    };
+    if let StepOutcome::Saved(saved) = &acted {
+        object.clone_from(saved);
+    }
+    let plan = planned.plan;
+    Ok(GroupOutcome { plan, acted, error })
+}
+
+async fn attempt(
+    ctx: &Ctx,
+    object: &FlowerCluster,
+    group: &mut Group,
+    planned: &mut GroupPlan,
+) -> Result<(StepOutcome, Option<Error>), Error> {
+    let plan = &mut planned.plan;
+    let stage = Stage {
+        ctx,
+        object,
+        cluster: &group.cluster,
+        observed: &group.observed,
+        view: group.view.as_ref(),
+    };
+    let Written {
+        unapplied,
+        objection,
+    } = write_objects(ctx, stage.cluster, stage.observed, stage.view, plan).await?;
+    if let Some((error, hold)) = unapplied {
+        // The step may depend on the object that was rejected.
+        plan.step = Step::None;
+        return Ok((StepOutcome::Held(hold), Some(error)));
+    }
+    let checks = group.checks.clone().unwrap_or_default();
+    maintain::run(&stage, &group.template_hash, &checks, &planned.tasks, plan).await;
+    let step = async {
+        match planned.obstacle.take() {
+            Some(hold) => Ok(StepOutcome::Held(hold)),
+            None if planned.rejoins => act::rejoin(&stage, &plan.step).await,
+            None => act::act(&stage, plan).await,
+        }
+    };
+    let acted = ctx.metrics.step(&plan.step, step).await?;
+    if let (StepOutcome::BundleRefused(why), AppView::Bundle { refused, .. }) =
+        (&acted, &mut group.observed.app)
+    {
+        *refused = Some(why.clone());
+        if let Some(remaining) = planned.without_deployment.take() {
+            *plan = remaining;
+        }
+    }
+    plan.also(objection);
+    Ok((acted, None))
+}
+
+/// Writes that the API server rejected. They are reported, and reconciliation continues.
+#[derive(Default)]
+struct Written {
+    /// A rejected object. No step runs, because it might depend on that object.
+    unapplied: Option<(Error, Hold)>,
+    /// A rejected update of a label or owner. Steps still run, because the fix may require
+    /// replacing the pod.
+    objection: Option<Hold>,
+}
+
+/// Converts the API server's rejection of a write into a hold.
+pub(in crate::controller) fn objection<T>(done: Result<T, Error>) -> Result<Option<Hold>, Error> {
+    let Err(error) = done else { return Ok(None) };
+    match error.objection() {
+        Some(why) => Ok(Some(Hold::new(Reason::ApplyFailed, why))),
+        None => Err(error),
+    }
+}
+
+/// The objects to apply. A live StatefulSet keeps its immutable claim template until it is recreated.
+fn manifests(cluster: &ValidatedCluster, observed: &Observed, plan: &Plan) -> Vec<build::Manifest> {
+    let mut cluster = cluster.clone();
+    if let Some((size, class)) = observed.claim_template() {
+        if size.bytes() != cluster.storage_size.bytes() {
+            cluster.storage_size = size;
+        }
+        cluster.storage_class = class;
+    }
+    let mut all = build::build(&cluster, plan.statefulset_replicas, observed.pod_monitors);
+    all.retain(|one| one.kind != build::Kind::StatefulSet || !observed.statefulset_terminating());
+    if let Some(set) = all
+        .iter_mut()
+        .find(|one| one.kind == build::Kind::StatefulSet)
+        && let Some(live) = observe::live(observed, set)
+    {
+        build::statefulset::keep_first_template(set, &cluster, live);
+    }
+    all
+}
+
+/// Applies the objects that differ, if the plan allows it.
+async fn write_objects(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+    view: Option<&RaftView>,
+    plan: &Plan,
+) -> Result<Written, Error> {
+    let mut written = Written::default();
+    if !plan.apply {
+        written.objection = objection(apply::release_claims(ctx, cluster, observed).await)?;
+        return Ok(written);
+    }
+    // Role labels come first, because clients depend on them and a rejected object must not delay
+    // them.
+    if let Some(view) = view {
+        written.objection = objection(apply::roles(ctx, cluster, observed, view).await)?;
+    }
+    let manifests = manifests(cluster, observed, plan);
+    let applied = apply::apply(ctx, cluster, observed, &manifests).await;
+    // Runs even if an object was rejected, because volume retention must not depend on that.
+    let owned = apply::claim_owners(ctx, cluster, observed).await;
+    if let Err(error) = applied {
+        let refused = |why| Hold::new(Reason::ApplyRefused, why);
+        let failed = |why| Hold::new(Reason::ApplyFailed, why);
+        let hold = error.refusal().map(refused);
+        return match hold.or_else(|| error.objection().map(failed)) {
+            Some(hold) => {
+                written.unapplied = Some((error, hold));
+                Ok(written)
+            }
+            None => Err(error),
+        };
+    }
+    let owned = objection(owned)?;
+    let pruned = objection(apply::prune(ctx, cluster, observed, &manifests).await)?;
+    let labelled = objection(metadata::sync(ctx, cluster, observed).await)?;
+    written.objection = written.objection.or(owned).or(pruned).or(labelled);
+    Ok(written)
+}

@@ -1,0 +1,67 @@
+//! Requests to the leader of group 0 on routes that [`AdminApi`](flower_api::admin::AdminApi) lacks.
+
+use std::sync::Arc;
+
+use flower_api::{
+    admin::{AdminError, Endpoint, Preconditions},
+    transport::{AdminRequest, AdminTransport, TimeoutClass},
+};
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::act::Stage;
+use crate::{
+    context::Ctx,
+    controller::observe::{self, groups::Group},
+    crd::FlowerCluster,
+};
+
+pub(in crate::controller) struct Leader {
+    /// `None` unless the leader can be reached.
+    route: Option<(Arc<dyn AdminTransport>, Endpoint)>,
+    pub fence: Preconditions,
+}
+
+/// The inputs of a request on behalf of a group.
+pub(in crate::controller) fn stage<'a>(
+    ctx: &'a Ctx,
+    object: &'a FlowerCluster,
+    group: &'a Group,
+) -> Stage<'a> {
+    Stage {
+        ctx,
+        object,
+        cluster: &group.cluster,
+        observed: &group.observed,
+        view: group.view.as_ref(),
+    }
+}
+
+impl Leader {
+    pub fn of(ctx: &Ctx, object: &FlowerCluster, group: &Group) -> Self {
+        Self::at(&stage(ctx, object, group))
+    }
+
+    pub fn at(stage: &Stage<'_>) -> Self {
+        let pod = (stage.view).and_then(|view| stage.observed.pods.get(&view.leader_ordinal));
+        let transport = observe::transport(stage.ctx, stage.cluster, stage.observed);
+        Self {
+            route: transport.zip(pod.and_then(|pod| pod.endpoint())),
+            fence: stage.preconditions(None),
+        }
+    }
+
+    pub async fn post<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        call: impl Serialize,
+    ) -> Result<T, AdminError> {
+        let Some((transport, at)) = &self.route else {
+            return Err(AdminError::Unreachable {
+                endpoint: "the leader of group 0".to_owned(),
+                why: "it has no address".to_owned(),
+            });
+        };
+        let request = AdminRequest::with(at, path, TimeoutClass::Long, &call)?;
+        transport.exchange(at, request).await?.decoded(at)
+    }
+}

@@ -1,0 +1,32 @@
+//! The parts of a valid spec that the plan does not carry out. Pure.
+
+use super::{
+    cluster::{ClusterPlan, ClusterState},
+    restore,
+    work::WorkKind,
+};
+use crate::conditions::Reason;
+
+pub(super) fn of(state: &ClusterState, plan: &ClusterPlan) -> Vec<String> {
+    let mut all = Vec::from_iter(restore::check_request(
+        &mut plan.status.clone(),
+        &state.groups,
+    ));
+    // A request that is known to have no effect is no reason to refuse other changes.
+    let known = plan.status.restore.as_ref();
+    all.retain(|why| known.is_none_or(|restore| !restore.warnings.contains(why)));
+    if state.groups[0].cluster.paused {
+        return all;
+    }
+    all.extend(plan.work.iter().find_map(|change| match change.kind {
+        WorkKind::Refusal(why) => Some(format!("spec.storage cannot be applied: {why}")),
+        _ => None,
+    }));
+    let reasons = [Reason::RolledBack, Reason::RollbackUnsafe];
+    let holds = plan
+        .holds
+        .iter()
+        .filter(|hold| reasons.contains(&hold.reason));
+    all.extend(holds.map(|hold| hold.message.clone()));
+    all
+}
