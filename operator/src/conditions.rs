@@ -65,6 +65,8 @@ pub enum Type {
     Following,
     /// The pods reach the file store, and no other cluster owns their folder in it.
     FileStoreReady,
+    /// The backups of a standby or a restored cluster lack its source's encryption, or cannot begin.
+    BackupsAtRisk,
 }
 
 impl Type {
@@ -96,6 +98,7 @@ impl Type {
             Self::SidecarsHealthy => "SidecarsHealthy",
             Self::Following => "Following",
             Self::FileStoreReady => "FileStoreReady",
+            Self::BackupsAtRisk => "BackupsAtRisk",
         }
     }
 }
@@ -357,6 +360,14 @@ reasons! {
     FolderOwned,
     FolderTaken,
     FileStoreFailed,
+    // Holds of a standby
+    CutOff,
+    PromotionRefused,
+    // BackupsAtRisk
+    BackupsUnencrypted,
+    BackupStoreFailed,
+    // Available
+    NoReadyPods,
 }
 
 impl Reason {

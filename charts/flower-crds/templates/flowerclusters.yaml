@@ -3559,7 +3559,7 @@ spec:
                   StaleSpec, AppDeployed, Archiving, BackupVerified, SnapshotsKept, BackupCopied,
                   ReferencesResolved, CertificateValid,
                   VolumesExpandable, MemoryAtRisk, BackupsSuspended, DeletionProtected, RouteAccepted,
-                  SidecarsHealthy, FileStoreReady, Reconciling, Stalled.
+                  SidecarsHealthy, FileStoreReady, Following, BackupsAtRisk, Reconciling, Stalled.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -4221,6 +4221,10 @@ spec:
                 description: The progress of a standby, and the revisions at which it was promoted.
                 nullable: true
                 properties:
+                  backupStoreError:
+                    description: Why the standby cannot list its own backup store.
+                    nullable: true
+                    type: string
                   groups:
                     description: The groups that have caught up with the archive.
                     items:
@@ -4258,6 +4262,10 @@ spec:
                       - revision
                       type: object
                     type: array
+                  newestSource:
+                    description: The source, or the latest cluster in its store that was restored in its place.
+                    nullable: true
+                    type: string
                   observedAt:
                     description: When `groups` was read. It is updated about once a minute.
                     nullable: true

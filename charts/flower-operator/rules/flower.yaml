@@ -253,6 +253,19 @@ groups:
           summary: The file store of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is failing
           description: Uploads or downloads fail, or deleted files stay in the store.
           runbook_url: RUNBOOKS/FlowerFileStoreFailing.md
+      - alert: FlowerUnavailable
+        # The other reasons are intended, or have an alert of their own.
+        expr: |
+          max by (namespace, flower_cluster) (
+            flower_operator_cluster_condition{condition="Available", reason!~"Following|Hibernated|Superseded|NoLeader|StorageFull"}
+          ) == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} should accept writes, but does not'
+          description: The condition Available says why.
+          runbook_url: RUNBOOKS/FlowerUnavailable.md
       - alert: FlowerStandbyBehind
         expr: |
           max by (namespace, flower_cluster) (flower_standby_lag_seconds) > 180
@@ -381,6 +394,10 @@ groups:
         expr: |
           time() - min by (namespace, flower_cluster, kind, name, reason) (
             flower_operator_object_unready_timestamp_seconds{state="Reconciling", reason!~"Hibernated|Paused"}
+            unless (
+              flower_operator_object_unready_timestamp_seconds{kind="FlowerPartition"}
+              and on (namespace, flower_cluster) flower_operator_cluster_condition{condition="Following"}
+            )
           ) > 3600
         for: 5m
         labels:

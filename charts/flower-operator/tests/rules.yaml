@@ -472,6 +472,30 @@ tests:
               summary: The second backup store of shop/orders is behind
               description: Recent writes can be restored only from the first store.
               runbook_url: RUNBOOKS/FlowerBackupCopyFailing.md
+  - name: Unavailable
+    interval: 1m
+    input_series:
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="west", condition="Available", reason="Promoting"}
+        values: 0x70
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="east", condition="Available", reason="Superseded"}
+        values: 0x70
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="north", condition="Available", reason="Following"}
+        values: 0x70
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="north", condition="Following", reason="Following"}
+        values: 1x70
+      - series: flower_operator_object_unready_timestamp_seconds{namespace="shop", flower_cluster="north", kind="FlowerPartition", name="acme", state="Reconciling", reason="ClusterUnavailable"}
+        values: 0x70
+    alert_rule_test:
+      - { eval_time: 70m, alertname: FlowerObjectNotReady, exp_alerts: [] }
+      - { eval_time: 4m, alertname: FlowerUnavailable, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: FlowerUnavailable
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: west }
+            exp_annotations:
+              summary: 'shop/west should accept writes, but does not'
+              description: The condition Available says why.
+              runbook_url: RUNBOOKS/FlowerUnavailable.md
   - name: StandbyBehind
     interval: 1m
     input_series:

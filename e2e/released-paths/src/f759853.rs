@@ -804,7 +804,7 @@ fields!(flower_operator::crd::settings::VolumeClaims { when_deleted: _ });
 items!(flower_operator::crd::standby { StandbyGroup StandbyMode StandbyPhase StandbyStatus });
 variants!(flower_operator::crd::standby::StandbyMode { E::Follow | E::Promote | E::ForcePromote });
 variants!(flower_operator::crd::standby::StandbyPhase { E::Following | E::Promoting | E::Promoted });
-fields!(flower_operator::crd::standby::StandbyStatus { phase: _, source: _, observed_at: _, groups: _, warnings: _ });
+fields!(flower_operator::crd::standby::StandbyStatus { phase: _, source: _, observed_at: _, groups: _, warnings: _, .. }); // A format that grows.
 fields!(flower_operator::crd::standby::StandbyGroup { group: _, revision: _, verified_revision: _, time: _, lag_seconds: _ });
 items!(flower_operator::crd::status { AppStatus FlowerClusterStatus FootprintStatus ForkStatus GroupStatus MemberState MemberStatus PlanStatus SnapshotStatus });
 fields!(flower_operator::crd::status::FlowerClusterStatus { observed_generation: _, conditions: _, cluster_id: _, image: _, rollout: _, app_rollout: _, maintenance: _, scaling: _, replicas: _, replicas_per_group: _, ready_replicas: _, storage: _, days_until_full: _, recommended_memory: _, snapshot: _, oom_kills: _, selector: _, group_count: _, leaders: _, groups: _, app: _, footprint: _, tls: _, exposed: _, backup: _, restore: _, standby: _, restored_groups: _, restore_request: _, plan: _, .. }); // A format that grows.

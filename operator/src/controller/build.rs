@@ -17,8 +17,7 @@ pub(super) mod routes;
 pub mod services;
 pub mod statefulset;
 
-/// Name of the node's container.
-pub const CONTAINER: &str = "flower";
+pub use crate::names::CONTAINER;
 
 /// A kind that the operator applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

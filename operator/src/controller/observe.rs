@@ -5,6 +5,7 @@ pub(super) mod admission;
 pub(super) mod archives;
 mod bundle;
 pub(super) mod classes;
+pub(super) mod containers;
 pub(super) mod cordons;
 pub(super) mod expansions;
 pub(super) mod groups;

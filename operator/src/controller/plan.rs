@@ -38,7 +38,7 @@ pub mod membership;
 mod memory_scaling;
 pub(super) mod origin;
 pub mod recovery;
-mod refusals;
+pub(super) mod refusals;
 pub(super) mod removal;
 mod replacement;
 pub(super) mod resize;
@@ -303,7 +303,7 @@ fn concerns<'a>(
             }));
             all.push(Box::new(move || membership::join(facts, view)));
             all.push(Box::new(move || membership::promote(facts, view)));
-            all.push(Box::new(move || damage::replace(facts, view)));
+            all.push(Box::new(move || damage::replace(facts, view, limits)));
             all.push(Box::new(move || membership::form(facts, view)));
             all.push(Box::new(move || deploy(facts, view, limits)));
             all.push(Box::new(move || scale::shrink(facts, view)));

@@ -9,6 +9,7 @@ use super::{
     plan::{
         self,
         cluster::{ClusterPlan, ClusterState},
+        standby::readiness::backup_risk,
         work::WorkKind,
     },
     validate::{Refusal, ValidatedCluster},
@@ -16,14 +17,16 @@ use super::{
 use crate::{
     amount::{Amount, duration_ms},
     conditions::Reason,
-    crd::restore::{FlowerRestore, RestoreStage},
     crd::{
         FlowerCluster, WhenDeleted,
         backup::Store,
         partition::{DeletionPolicy, FlowerPartition},
+        restore::{FlowerRestore, RestoreStage},
         rollout::RolloutPhase,
     },
 };
+
+use EffectKind::{DataAtRisk, Disruption, Info, Move, Refused, Restart};
 
 mod model;
 
@@ -53,7 +56,6 @@ pub enum EffectKind {
     /// Anything else.
     Info,
 }
-use EffectKind::{DataAtRisk, Disruption, Info, Move, Refused, Restart};
 
 #[derive(Default)]
 struct Effects(Vec<Effect>);
@@ -96,6 +98,9 @@ pub fn observed_cluster(
             let new = &state.groups[0].cluster;
             for why in plan.refusals(&state) {
                 effects.add(Refused, why);
+            }
+            if let Some(risk) = backup_risk(new, &plan.status) {
+                effects.add(DataAtRisk, risk.message);
             }
             if !new.paused {
                 pods(new, &plan, &mut effects);
@@ -278,19 +283,22 @@ fn operations(state: &ClusterState, plan: &ClusterPlan, effects: &mut Effects) {
 
 /// Refuses the removal of a group that a FlowerPartition names.
 fn pinned(state: &ClusterState, children: &[Value], effects: &mut Effects) {
-    let surplus = u64::from(state.object.wanted_groups())..state.groups.len() as u64;
     let cluster = state.groups[0].cluster.name.as_str();
-    let names: Vec<_> = (children.iter())
-        .filter(|one| one["kind"] == "FlowerPartition" && one["spec"]["clusterName"] == cluster)
-        .filter(|one| (one["spec"]["group"].as_u64()).is_some_and(|at| surplus.contains(&at)))
-        .filter_map(|one| one["metadata"]["name"].as_str())
-        .collect();
-    if let Some(first) = names.first() {
-        let message = format!(
-            "a group cannot be removed while FlowerPartitions name it ({} do, such as {first}); change their spec.group",
-            names.len()
-        );
-        effects.add(Refused, message);
+    let mut tenants = children.iter().filter(|child| {
+        child["kind"] == "FlowerPartition" && child["spec"]["clusterName"] == cluster
+    });
+    let refusal = tenants.find_map(|tenant| {
+        let group = tenant["spec"]["group"]
+            .as_u64()
+            .filter(|group| *group < state.groups.len() as u64)?;
+        plan::refusals::named_group(
+            tenant["metadata"]["name"].as_str()?,
+            group as u32,
+            state.object.wanted_groups(),
+        )
+    });
+    if let Some(why) = refusal {
+        effects.add(Refused, format!("a group cannot be removed: {why}"));
     }
 }
 

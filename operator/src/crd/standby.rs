@@ -37,6 +37,12 @@ pub struct StandbyStatus {
     /// ID of the source cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<ClusterId>,
+    /// The source, or the latest cluster in its store that was restored in its place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_source: Option<ClusterId>,
+    /// Why the standby cannot list its own backup store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_store_error: Option<String>,
     /// When `groups` was read. It is updated about once a minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_at: Option<String>,

@@ -27,7 +27,7 @@ pub struct FlowerClusterStatus {
     /// StaleSpec, AppDeployed, Archiving, BackupVerified, SnapshotsKept, BackupCopied,
     /// ReferencesResolved, CertificateValid,
     /// VolumesExpandable, MemoryAtRisk, BackupsSuspended, DeletionProtected, RouteAccepted,
-    /// SidecarsHealthy, FileStoreReady, Reconciling, Stalled.
+    /// SidecarsHealthy, FileStoreReady, Following, BackupsAtRisk, Reconciling, Stalled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

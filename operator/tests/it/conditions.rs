@@ -104,7 +104,7 @@ const DONE: [(&str, Change, &str, &str); 10] = [
                 pod.ready = false;
             }
         },
-        "False Progressing",
+        "False NotAvailable",
         "True WaitingForPods",
     ),
     (

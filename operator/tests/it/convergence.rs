@@ -1,6 +1,9 @@
 //! The whole planner under any order of edits, reverts, bad images and bundles, lost pods,
-//! hibernation and operator restarts. Each reconciliation must keep every quorum and honor the
-//! policies, and the cluster must reach its spec once that is sound.
+//! damaged members, rejected pods, hibernation and operator restarts. Each reconciliation must keep
+//! every quorum, honor the policies and delete nothing that cannot be replaced, and the cluster must
+//! reach its spec once that is sound.
+
+mod promotion;
 
 use std::sync::Arc;
 
@@ -30,6 +33,8 @@ enum Act {
     /// Returns to the spec before the last edit.
     Revert,
     LosePod(usize, u32),
+    Damage(u32),
+    RejectPods(bool),
     RestartOperator,
     Reconciliations(usize),
 }
@@ -43,7 +48,9 @@ fn act() -> impl Strategy<Value = Act> {
         1 => (1u32..3).prop_map(Act::Memory),
         2 => prop::bool::weighted(0.4).prop_map(Act::Hibernate),
         1 => prop::bool::weighted(0.7).prop_map(Act::ChecksImages),
-        1 => any::<bool>().prop_map(Act::RequiresApproval),
+        3 => prop::bool::weighted(0.7).prop_map(Act::RequiresApproval),
+        2 => (0u32..3).prop_map(Act::Damage),
+        2 => any::<bool>().prop_map(Act::RejectPods),
         1 => Just(Act::Approve),
         2 => Just(Act::Revert),
         4 => (0usize..2, 0u32..3).prop_map(|(group, ordinal)| Act::LosePod(group, ordinal)),
@@ -124,6 +131,20 @@ impl Run {
                 self.fleet.env.delete(&key);
                 self.fleet.env.turn();
             }
+            Act::Damage(ordinal) => {
+                let env = &self.fleet.env;
+                let (working, voters) = env.working_voters();
+                let is_sound = |ordinal: &u32| !env.node(*ordinal, |node| node.damaged);
+                // Two damaged members of three need a person.
+                if voters >= 3
+                    && working.len() == voters
+                    && working.contains(&ordinal)
+                    && working.iter().all(is_sound)
+                {
+                    env.node(ordinal, |node| node.damaged = true);
+                }
+            }
+            Act::RejectPods(is_on) => self.fleet.env.reject_pods(is_on),
             Act::RestartOperator => {
                 let env = &mut self.fleet.env;
                 let (connect, now) = (Arc::clone(&env.ctx.connect), env.ctx.now);
@@ -145,6 +166,7 @@ impl Run {
         let before = self
             .groups()
             .map(|group| (group.working_voters(), pods(group)));
+        let first = Before::of(&self.fleet.env);
         let scaling = self.fleet.env.status().scaling;
         self.fleet.run(2).await;
         let env = &self.fleet.env;
@@ -154,6 +176,7 @@ impl Run {
         let may_restart = spec.maintenance.is_none()
             || is_approved
             || rollout.is_some_and(|one| one.phase == RolloutPhase::RolledBack);
+        first.check(env, may_restart);
         for (group, ((worked, voters), old_pods)) in self.groups().into_iter().zip(before) {
             let (works, remaining) = group.working_voters();
             if spec.hibernated || group.template().is_null() {
@@ -168,7 +191,7 @@ impl Run {
                 let is_restarted =
                     new_pods[ordinal] != old_pods[ordinal] && new_pods[ordinal].is_some();
                 assert!(
-                    may_restart || !is_restarted,
+                    may_restart || !is_restarted || first.damaged == Some(ordinal as u32),
                     "pod {ordinal} restarted: {status:#?}"
                 );
             }
@@ -216,6 +239,67 @@ impl Run {
     }
 }
 
+/// Group 0 before a reconciliation.
+struct Before {
+    working: Vec<u32>,
+    damaged: Option<u32>,
+    pods: usize,
+    image: Value,
+}
+
+impl Before {
+    fn of(env: &TestEnv) -> Self {
+        let (working, _) = env.working_voters();
+        Self {
+            damaged: working
+                .iter()
+                .copied()
+                .find(|ordinal| env.node(*ordinal, |node| node.damaged)),
+            working,
+            pods: pods(env).iter().flatten().count(),
+            image: template_image(env),
+        }
+    }
+
+    fn check(&self, env: &TestEnv, may_restart: bool) {
+        let spec = env.object().spec;
+        let status = env.status();
+        if spec.hibernated {
+            return;
+        }
+        let image = template_image(env);
+        let is_rejected = !env.uncreatable.is_empty();
+        for ordinal in self
+            .working
+            .iter()
+            .filter(|ordinal| **ordinal < spec.replicas.unsigned_abs())
+        {
+            let is_deleted = !env.api.contains(&env.pod_key(*ordinal));
+            let is_removed = !env.voters().contains(ordinal);
+            let cannot_start = is_rejected || image == CRASHES || image == HANGS;
+            assert!(
+                !(cannot_start && (is_deleted || is_removed)),
+                "member {ordinal} went before its replacement could start: {status:#?}"
+            );
+        }
+        let is_whole = self.pods > 0 && self.working.len() == self.pods && !is_rejected;
+        let is_known = image == self.image
+            || image == json!(status.image)
+            || self
+                .working
+                .iter()
+                .any(|ordinal| json!(env.image(*ordinal)) == image);
+        assert!(
+            may_restart || !is_whole || is_known,
+            "{image} reached the template without approval: {status:#?}"
+        );
+    }
+}
+
+fn template_image(group: &TestEnv) -> Value {
+    group.template()["spec"]["containers"][0]["image"].take()
+}
+
 fn pods(group: &TestEnv) -> [Option<String>; 7] {
     std::array::from_fn(|at| group.api.uid(&group.pod_key(at as u32)))
 }
@@ -237,6 +321,7 @@ async fn converges(acts: &[Act], image: &'static str) {
         Act::Image(image),
         Act::Bundle("third"),
         Act::Hibernate(false),
+        Act::RejectPods(false),
     ] {
         run.perform(&act).await;
     }

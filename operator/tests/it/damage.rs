@@ -6,8 +6,9 @@ use serde_json::json;
 use super::{
     plan::{case, check},
     support::{
+        IMAGE,
         case::{Case, id},
-        test_env::{TestEnv, address},
+        test_env::{CRASHES, TestEnv, address},
     },
 };
 
@@ -130,4 +131,30 @@ async fn states_that_differ_degrade_the_cluster_and_replace_nobody() {
     assert!(degraded.starts_with("True StatesDiffer"), "{degraded}");
     assert!(env.is("Available"));
     assert_eq!(members(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_member_is_kept_while_new_pods_cannot_start() {
+    type Fault = fn(&mut TestEnv, bool);
+    let faults: [Fault; 3] = [
+        TestEnv::reject_pods,
+        |env, is_on| env.edit(|spec| spec["image"] = json!(if is_on { CRASHES } else { IMAGE })),
+        |env, is_on| {
+            let volume = json!({ "name": "extra", "secret": { "secretName": "absent" } });
+            let volumes = Vec::from_iter(is_on.then_some(volume));
+            env.edit(|spec| spec["pod"] = json!({ "volumes": volumes }));
+        },
+    ];
+    for fault in faults {
+        let mut env = TestEnv::sizable(json!({})).await;
+        let claims = env.uids("persistentvolumeclaims");
+        fault(&mut env, true);
+        env.node(2, |node| node.damaged = true);
+        env.run(6).await;
+        assert_eq!(env.voters(), [0, 1, 2]);
+        assert_eq!(env.uids("persistentvolumeclaims"), claims);
+        fault(&mut env, false);
+        env.settle().await;
+        assert!(!env.node(2, |node| node.damaged));
+    }
 }

@@ -166,3 +166,86 @@ async fn a_nearly_full_volume_is_replaced_without_approval() {
     assert_waits(&mut env, "its template has changed").await;
     assert!((0..3).all(|at| env.image(at).as_deref() == Some(IMAGE)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_pod_starts_without_the_change_that_waits() {
+    for replicas in [1, 3] {
+        let mut env = TestEnv::sizable(
+            json!({ "replicas": replicas, "maintenance": { "requireApproval": true } }),
+        )
+        .await;
+        let template = env.template();
+        env.edit(|spec| {
+            spec["image"] = json!(NEW);
+            spec["storage"] = json!({ "size": "20Gi" });
+        });
+        env.run(3).await;
+        env.delete(&env.pod_key(0));
+        env.unschedulable = vec![0];
+        env.run(1).await;
+        let now = (env.ctx.now)();
+        env.change(&env.pod_key(0), |pod| {
+            pod["status"]["conditions"] =
+                json!([{ "type": "Ready", "status": "False", "lastTransitionTime": now }]);
+        });
+        let pods = env.uids("pods");
+        env.run(2).await;
+        assert_eq!(env.uids("pods"), pods, "a starting pod needs no repair");
+        env.unschedulable.clear();
+        env.delete(&env.pod_key(0));
+        env.turn();
+        assert_waits(&mut env, "restarts wait for approval").await;
+        assert_eq!(env.template(), template);
+        env.approve();
+        env.settle().await;
+        assert_eq!(env.image(0).as_deref(), Some(NEW));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_secret_of_the_old_template_is_named_and_only_a_stuck_pod_is_repaired() {
+    let pod = json!({ "volumes": [{ "name": "extra", "secret": { "secretName": "old" } }] });
+    let mut env =
+        TestEnv::sizable(json!({ "pod": pod, "maintenance": { "requireApproval": true } })).await;
+    env.edit(|spec| spec["pod"] = json!({}));
+    assert_waits(&mut env, "restarts wait for approval").await;
+    let resolved = env.condition("ReferencesResolved");
+    assert!(
+        resolved.starts_with("False SecretMissing: Secret old"),
+        "{resolved}"
+    );
+    env.unschedulable = vec![2];
+    env.delete(&env.pod_key(2));
+    env.turn();
+    env.unschedulable.clear();
+    env.run(3).await;
+    assert_waits(
+        &mut env,
+        "(orders-g0-0, orders-g0-1: its template has changed)",
+    )
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_sidecar_ends_availability_and_its_removal_is_a_repair() {
+    let pod = json!({ "sidecars": [{ "name": "agent", "image": "agent" }] });
+    let mut env =
+        TestEnv::sizable(json!({ "pod": pod, "maintenance": { "requireApproval": true } })).await;
+    // Each crash resets the time for which the pod has been unready.
+    let now = (env.ctx.now)();
+    for ordinal in 0..3 {
+        env.change(&env.pod_key(ordinal), |pod| {
+            pod["status"]["conditions"] =
+                json!([{ "type": "Ready", "status": "False", "lastTransitionTime": now }]);
+            pod["status"]["initContainerStatuses"] = json!([{
+                "name": "agent", "image": "", "imageID": "", "ready": false, "restartCount": 3,
+                "state": { "waiting": { "reason": "CrashLoopBackOff" } },
+            }]);
+        });
+    }
+    env.run(1).await;
+    assert!(env.condition("Available").starts_with("False NoReadyPods"));
+    env.edit(|spec| spec["pod"] = json!({}));
+    env.settle().await;
+    assert!(env.is("Ready") && env.status().maintenance.is_none());
+}

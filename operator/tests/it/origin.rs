@@ -24,7 +24,7 @@ fn automatic() -> Value {
 }
 
 /// The archive of a stopped cluster that was restored from `parent`.
-fn archive(name: &str, parent: Option<&str>) -> Archive {
+pub fn archive(name: &str, parent: Option<&str>) -> Archive {
     Archive {
         cluster: ClusterId(name.into()),
         groups: 1,
@@ -314,4 +314,24 @@ async fn a_lost_group_is_restored_on_request_and_gets_the_addresses() {
     assert!(env.is("Ready"));
     assert_eq!(env.others[0].calls("restore").len(), 1);
     assert_eq!(lost.0.lock().partitioning.groups.len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_automatic_restore_follows_promotions_back_into_its_store() {
+    let left = |name, parent, standby: &str| Archive {
+        superseded_by: Some(ClusterId(standby.into())),
+        ..archive(name, parent)
+    };
+    for (parent, expected) in [("west2", Some("east3")), ("stranger", None)] {
+        let archives = vec![
+            left("east1", None, "west1"),
+            left("east2", Some("west1"), "west2"),
+            archive("east3", Some(parent)),
+        ];
+        let mut env = setup(automatic(), Some(archives));
+        env.run(15).await;
+        let source = env.status().restore.and_then(|restore| restore.source);
+        assert_eq!(source.map(|id| id.0).as_deref(), expected);
+        assert_eq!(env.is("Available"), expected.is_some());
+    }
 }

@@ -183,7 +183,7 @@ async fn a_partition_that_names_a_group_blocks_its_removal() {
         assert_eq!(
             effects
                 .iter()
-                .any(|one| one.message.contains("such as acme")),
+                .any(|one| one.message.contains("FlowerPartition acme names group")),
             is_refused
         );
     }

@@ -7,12 +7,16 @@ use flower_api::{
     },
     ids::{ClusterId, Revision},
 };
-use flower_operator::crd::standby::StandbyPhase;
+use flower_operator::{controller::preview, crd::standby::StandbyPhase};
 use serde_json::{Value, json};
 
-use super::{backup::respond, support::test_env::TestEnv};
+use super::{
+    backup::respond,
+    origin::archive,
+    support::{sizing::LONG_AGO, test_env::TestEnv},
+};
 
-fn groups(env: &TestEnv) -> impl Iterator<Item = &TestEnv> {
+pub fn groups(env: &TestEnv) -> impl Iterator<Item = &TestEnv> {
     std::iter::once(env).chain(&env.others)
 }
 
@@ -36,7 +40,7 @@ fn catch_up(env: &TestEnv, source_groups: u32) {
     }
 }
 
-fn stop_at(group: &TestEnv, index: u64) {
+pub fn stop_at(group: &TestEnv, index: u64) {
     let cut = Cut {
         promotion: None,
         positions: vec![(0, 5), (0, index)],
@@ -44,11 +48,11 @@ fn stop_at(group: &TestEnv, index: u64) {
     change(group, |follower| follower.cut = Some(cut));
 }
 
-fn set_mode(env: &TestEnv, mode: &str) {
+pub fn set_mode(env: &TestEnv, mode: &str) {
     env.edit(|spec| spec["restore"]["standby"] = json!(mode));
 }
 
-fn promotion(env: &TestEnv) -> Option<PromotionKind> {
+pub fn promotion(env: &TestEnv) -> Option<PromotionKind> {
     env.nodes.0.lock().promotion
 }
 
@@ -60,7 +64,7 @@ fn is_empty(env: &TestEnv) -> bool {
     groups(env).all(|group| group.calls("bootstrap").is_empty())
 }
 
-async fn following() -> TestEnv {
+pub async fn following() -> TestEnv {
     let store = json!({ "url": "s3://bucket/shop", "secretName": "s3" });
     let mut env = TestEnv::new(json!({
         "restore": { "store": store, "standby": "Follow" },
@@ -68,6 +72,7 @@ async fn following() -> TestEnv {
         "app": { "bundle": { "configMapKeyRef": { "name": "app", "key": "app.js" } } },
         "rollout": { "image": {} },
     }));
+    env.nodes.0.lock().archives = Some(vec![archive("source", None)]);
     env.add_group();
     env.run(6).await;
     env.assert_holds("Restoring");
@@ -216,8 +221,14 @@ async fn a_promotion_can_be_cancelled_until_all_groups_agree_and_survives_restar
     assert!(env.is("Available") && !has(&env, "Following") && env.published("Promoted"));
 
     set_mode(&env, "Follow");
-    env.run(2).await;
-    env.assert_holds("has data of its own");
+    env.edit(|spec| spec["rollout"] = Value::Null);
+    env.settle().await;
+    let ready = env.condition("Ready");
+    assert!(
+        ready.starts_with("True") && ready.contains("commit `standby: Promote`"),
+        "{ready}"
+    );
+    assert!(!has(&env, "Stalled") && !json!(env.status()).to_string().contains("delete"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -230,4 +241,176 @@ async fn a_superseded_source_is_not_available() {
             .starts_with("False Superseded: the standby cluster west")
     );
     assert!(env.is("Stalled") && !env.is("Ready"));
+}
+
+/// Makes the next listing of the stores due.
+fn a_minute_later(env: &TestEnv) {
+    env.edit_all(|object| object["status"]["standby"]["observedAt"] = json!(LONG_AGO));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_follows_the_restored_source_or_is_cut_off() {
+    let next = Some(ClusterId("next".into()));
+    for is_pinned in [false, true] {
+        let mut env = following().await;
+        env.edit(|spec| spec["restore"]["clusterId"] = json!(is_pinned.then_some("source")));
+        env.run(1).await;
+        env.nodes.0.lock().archives = Some(vec![
+            archive("source", None),
+            archive("next", Some("source")),
+        ]);
+        a_minute_later(&env);
+        env.run(2).await;
+        assert!(!env.is("Ready"));
+        set_mode(&env, "ForcePromote");
+        env.run(3).await;
+        assert_eq!(promotion(&env), None, "the successor would keep running");
+        if is_pinned {
+            env.assert_holds("CutOff: cluster source has stopped");
+            continue;
+        }
+        for group in groups(&env) {
+            assert_eq!(group.nodes.0.lock().followed, next);
+            change(group, |follower| follower.source.clone_from(&next));
+        }
+        env.run(3).await;
+        assert_eq!(promotion(&env), Some(PromotionKind::Forced));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_archive_cuts_a_standby_off_and_a_forced_promotion_says_how_stale_it_is() {
+    let mut env = following().await;
+    change(&env, |follower| {
+        follower.time_ms = Some(1_799_999_400_000);
+        follower.lag_ms = Some(600_000);
+    });
+    for mode in ["Follow", "Promote"] {
+        set_mode(&env, mode);
+        env.run(3).await;
+        assert!(env.condition("Ready").starts_with("False CutOff"));
+        assert_eq!(promotion(&env), None);
+    }
+    set_mode(&env, "ForcePromote");
+    groups(&env).for_each(|group| stop_at(group, 7));
+    env.run(4).await;
+    let warnings = env.status().standby.unwrap().warnings.concat();
+    assert!(
+        warnings.contains("07:50:00Z, which was 600 seconds earlier"),
+        "{warnings}"
+    );
+    assert!(env.published("RestoreWarning"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_pod_refuses_a_planned_promotion_and_a_forced_one_serves_with_a_majority() {
+    let mut env = following().await;
+    env.bundle("export {}");
+    groups(&env).for_each(|group| stop_at(group, 7));
+    for (mode, missing) in [("Promote", 2), ("ForcePromote", 1)] {
+        env.uncreatable.push(missing);
+        env.delete(&env.pod_key(missing));
+        set_mode(&env, mode);
+        env.run(3).await;
+        env.assert_holds("PromotionRefused");
+        assert_eq!(promotion(&env), None);
+    }
+    env.uncreatable = vec![2];
+    env.run(25).await;
+    assert!(
+        env.is("Available") && env.is("Degraded"),
+        "{:#?}",
+        env.status()
+    );
+    assert_eq!(env.voters(), [0, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_can_be_drained_until_its_promotion_begins() {
+    let mut env = following().await;
+    let template = env.template();
+    for (mode, policy, reason) in [
+        ("Promote", "IfHealthyBudget", "False Promoting"),
+        ("Follow", "AlwaysAllow", "False Following"),
+    ] {
+        set_mode(&env, mode);
+        env.run(2).await;
+        let budget = env
+            .api
+            .get("policy/v1/namespaces/shop/poddisruptionbudgets/orders-g1")
+            .unwrap();
+        assert_eq!(budget["spec"]["unhealthyPodEvictionPolicy"], policy);
+        assert!(env.condition("Available").starts_with(reason));
+        assert_eq!(env.template(), template);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_checks_its_own_store_before_a_planned_promotion() {
+    let mut env = following().await;
+    let archives = env.nodes.0.lock().archives.take();
+    a_minute_later(&env);
+    env.run(2).await;
+    assert!(
+        env.condition("BackupsAtRisk")
+            .starts_with("True BackupStoreFailed")
+    );
+    set_mode(&env, "Promote");
+    env.run(3).await;
+    env.assert_holds("cannot list its own spec.backup.store");
+    assert_eq!(promotion(&env), None);
+    env.nodes.0.lock().archives = archives;
+    env.run(3).await;
+    assert!(promotion(&env).is_some() && !has(&env, "BackupsAtRisk"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn plaintext_backups_of_an_encrypted_archive_cause_warnings_from_the_start() {
+    let store = json!({ "url": "s3://bucket/shop", "secretName": "s3" });
+    let keys = json!({ "secretName": "keys" });
+    for own in [Value::Null, keys.clone()] {
+        let mut env = TestEnv::new(json!({
+            "restore": { "store": store, "standby": "Follow", "encryption": keys },
+            "backup": { "store": store, "encryption": own },
+        }));
+        let effects = json!(preview::cluster(None, &env.object())).to_string();
+        env.run(1).await;
+        let warnings = [
+            effects.contains("plaintext"),
+            env.is("BackupsAtRisk"),
+            env.published("BackupsUnencrypted"),
+        ];
+        assert_eq!(warnings, [own.is_null(); 3]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn volumes_grow_for_a_standby_or_a_restore_that_does_not_fit() {
+    let error = "the restored copy does not fit: the volume has 512 MiB free and needs at least 900 MiB; enlarge it";
+    for standby in [Some("Follow"), None] {
+        let store = json!({ "url": "s3://bucket/shop", "secretName": "s3" });
+        let mut env = TestEnv::new(json!({
+            "restore": { "store": store, "standby": standby },
+            "storage": { "size": "1Gi", "autoGrow": { "maxSize": "4Gi" } },
+        }));
+        env.add_classes();
+        respond(&env, Phase::Running);
+        env.run(5).await;
+        assert_eq!(env.volumes(), ["1Gi elastic"; 3]);
+        let error = Some(error.to_owned());
+        match standby {
+            Some(_) => change(&env, |follower| follower.error = error),
+            None => {
+                env.nodes
+                    .0
+                    .lock()
+                    .backup
+                    .restore
+                    .get_or_insert_default()
+                    .error = error
+            }
+        }
+        env.run(5).await;
+        assert_eq!(env.volumes(), ["1536Mi elastic"; 3]);
+    }
 }

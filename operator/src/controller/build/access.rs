@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Kind, Manifest, manifest};
+use super::{Kind, Manifest, manifest, sealed};
 use crate::{controller::validate::ValidatedCluster, labels};
 
 /// The pods' identity. They call no Kubernetes API, so it has no token.
@@ -34,4 +34,10 @@ pub fn disruption_budget(cluster: &ValidatedCluster) -> Manifest {
             },
         }),
     )
+}
+
+/// Lets drains evict unready pods. A standby has no others, so it never meets its budget.
+pub(crate) fn allow_unready_evictions(budget: &mut Manifest) {
+    budget.object["spec"]["unhealthyPodEvictionPolicy"] = json!("AlwaysAllow");
+    budget.object = sealed(budget.object.take());
 }

@@ -118,6 +118,20 @@ pub(crate) fn keep_first_template(
     }
 }
 
+/// Keeps the live template, whatever the spec says.
+pub(crate) fn keep_template(manifest: &mut Manifest, live: &Value) {
+    let mut template = live["spec"]["template"].clone();
+    // That field belongs to kubectl.
+    if let Some(annotations) = template["metadata"]["annotations"].as_object_mut() {
+        annotations.remove(labels::RESTARTED_AT);
+    }
+    if let Some(metadata) = template["metadata"].as_object_mut() {
+        metadata.remove("creationTimestamp");
+    }
+    manifest.object["spec"]["template"] = template;
+    manifest.object = sealed(manifest.object.take());
+}
+
 /// The pod template of the first release.
 fn first_template(cluster: &ValidatedCluster) -> Value {
     let mut template = bare_template(cluster);

@@ -94,6 +94,16 @@ impl Stage<'_> {
 /// # Errors
 /// If a Kubernetes API request fails, or a node sends an invalid response.
 pub async fn act(stage: &Stage<'_>, plan: &Plan) -> Result<StepOutcome, Error> {
+    // Never give up a working member for a pod that cannot be created.
+    if let Some((ordinal, verb)) = plan.step.gives_up(stage.observed)
+        && let Some(why) =
+            admission::rejection(stage.ctx, stage.cluster, stage.observed, ordinal).await?
+    {
+        let name = stage.cluster.name.pod(stage.cluster.group, ordinal);
+        let message =
+            format!("pod {name} is not {verb} because its replacement would be rejected: {why}");
+        return Ok(StepOutcome::Held(Hold::new(Reason::PodRejected, message)));
+    }
     let acted = match &plan.step {
         Step::None => return Ok(StepOutcome::Nothing),
         Step::SaveIdentity { first } => {
@@ -271,15 +281,6 @@ async fn restart(
     let cluster = stage.cluster;
     let name = cluster.name.pod(cluster.group, ordinal);
     let pods: Api<Pod> = Api::namespaced(stage.ctx.client.clone(), &cluster.namespace);
-    // Never give up a working member for a pod that cannot be created.
-    if (evict || stage.observed.is_member(ordinal))
-        && let Some(why) = admission::rejection(stage.ctx, cluster, stage.observed, ordinal).await?
-    {
-        return Ok(StepOutcome::Held(Hold::new(
-            Reason::PodRejected,
-            format!("pod {name} is not restarted because its replacement would be rejected: {why}"),
-        )));
-    }
     let result = if evict {
         evict_pod(&pods, &name, uid).await
     } else {

@@ -63,7 +63,6 @@ async fn attempt(
     group: &mut Group,
     planned: &mut GroupPlan,
 ) -> Result<(StepOutcome, Option<Error>), Error> {
-    let plan = &mut planned.plan;
     let stage = Stage {
         ctx,
         object,
@@ -74,7 +73,8 @@ async fn attempt(
     let Written {
         unapplied,
         objection,
-    } = write_objects(ctx, stage.cluster, stage.observed, stage.view, plan).await?;
+    } = write_objects(ctx, stage.cluster, stage.observed, stage.view, planned).await?;
+    let plan = &mut planned.plan;
     if let Some((error, hold)) = unapplied {
         // The step may depend on the object that was rejected.
         plan.step = Step::None;
@@ -122,7 +122,11 @@ pub(in crate::controller) fn objection<T>(done: Result<T, Error>) -> Result<Opti
 }
 
 /// The objects to apply. A live StatefulSet keeps its immutable claim template until it is recreated.
-fn manifests(cluster: &ValidatedCluster, observed: &Observed, plan: &Plan) -> Vec<build::Manifest> {
+fn manifests(
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+    planned: &GroupPlan,
+) -> Vec<build::Manifest> {
     let mut cluster = cluster.clone();
     if let Some((size, class)) = observed.claim_template() {
         if size.bytes() != cluster.storage_size.bytes() {
@@ -130,14 +134,27 @@ fn manifests(cluster: &ValidatedCluster, observed: &Observed, plan: &Plan) -> Ve
         }
         cluster.storage_class = class;
     }
-    let mut all = build::build(&cluster, plan.statefulset_replicas, observed.pod_monitors);
+    let mut all = build::build(
+        &cluster,
+        planned.plan.statefulset_replicas,
+        observed.pod_monitors,
+    );
     all.retain(|one| one.kind != build::Kind::StatefulSet || !observed.statefulset_terminating());
     if let Some(set) = all
         .iter_mut()
         .find(|one| one.kind == build::Kind::StatefulSet)
         && let Some(live) = observe::live(observed, set)
     {
-        build::statefulset::keep_first_template(set, &cluster, live);
+        match planned.limits.defers_template {
+            true => build::statefulset::keep_template(set, live),
+            false => build::statefulset::keep_first_template(set, &cluster, live),
+        }
+    }
+    if planned.is_drainable {
+        let budgets = all
+            .iter_mut()
+            .filter(|manifest| manifest.kind == build::Kind::PodDisruptionBudget);
+        budgets.for_each(build::access::allow_unready_evictions);
     }
     all
 }
@@ -148,10 +165,10 @@ async fn write_objects(
     cluster: &ValidatedCluster,
     observed: &Observed,
     view: Option<&RaftView>,
-    plan: &Plan,
+    planned: &GroupPlan,
 ) -> Result<Written, Error> {
     let mut written = Written::default();
-    if !plan.apply {
+    if !planned.plan.apply {
         written.objection = objection(apply::release_claims(ctx, cluster, observed).await)?;
         return Ok(written);
     }
@@ -160,7 +177,7 @@ async fn write_objects(
     if let Some(view) = view {
         written.objection = objection(apply::roles(ctx, cluster, observed, view).await)?;
     }
-    let manifests = manifests(cluster, observed, plan);
+    let manifests = manifests(cluster, observed, planned);
     let applied = apply::apply(ctx, cluster, observed, &manifests).await;
     // Runs even if an object was rejected, because volume retention must not depend on that.
     let owned = apply::claim_owners(ctx, cluster, observed).await;

@@ -73,6 +73,9 @@ pub(in crate::controller) async fn send(
             let request = |group| back_up(ctx, group, name.clone());
             responses.backups = Some(join_all(state.groups.iter().map(request)).await);
         }
+        ClusterRequest::ListStores => {
+            responses.stores = Some(observe::archives::of_standby(ctx, first).await);
+        }
         ClusterRequest::Follow(promotion) => {
             let request = |group| restore::follow(ctx, group, promotion);
             responses.followers = Some(join_all(state.groups.iter().map(request)).await);

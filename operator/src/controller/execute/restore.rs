@@ -79,7 +79,10 @@ pub(in crate::controller) async fn follow(
         cluster: id.clone(),
         group: cluster.group,
         store: spec.location.store.clone(),
-        source: spec.source.clone(),
+        source: spec
+            .source
+            .clone()
+            .or_else(|| observed.status.standby.as_ref()?.newest_source.clone()),
         followers: (0..cluster.groups).map(address).collect(),
         promotion,
     };

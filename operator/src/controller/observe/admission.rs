@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Resource, api::PostParams};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{observed::Observed, quota};
 use crate::{
@@ -19,7 +19,25 @@ pub(in crate::controller) async fn rejection(
     observed: &Observed,
     ordinal: Ordinal,
 ) -> Result<Option<String>, Error> {
-    let status = match dry_run(ctx, cluster, &pod(cluster, observed, ordinal)?).await {
+    rejection_of(
+        ctx,
+        cluster,
+        observed,
+        ordinal,
+        statefulset::template(cluster),
+    )
+    .await
+}
+
+/// Like [`rejection`], for any template.
+pub(super) async fn rejection_of(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+    ordinal: Ordinal,
+    template: Value,
+) -> Result<Option<String>, Error> {
+    let status = match dry_run(ctx, cluster, &pod(cluster, observed, ordinal, template)?).await {
         Ok(_) => return Ok(None),
         Err(kube::Error::Api(status)) => status,
         Err(error) => return Err(Error::kube("checking admission of", "a pod")(error)),
@@ -71,7 +89,12 @@ pub(in crate::controller) async fn namespace_terminating(
     if !existed || cluster.hibernated || observed.pods.values().any(|pod| !pod.terminating) {
         return Ok(false);
     }
-    let result = dry_run(ctx, cluster, &pod(cluster, observed, 0)?).await;
+    let result = dry_run(
+        ctx,
+        cluster,
+        &pod(cluster, observed, 0, statefulset::template(cluster))?,
+    )
+    .await;
     let Err(kube::Error::Api(status)) = result else {
         return Ok(false);
     };
@@ -89,8 +112,12 @@ async fn dry_run(ctx: &Ctx, cluster: &ValidatedCluster, pod: &Pod) -> kube::Resu
 }
 
 /// The pod as the StatefulSet controller would create it.
-fn pod(cluster: &ValidatedCluster, observed: &Observed, ordinal: Ordinal) -> Result<Pod, Error> {
-    let mut template = statefulset::template(cluster);
+fn pod(
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+    ordinal: Ordinal,
+    mut template: Value,
+) -> Result<Pod, Error> {
     let claim = json!({ "claimName": cluster.name.claim(cluster.group, ordinal) });
     if let Some(volumes) = template["spec"]["volumes"].as_array_mut() {
         volumes.push(json!({ "name": CLAIM_TEMPLATE, "persistentVolumeClaim": claim }));

@@ -74,5 +74,8 @@ fn needed(cluster: &ValidatedCluster, observed: &Observed) -> bool {
         .claims
         .values()
         .any(|claim| claim.capacity.is_none());
-    edited || differs || cramped || unbound || cluster.capacity.auto_grow.is_some()
+    let damaged = observed
+        .reports()
+        .any(|(_, report)| report.damage().is_some());
+    damaged || edited || differs || cramped || unbound || cluster.capacity.auto_grow.is_some()
 }

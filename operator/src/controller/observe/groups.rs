@@ -14,7 +14,7 @@ use super::{
     expansions::Failures,
     observed::{Observed, Topology},
     raft_view::RaftView,
-    references::Unresolved,
+    references::{Unresolved, live::LiveTemplate},
 };
 use crate::{
     context::Ctx,
@@ -46,6 +46,7 @@ pub(in crate::controller) struct Checks {
     /// Why the certificate in `spec.tls.secretName` was refused; the same for all groups.
     pub tls_problem: Option<String>,
     pub failed_expansions: Failures,
+    pub live_template: LiveTemplate,
     /// The archives in the store, while group 0 is empty.
     pub survey: Option<Survey>,
     /// The cordoned Kubernetes nodes.

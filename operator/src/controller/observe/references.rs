@@ -15,6 +15,7 @@ use crate::{
     error::Error,
 };
 
+pub(in crate::controller) mod live;
 mod pod;
 
 /// An object that the spec names and that cannot be used.
@@ -63,17 +64,22 @@ pub(in crate::controller) async fn check(
 ) -> Result<Vec<Unresolved>, Error> {
     let mut all = already_observed(groups, lacks_class);
     for reference in named(groups) {
-        match resolve(ctx, &groups[0], &reference).await {
-            Ok(unresolved) => all.extend(unresolved),
-            // A custom role may allow reading only some objects.
-            Err(kube::Error::Api(status)) if status.code == 403 => {}
-            Err(error) => {
-                let object = format!("{} {}", reference.kind.name(), reference.name);
-                return Err(Error::kube("reading", object)(error));
-            }
-        }
+        all.extend(resolve_if_allowed(ctx, &groups[0], &reference).await?);
     }
     Ok(all)
+}
+
+async fn resolve_if_allowed(
+    ctx: &Ctx,
+    group: &Group,
+    reference: &Reference<'_>,
+) -> Result<Option<Unresolved>, Error> {
+    let object = format!("{} {}", reference.kind.name(), reference.name);
+    match resolve(ctx, group, reference).await {
+        // A custom role may allow reading only some objects.
+        Err(kube::Error::Api(status)) if status.code == 403 => Ok(None),
+        result => result.map_err(Error::kube("reading", object)),
+    }
 }
 
 fn already_observed(groups: &[Group], lacks_class: bool) -> Vec<Unresolved> {

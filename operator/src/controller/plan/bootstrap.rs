@@ -148,6 +148,13 @@ fn first_time(facts: Facts<'_>) -> Verdict {
 fn unheard(facts: Facts<'_>) -> Option<Hold> {
     let created = facts.cluster.created.as_ref().map(|time| time.0);
     let observed = facts.observed;
+    // The groups of a standby have had no data before its promotion.
+    let known = observed.group(facts.cluster.group);
+    if standby::promoted(observed).is_some()
+        && known.is_some_and(|group| group.first_member.is_none())
+    {
+        return None;
+    }
     let silent = observed.claims.iter().find(|(ordinal, claim)| {
         if observed.report(**ordinal).is_some() {
             return false;

@@ -27,7 +27,9 @@ use crate::{
     conditions::Reason,
     controller::{
         build::statefulset,
-        observe::{groups::Group, references::Unresolved, sources::SourceKeys},
+        observe::{
+            archives::StandbyStores, groups::Group, references::Unresolved, sources::SourceKeys,
+        },
         validate::ValidatedCluster,
     },
     crd::{FlowerCluster, FlowerClusterStatus},
@@ -81,6 +83,8 @@ pub(in crate::controller) enum ClusterRequest {
     StopCanaries,
     /// Start or poll a snapshot of this name in every group.
     BackUp(String),
+    /// List the stores of a standby.
+    ListStores,
     /// Start or poll the follower of every group.
     Follow(Option<PromotionKind>),
 }
@@ -94,6 +98,7 @@ pub(in crate::controller) struct Responses {
     pub inspection: Option<Inspection>,
     pub start: Option<Result<CanaryList, AdminError>>,
     pub stop: Option<Result<(), AdminError>>,
+    pub stores: Option<StandbyStores>,
     /// By group. An error is a reason to wait.
     pub backups: Option<Vec<Result<Job, String>>>,
     /// By group.
@@ -165,6 +170,8 @@ pub(in crate::controller) struct GroupPlan {
     pub obstacle: Option<Hold>,
     /// The step restores one lost group into its running cluster.
     pub rejoins: bool,
+    /// Its disruption budget lets unready pods go.
+    pub is_drainable: bool,
 }
 
 impl GroupPlan {
@@ -275,9 +282,14 @@ fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> Grou
     };
     limits.lift_if_filling(facts);
     let checks = group.checks.clone().unwrap_or_default();
+    limits.defers_template = template::must_wait(facts, &limits, &checks.live_template);
+    limits.start_obstacle = template::obstacle(facts, &limits, &checks);
+    let is_drainable = standby::is_drainable(facts);
     let mut plan = super::plan_within(facts, &limits);
     let mut tasks = tasks::due(facts, group.view.as_ref(), &plan, &checks.failed_expansions);
     tasks.retain(|task| limits.allows_replacement() || !matches!(task, Task::Compact { .. }));
+    // The StatefulSet holds the only copy of the template in effect.
+    tasks.retain(|task| !limits.defers_template || *task != Task::RecreateStatefulSet);
     let rejoin = restore::rejoin_step(facts, &plan);
     let rejoins = rejoin.is_some();
     if let Some(step) = rejoin {
@@ -285,6 +297,9 @@ fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> Grou
     }
     let obstacle = match &plan.step {
         Step::Bootstrap { .. } | Step::Restore { .. } => checks.survey.and_then(|one| one.hold),
+        step if limits.defers_template => {
+            blocked_restart(facts, step, &checks.live_template.unresolved)
+        }
         step => blocked_restart(facts, step, &checks.unresolved),
     };
     let without_deployment = matches!(plan.step, Step::Deploy { .. }).then(|| {
@@ -303,23 +318,21 @@ fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> Grou
         tasks,
         obstacle,
         rejoins,
+        is_drainable,
     }
 }
 
 /// Keeps a working member whose replacement could not start.
 fn blocked_restart(facts: Facts<'_>, step: &Step, unresolved: &[Unresolved]) -> Option<Hold> {
-    let Step::RestartPod { ordinal, evict, .. } = *step else {
-        return None;
-    };
+    let (ordinal, verb) = step.gives_up(facts.observed)?;
     let missing = unresolved.iter().find(|one| one.blocks_pods)?;
-    (evict || facts.observed.is_member(ordinal)).then(|| {
-        let pod = facts.pod(ordinal);
-        let message = format!(
-            "pod {pod} is not restarted because its replacement could not start: {}; provide it or correct the spec",
-            missing.message
-        );
-        Hold::new(Reason::ReferenceMissing, message)
-    })
+
+    let pod = facts.pod(ordinal);
+    let message = format!(
+        "pod {pod} is not {verb} because its replacement could not start: {}; provide it or correct the spec",
+        missing.message
+    );
+    Some(Hold::new(Reason::ReferenceMissing, message))
 }
 
 /// Adds the tasks that depend on other groups. A leader leaves a cordoned node unless its group has

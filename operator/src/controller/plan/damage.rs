@@ -6,7 +6,7 @@
 
 use flower_api::{ids::MemberId, integrity::Damage};
 
-use super::{Facts, Hold, Step, Verdict, space, storage};
+use super::{Facts, Hold, Step, Verdict, limits::Limits, space, storage};
 use crate::{conditions::Reason, controller::observe::raft_view::RaftView, names::Ordinal};
 
 /// The damage that the member at this ordinal reports.
@@ -15,14 +15,18 @@ pub(super) fn of(facts: Facts<'_>, ordinal: Ordinal) -> Option<&Damage> {
 }
 
 /// Removes one damaged member, or says what that waits for.
-pub(super) fn replace(facts: Facts<'_>, view: &RaftView) -> Verdict {
+pub(super) fn replace(facts: Facts<'_>, view: &RaftView, limits: &Limits) -> Verdict {
     let mut hold = None;
     for (&member, &ordinal) in &view.ordinals {
         let is_current = facts.observed.member(ordinal) == Some(member);
         let Some(damage) = of(facts, ordinal).filter(|_| is_current) else {
             continue;
         };
-        let Some(obstacle) = obstacle(facts, view, member, damage) else {
+        let successor = limits
+            .start_obstacle
+            .as_ref()
+            .map(|why| format!("it is kept until its replacement can start: {why}"));
+        let Some(obstacle) = obstacle(facts, view, member, damage).or(successor.as_deref()) else {
             return Verdict::Do(Step::Remove {
                 ordinal,
                 member,

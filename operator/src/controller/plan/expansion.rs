@@ -125,7 +125,50 @@ fn auto_size(facts: Facts<'_>, ordinal: Ordinal, claim: &ClaimView) -> Option<u6
     let next = (size + size / 2)
         .next_multiple_of(MIB)
         .min(policy.max_bytes);
-    ((filling || outgrown || disk.free_bytes < disk.reserve_bytes) && next > size).then_some(next)
+    let is_short = disk.free_bytes < disk.reserve_bytes
+        || restore_needs_more(facts, ordinal, size) == Some(true);
+    ((filling || outgrown || is_short) && next > size).then_some(next)
+}
+
+/// Whether a volume is too small for a restore or a standby, whose nodes have no forecast.
+fn restore_needs_more(facts: Facts<'_>, ordinal: Ordinal, size: u64) -> Option<bool> {
+    let report = facts
+        .observed
+        .report(ordinal)
+        .filter(|report| report.identity.cluster.is_none())?;
+    let first = facts.observed.report(0)?.backup.as_ref()?;
+    let (error, done_bytes) = match (&first.restore, &first.follower) {
+        (Some(job), _) => (&job.error, job.done_bytes),
+        (_, Some(follower)) => (&follower.error, follower.done_bytes),
+        (None, None) => return None,
+    };
+    if ordinal != 0 {
+        // It is going to receive a copy of the first pod's state.
+        let is_formed = facts.observed.group(facts.cluster.group)?.formed;
+        return Some(!is_formed && facts.observed.claims.get(&0)?.requested > Some(size));
+    }
+    let disk = report.disk;
+    let has_failed =
+        error
+            .as_deref()
+            .and_then(needed_bytes)
+            .is_some_and(|needed| match done_bytes {
+                0 => disk.free_bytes < needed,
+                // A follower keeps its last error during the next download.
+                _ => first.restore.is_some(),
+            });
+    // A download that fails frees its space, so the volume must grow well before that.
+    Some(has_failed || disk.free_bytes < 2 * disk.reserve_bytes + disk.capacity_bytes / 4)
+}
+
+/// The free space that a failed download asks for. Released nodes report it only in the message.
+fn needed_bytes(error: &str) -> Option<u64> {
+    let (_, rest) = error.split_once("MiB free and needs at least ")?;
+    rest.split(' ')
+        .next()?
+        .parse::<u64>()
+        .ok()?
+        .checked_mul(MIB)
 }
 
 /// Some drivers grow a file system only when it is mounted. A pod is restarted once for that.

@@ -5,10 +5,14 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Facts, Verdict, expansion, rollout,
+    Facts, Verdict, damage, expansion, rollout,
     storage::{self, Remedy},
 };
-use crate::{conditions::Reason, controller::observe::raft_view::RaftView, names::Ordinal};
+use crate::{
+    conditions::Reason,
+    controller::observe::{containers, raft_view::RaftView},
+    names::Ordinal,
+};
 
 /// A pod that is unready for a shorter time may only be waiting for an election.
 const UNREADY_SECONDS: i64 = 60;
@@ -22,6 +26,10 @@ pub(in crate::controller) struct Limits {
     pub defers_deployment: bool,
     /// The maintenance window is closed, or an approval is missing.
     pub defers_restarts: bool,
+    /// The StatefulSet keeps its template until then.
+    pub defers_template: bool,
+    /// Why a new pod might not start.
+    pub start_obstacle: Option<String>,
     /// Pods that run an image under test, which the template does not have.
     pub canaries: BTreeSet<Ordinal>,
     /// Pods that keep their image until another one has passed its checks.
@@ -52,7 +60,11 @@ impl Limits {
 
     /// Whether the pod stays although its template differs.
     pub(super) fn keeps(&self, facts: Facts<'_>, ordinal: Ordinal) -> bool {
-        self.canaries.contains(&ordinal) && !rollout::claim_goes(facts, ordinal)
+        // It would come back with the same template.
+        let is_futile = self.defers_template
+            && !is_filling(facts, ordinal)
+            && !self.rejected.contains(&ordinal);
+        (is_futile || self.canaries.contains(&ordinal)) && !rollout::claim_goes(facts, ordinal)
     }
 
     pub(super) fn allows_restart(&self, facts: Facts<'_>, view: &RaftView, at: Ordinal) -> bool {
@@ -71,6 +83,7 @@ impl Limits {
             Verdict::Do(_) => true,
             Verdict::Wait(hold) => {
                 matches!(hold.reason, Reason::MemberUnhealthy | Reason::CompactionDue)
+                    || (self.defers_template && hold.reason == Reason::ChangingVolumes)
             }
             Verdict::Pass | Verdict::Block(_) => false,
         };
@@ -87,12 +100,22 @@ impl Limits {
             member.is_some_and(|id| view.alive.contains(&id) && view.voters().contains(&id));
         let is_unready = observed.pods.get(&ordinal).is_some_and(|pod| !pod.ready)
             && (facts.readiness_seconds(ordinal)).is_none_or(|age| age >= UNREADY_SECONDS);
-        let is_filling = expansion::needs_restart(facts, ordinal).is_some()
-            && (facts.disk(ordinal)).is_some_and(|disk| disk.free_bytes < 2 * disk.reserve_bytes);
+        let is_failing = observed
+            .pod_objects
+            .get(&ordinal)
+            .is_some_and(|pod| containers::keep_failing(pod, observed.now));
         !votes
             || is_unready
-            || is_filling
+            || is_failing
+            || is_filling(facts, ordinal)
+            || damage::of(facts, ordinal).is_some()
             || rollout::claim_goes(facts, ordinal)
             || self.rejected.contains(&ordinal)
     }
+}
+
+/// Whether a nearly full volume grows only when its pod restarts.
+fn is_filling(facts: Facts<'_>, ordinal: Ordinal) -> bool {
+    expansion::needs_restart(facts, ordinal).is_some()
+        && (facts.disk(ordinal)).is_some_and(|disk| disk.free_bytes < 2 * disk.reserve_bytes)
 }

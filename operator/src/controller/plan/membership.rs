@@ -10,7 +10,7 @@ use flower_api::{
     report::{Lifecycle, Report, StoredOwner},
 };
 
-use super::{Facts, Hold, Step, Verdict};
+use super::{Facts, Hold, Step, Verdict, standby};
 use crate::{
     conditions::Reason,
     controller::observe::{observed::NodeView, raft_view::RaftView},
@@ -220,7 +220,14 @@ fn joinable(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<Membe
 pub fn form(facts: Facts<'_>, view: &RaftView) -> Verdict {
     let cluster = facts.cluster;
     if !view.formed {
-        return match wanted_voters(facts, view) == cluster.replicas as usize {
+        // The source of a promoted standby has stopped, so one missing pod must not keep it waiting.
+        let needed = match standby::promoted(facts.observed) {
+            Some(status) if (cluster.group.0 as usize) < status.groups.len() => {
+                cluster.replicas / 2 + 1
+            }
+            _ => cluster.replicas,
+        };
+        return match wanted_voters(facts, view) >= needed as usize {
             true => Verdict::Do(Step::MarkFormed),
             false => Verdict::Pass,
         };

@@ -20,6 +20,7 @@ pub(crate) fn source(
     groups: u32,
 ) -> Result<Option<ClusterId>, Hold> {
     let unknown = |message| Err(Hold::new(Reason::SourceUnknown, message));
+    let listing = with_failbacks(listing);
     let newest = match listing.lineage(own) {
         Lineage::Empty => return Ok(None),
         Lineage::Newest(newest) => newest,
@@ -75,13 +76,65 @@ pub(crate) fn ignored_archives(listing: &Archives, own: &ClusterId) -> Option<St
 
 /// A warning for a restore of a cluster that another one has continued.
 pub(crate) fn superseded(listing: &Archives, source: &ClusterId) -> Option<String> {
-    let line = std::iter::successors(listing.successor(source), |one| {
-        listing.successor(&one.cluster)
-    });
-    let newest = &line.take(listing.archives.len()).last()?.cluster;
+    let listing = with_failbacks(listing);
+    let newest = last_successor(&listing, source)?;
     Some(format!(
         "cluster {source} was restored before and continued as cluster {newest}, whose later writes this restore lacks; to recover them, start over with spec.restore.clusterId set to {newest}"
     ))
+}
+
+/// The cluster that a standby of `source` should follow. Without one, the newest of the store.
+pub(super) fn to_follow(
+    listing: &Archives,
+    source: Option<&ClusterId>,
+    own: &ClusterId,
+) -> Option<ClusterId> {
+    let Some(source) = source else {
+        return match with_failbacks(listing).lineage(own) {
+            Lineage::Newest(newest) => Some(newest.cluster.clone()),
+            Lineage::Empty | Lineage::Ambiguous(_) => None,
+        };
+    };
+    // A standby that has lost to another must not go on to replace the winner.
+    let winners = Vec::from_iter(
+        listing
+            .archives
+            .iter()
+            .flat_map(|archive| &archive.superseded_by),
+    );
+    let mut restores = listing.clone();
+    restores
+        .archives
+        .retain(|archive| archive.cluster == *source || !winners.contains(&&archive.cluster));
+    Some(last_successor(&restores, source).unwrap_or(source).clone())
+}
+
+fn last_successor<'a>(listing: &'a Archives, source: &ClusterId) -> Option<&'a ClusterId> {
+    let line = std::iter::successors(listing.successor(source), |archive| {
+        listing.successor(&archive.cluster)
+    });
+    Some(&line.take(listing.archives.len()).last()?.cluster)
+}
+
+/// Joins the two ends of a line that left this store with one promotion and came back with another.
+fn with_failbacks(listing: &Archives) -> Archives {
+    let mut archives = listing.archives.clone();
+    for (index, old) in listing.archives.iter().enumerate() {
+        let is_elsewhere = |id: &&ClusterId| archives.iter().all(|archive| archive.cluster != **id);
+        let Some(standby) = old.superseded_by.as_ref().filter(is_elsewhere) else {
+            continue;
+        };
+        let returned = archives.iter_mut().find_map(|archive| {
+            let from = archive.restored_from.as_mut()?;
+            (from.cluster == *standby && archive.cluster != old.cluster)
+                .then(|| (archive.cluster.clone(), from))
+        });
+        if let Some((id, from)) = returned {
+            from.cluster.clone_from(&old.cluster);
+            archives[index].superseded_by = Some(id);
+        }
+    }
+    Archives { archives }
 }
 
 fn names(archives: Vec<&Archive>) -> String {

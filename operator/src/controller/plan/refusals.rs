@@ -30,3 +30,10 @@ pub(super) fn of(state: &ClusterState, plan: &ClusterPlan) -> Vec<String> {
     all.extend(holds.map(|hold| hold.message.clone()));
     all
 }
+
+/// Why a FlowerPartition keeps its cluster from shrinking to `keep` groups.
+pub(in crate::controller) fn named_group(tenant: &str, group: u32, keep: u32) -> Option<String> {
+    (group >= keep).then(|| {
+        format!("FlowerPartition {tenant} names group {group}; change or remove its spec.group")
+    })
+}

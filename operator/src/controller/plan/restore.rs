@@ -112,6 +112,9 @@ pub(in crate::controller) fn check_request(
     status: &mut FlowerClusterStatus,
     groups: &[Group],
 ) -> Option<String> {
+    if let Some(why) = standby::reverted(&groups[0].cluster, &groups[0].observed) {
+        return Some(format!("{NO_EFFECT}, because {why}"));
+    }
     let request = groups[0].cluster.restore.as_ref()?.request()?;
     let has_data = status.groups.iter().any(|group| group.bootstrapped);
     if has_data && status.restored_groups == 0 {

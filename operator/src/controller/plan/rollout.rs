@@ -7,7 +7,9 @@
 
 use flower_api::{ids::MemberId, report::Lifecycle};
 
-use super::{Facts, Hold, Step, Verdict, compaction, expansion, limits::Limits, resize, scale};
+use super::{
+    Facts, Hold, Step, Verdict, compaction, expansion, limits::Limits, resize, scale, standby,
+};
 use crate::{conditions::Reason, controller::observe::raft_view::RaftView, names::Ordinal};
 
 /// Advice for a group with one voter.
@@ -158,6 +160,10 @@ pub(super) fn next_within(facts: Facts<'_>, view: &RaftView, limits: &Limits) ->
         .filter_map(|ordinal| Candidate::of(facts, view, *ordinal))
         .filter(|one| limits.allows_restart(facts, view, one.ordinal))
         .collect();
+    // A promoted standby serves before it risks a working pod on a new template.
+    if !view.formed && standby::promoted(facts.observed).is_some() {
+        candidates.retain(|candidate| facts.observed.report(candidate.ordinal).is_none());
+    }
     candidates.sort_by_key(|one| one.rank);
     let Some(candidate) = candidates.first() else {
         return Verdict::Pass;

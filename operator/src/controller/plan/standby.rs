@@ -25,7 +25,10 @@ use crate::{
     crd::standby::{StandbyGroup, StandbyMode, StandbyPhase, StandbyStatus},
 };
 
-/// How often the status shows new revisions.
+pub(in crate::controller) mod readiness;
+mod source;
+
+/// How often the stores are listed, and the status shows new revisions.
 const REFRESH_SECONDS: i64 = 60;
 const START_OVER: &str = "delete this FlowerCluster and its claims, and apply it again";
 
@@ -52,6 +55,23 @@ pub(in crate::controller) fn is_active(groups: &[Group]) -> bool {
         && groups
             .iter()
             .all(|one| one.observed.clusters_on_volumes().is_empty())
+}
+
+/// Whether the group's pods may be evicted although none is ready.
+pub(super) fn is_drainable(facts: Facts<'_>) -> bool {
+    let saved = facts.observed.status.standby.as_ref();
+    is_waiting(facts.cluster, facts.observed)
+        && facts.observed.clusters_on_volumes().is_empty()
+        && mode(facts.cluster) != Some(StandbyMode::ForcePromote)
+        && saved.is_none_or(|status| status.phase == StandbyPhase::Following)
+}
+
+/// Advice for a promoted cluster whose spec says `Follow` again, as after a sync from Git.
+pub(in crate::controller) fn reverted(
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+) -> Option<&'static str> {
+    (promoted(observed).is_some() && mode(cluster) == Some(StandbyMode::Follow)).then_some("this cluster has been promoted and follows nothing; commit `standby: Promote` in place of `Follow`")
 }
 
 fn follower(observed: &Observed) -> Option<&FollowerStatus> {
@@ -84,9 +104,13 @@ pub(super) fn rule(facts: Facts<'_>) -> Option<Verdict> {
                 .is_some_and(|pod| !pod.terminating)
     });
     let has_state = follower(observed).is_some_and(|one| one.revision.is_some());
-    let keeps_first = is_needed(facts) || (has_state && !others_respond);
+    let keeps_first = has_state && !others_respond;
+    // A promotion counts on every pod that works.
+    let is_kept = |ordinal| {
+        (ordinal == 0 && keeps_first) || (is_needed(facts) && observed.report(ordinal).is_some())
+    };
     let pods = observed.pods.iter().rev();
-    let mut pods = pods.filter(|(ordinal, _)| **ordinal != 0 || !keeps_first);
+    let mut pods = pods.filter(|(ordinal, _)| !is_kept(**ordinal));
     let restart = pods.find_map(|(ordinal, pod)| {
         Some(Verdict::Do(Step::RestartPod {
             ordinal: *ordinal,
@@ -106,11 +130,12 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) -> Hold {
     let mode = mode(&first.cluster);
     if !is_active(groups) {
         let message = format!(
-            "spec.restore.standby is Follow, but this cluster has data of its own and follows nothing; remove the field, or {START_OVER}"
+            "spec.restore.standby is Follow, but this cluster has data of its own and follows nothing; if it is the live database, commit `standby: Promote`. Only if its data is obsolete, {START_OVER}"
         );
         let hold = Hold::new(Reason::StandbyFailed, message);
-        plan.holds
-            .extend((mode == Some(StandbyMode::Follow)).then(|| hold.clone()));
+        if mode == Some(StandbyMode::Follow) && promoted(&first.observed).is_none() {
+            plan.holds.push(hold.clone());
+        }
         return hold;
     }
     let Some(mode) = mode else {
@@ -123,6 +148,7 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) -> Hold {
     if state.is_frozen() || plan.status.cluster_id.is_none() {
         return starting;
     }
+    let is_edited = plan.status.observed_generation != Some(first.cluster.generation);
     let status = plan.status.standby.get_or_insert_default();
     let kind = match (mode, status.phase) {
         (StandbyMode::Follow, _) | (_, StandbyPhase::Following) => None,
@@ -131,9 +157,16 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) -> Hold {
     };
     if kind.is_none() {
         status.phase = StandbyPhase::Following;
+        let needs_listing = is_edited || mode != StandbyMode::Follow || is_due(status, state.now);
+        if let Some(stores) = &state.responses.stores {
+            source::record(state, stores, status);
+        } else if needs_listing && first.observed.report(0).is_some() {
+            plan.ask(ClusterRequest::ListStores);
+            return starting;
+        }
     }
     match &state.responses.followers {
-        Some(responses) => decide(mode, responses, state.now, plan),
+        Some(responses) => decide(state, mode, responses, plan),
         None => {
             plan.ask(ClusterRequest::Follow(kind));
             starting
@@ -142,9 +175,9 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) -> Hold {
 }
 
 fn decide(
+    state: &ClusterState,
     mode: StandbyMode,
     responses: &[Result<FollowerStatus, AdminError>],
-    now: Timestamp,
     plan: &mut ClusterPlan,
 ) -> Hold {
     let status = plan.status.standby.get_or_insert_default();
@@ -153,9 +186,14 @@ fn decide(
             .iter()
             .map(|one| one.as_ref().ok().cloned().unwrap_or_default()),
     );
-    let mismatch = mismatch(&followers);
-    let is_able = mismatch.is_none() && followers.iter().all(can_be_forced);
-    let obstacle = mismatch.or_else(|| obstacle(responses));
+    let mismatch = source::outdated(state, status, &followers).or_else(|| mismatch(&followers));
+    let refusal = readiness::refusal(&state.groups, mode, status);
+    let is_able = mismatch.is_none() && refusal.is_none() && followers.iter().all(can_be_forced);
+    let silence = source::silent(&followers).filter(|_| status.phase == StandbyPhase::Following);
+    // The error of a follower that can be forced must not hide the refusal.
+    let refusal = refusal.filter(|_| followers.iter().all(can_be_forced));
+    let holds = [mismatch, refusal, obstacle(responses), silence];
+    let obstacle = holds.into_iter().flatten().next();
     // A follower waits for a missing part of the archive before it reports an error.
     let is_current = obstacle.is_none() && followers.iter().all(|one| one.waiting.is_none());
     let next = match (status.phase, mode) {
@@ -167,10 +205,15 @@ fn decide(
         (phase, _) => phase,
     };
     let is_changed = std::mem::replace(&mut status.phase, next) != next;
-    record(status, &followers, now, is_changed);
+    record(status, &followers, state.now, is_changed);
     if is_changed {
         if next == StandbyPhase::Promoted {
             status.warnings = warnings(&followers);
+            if mode == StandbyMode::ForcePromote {
+                status.warnings.extend(source::staleness(&followers));
+            }
+            // The condition `Archiving` takes over.
+            status.backup_store_error = None;
             plan.status.restored_groups = followers.len() as i32;
         }
         plan.events.extend(plan.status.standby.as_ref().map(event));
@@ -284,15 +327,23 @@ fn record(
         });
     let groups =
         Vec::from_iter(groups.filter(|one| followers[one.group.0 as usize].caught_up || is_forced));
+    let source = followers
+        .iter()
+        .find_map(|follower| follower.source.clone());
+    let is_new =
+        groups.len() != status.groups.len() || (source.is_some() && source != status.source);
+    if is_forced || is_new || is_due(status, now) {
+        status.source = source;
+        (status.groups, status.observed_at) = (groups, Some(now.to_string()));
+    }
+}
+
+fn is_due(status: &StandbyStatus, now: Timestamp) -> bool {
     let observed_at = status
         .observed_at
         .as_ref()
         .and_then(|at| at.parse::<Timestamp>().ok());
-    let is_due = observed_at.is_none_or(|at| now.as_second() - at.as_second() >= REFRESH_SECONDS);
-    if is_forced || is_due || groups.len() != status.groups.len() {
-        status.source = followers.iter().find_map(|one| one.source.clone());
-        (status.groups, status.observed_at) = (groups, Some(now.to_string()));
-    }
+    observed_at.is_none_or(|at| now.as_second() - at.as_second() >= REFRESH_SECONDS)
 }
 
 fn warnings(followers: &[FollowerStatus]) -> Vec<String> {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use flower_api::ids::{ClusterId, MemberId};
 
-use crate::names::Ordinal;
+use crate::{controller::observe::observed::Observed, names::Ordinal};
 
 /// One step; a plan never has more. Steps are disruptive, except those that save the identity, add
 /// learners, deploy, or record marks and generations.
@@ -128,6 +128,23 @@ pub enum Step {
 }
 
 impl Step {
+    /// The working pod that this step gives up, and a verb for that. Its successor is checked first.
+    pub(in crate::controller) fn gives_up(
+        &self,
+        observed: &Observed,
+    ) -> Option<(Ordinal, &'static str)> {
+        let works = |ordinal| {
+            observed.is_member(ordinal)
+                || (observed.status.standby.is_some() && observed.report(ordinal).is_some())
+        };
+        match *self {
+            Self::RestartPod { ordinal, evict, .. } if evict || works(ordinal) => {
+                Some((ordinal, "restarted"))
+            }
+            Self::DeleteClaim { ordinal, .. } if works(ordinal) => Some((ordinal, "rebuilt")),
+            _ => None,
+        }
+    }
     /// The metric label value.
     pub fn name(&self) -> &'static str {
         match self {

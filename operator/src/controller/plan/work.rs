@@ -84,6 +84,9 @@ fn of_pod(facts: Facts<'_>, view: Option<&RaftView>, limits: &Limits, at: u32) -
         return Some(WorkKind::Removal);
     }
     match rollout::stale(facts, at) {
+        Some(why) if limits.defers_template && limits.keeps(facts, at) => {
+            Some(WorkKind::Restart(why))
+        }
         Some(_) if view.is_none_or(|view| limits.is_repair(facts, view, at)) => {
             Some(WorkKind::Repair)
         }

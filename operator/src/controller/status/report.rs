@@ -12,7 +12,9 @@ use crate::{
 };
 
 /// Reasons that cause a warning event when a condition first has them.
-const RISKS: [Reason; 17] = [
+const RISKS: [Reason; 19] = [
+    Reason::BackupsUnencrypted,
+    Reason::BackupStoreFailed,
     Reason::VariableMissing,
     Reason::StorageFull,
     Reason::VotersColocated,

@@ -4,23 +4,23 @@
 
 use flower_api::limits::MIB;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::Pod;
 
 use crate::{
     amount::Amount,
     conditions::{self, DesiredCondition, Reason, Type},
     controller::{
         build::CONTAINER,
-        observe::groups::{Checks, Group},
-        plan::{expansion, schedules},
+        observe::{
+            containers,
+            groups::{Checks, Group},
+        },
+        plan::{expansion, schedules, standby::readiness::backup_risk},
     },
     crd::{FlowerClusterStatus, security::TlsMode},
     names::Ordinal,
     pki::verify,
 };
-
-/// A sidecar that keeps restarting counts as failing until it has run this long.
-const STABLE_SECONDS: i64 = 120;
 
 /// A condition's status, reason and message; `None` if it does not apply.
 type Finding = Option<(bool, Reason, String)>;
@@ -33,7 +33,7 @@ pub(in crate::controller) fn update(
 ) {
     let findings = match &groups[0].checks {
         Some(checks) => vec![
-            (Type::ReferencesResolved, references(checks)),
+            (Type::ReferencesResolved, references(checks, groups)),
             (
                 Type::CertificateValid,
                 expiry(groups, now).or_else(|| certificate(&groups[0], checks)),
@@ -42,6 +42,11 @@ pub(in crate::controller) fn update(
             (Type::MemoryAtRisk, memory(groups)),
             (Type::SidecarsHealthy, sidecars(groups, now)),
             (Type::BackupsSuspended, suspension(groups, status)),
+            (
+                Type::BackupsAtRisk,
+                backup_risk(&groups[0].cluster, status)
+                    .map(|risk| (true, risk.reason, risk.message)),
+            ),
         ],
         None => {
             Vec::from_iter(expiry(groups, now).map(|found| (Type::CertificateValid, Some(found))))
@@ -67,13 +72,15 @@ pub(in crate::controller) fn update(
     }
 }
 
-fn references(checks: &Checks) -> Finding {
-    let messages: Vec<&str> = checks
-        .unresolved
-        .iter()
-        .map(|one| one.message.as_str())
-        .collect();
-    Some(match checks.unresolved.first() {
+fn references(checks: &Checks, groups: &[Group]) -> Finding {
+    let each = groups.iter().flat_map(|group| &group.checks);
+    let live = each
+        .map(|checks| &checks.live_template.unresolved)
+        .find(|missing| !missing.is_empty());
+    let all = Vec::from_iter(checks.unresolved.iter().chain(live.into_iter().flatten()));
+    let mut messages = Vec::from_iter(all.iter().map(|missing| missing.message.as_str()));
+    messages.dedup();
+    Some(match all.first() {
         Some(first) => (false, first.reason, messages.join("; ")),
         None => (
             true,
@@ -225,21 +232,8 @@ fn sidecars(groups: &[Group], now: Timestamp) -> Finding {
     groups[0].cluster.pod.containers().next()?;
     for group in groups {
         for (ordinal, pod) in &group.observed.pod_objects {
-            let status = pod
-                .status
-                .iter()
-                .filter(|_| pod.metadata.deletion_timestamp.is_none());
-            let mut containers =
-                status.flat_map(|one| one.init_container_statuses.iter().flatten());
-            let specs = pod
-                .spec
-                .iter()
-                .flat_map(|one| one.init_containers.iter().flatten());
-            let sidecars = specs.filter(|one| one.restart_policy.is_some());
-            let is_sidecar = |name: &String| sidecars.clone().any(|one| one.name == *name);
-            if let Some((name, why)) = containers
-                .find_map(|one| Some((&one.name, failure(one, is_sidecar(&one.name), now)?)))
-            {
+            if let Some((container, why)) = containers::failing_sidecar(pod, now) {
+                let name = &container.name;
                 let pod = group.facts().pod(*ordinal);
                 let message = format!(
                     "container {name} of pod {pod} {why}, and the pod is ready only while its sidecars run; see `kubectl logs {pod} -c {name}`"
@@ -250,23 +244,6 @@ fn sidecars(groups: &[Group], now: Timestamp) -> Finding {
     }
     let message = "no sidecar or init container is failing".to_owned();
     Some((true, Reason::ContainersHealthy, message))
-}
-
-/// The failure of a sidecar or init container, if any.
-fn failure(container: &ContainerStatus, is_sidecar: bool, now: Timestamp) -> Option<String> {
-    let state = container.state.as_ref()?;
-    if let Some(waiting) = &state.waiting {
-        let reason = waiting.reason.as_deref()?;
-        let is_starting = ["PodInitializing", "ContainerCreating"].contains(&reason);
-        return (!is_starting).then(|| format!("is waiting with {reason}"));
-    }
-    if let Some(ended) = &state.terminated {
-        return (is_sidecar || ended.exit_code != 0)
-            .then(|| format!("has exited with code {}", ended.exit_code));
-    }
-    let started = state.running.as_ref()?.started_at.as_ref()?;
-    let is_recent = now.as_second() - started.0.as_second() < STABLE_SECONDS;
-    (is_recent && container.restart_count > 1).then(|| "keeps restarting".to_owned())
 }
 
 /// Describes what the leaders report, which lags behind the spec.

@@ -5,7 +5,7 @@ use super::{Inputs, hold};
 use crate::{
     conditions::{self, DesiredCondition, Reason, Type},
     controller::plan::standby,
-    crd::FlowerClusterStatus,
+    crd::{FlowerClusterStatus, standby::StandbyPhase},
 };
 
 fn is_standby(all: &[Inputs<'_>]) -> bool {
@@ -40,6 +40,13 @@ pub(super) fn adjust(wanted: &mut Vec<DesiredCondition>, all: &[Inputs<'_>]) {
             replace(wanted, type_, (false, hold.reason, hold.message.clone()));
         }
     }
+    if let Some(advice) = standby::reverted(all[0].cluster, all[0].observed)
+        && let Some(ready) = wanted
+            .iter_mut()
+            .find(|condition| condition.reason == Reason::Healthy)
+    {
+        ready.message += &format!("; {advice}");
+    }
     if !is_standby(all) {
         return;
     }
@@ -71,7 +78,12 @@ pub(super) fn adjust(wanted: &mut Vec<DesiredCondition>, all: &[Inputs<'_>]) {
     }
     if standby::promoted(all[0].observed).is_none() {
         let message = "a standby serves no requests until it is promoted".to_owned();
-        replace(wanted, Type::Available, (false, Reason::Following, message));
+        // `FlowerUnavailable` applies as soon as the source is told to stop.
+        let reason = match &all[0].observed.status.standby {
+            Some(status) if status.phase == StandbyPhase::Promoting => Reason::Promoting,
+            _ => Reason::Following,
+        };
+        replace(wanted, Type::Available, (false, reason, message));
     }
     replace(wanted, Type::Following, following);
 }

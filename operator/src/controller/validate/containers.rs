@@ -13,13 +13,12 @@ use flower_api::ports::{ADMIN, CLIENT, PEER};
 use super::{Refusal, refuse};
 use crate::{
     conditions::Reason::{PodConflict, PodInvalid, QuantityInvalid},
-    controller::build::CONTAINER,
     crd::{
         FlowerClusterSpec, Pod,
         containers::{Container, OPERATOR_VOLUME_PREFIX, OPERATOR_VOLUMES, Volume, VolumeMount},
         pod::STOP_DELAY_SECONDS,
     },
-    names::{CLAIM_TEMPLATE, ClusterName},
+    names::{CLAIM_TEMPLATE, CONTAINER, ClusterName},
 };
 
 /// No mount of the database container may be one of these, or lie above or below one.

@@ -9,6 +9,7 @@ use flower_api::{
     backup::{Archive, BackupStatus, Job},
     capacity::{Capacity, SNAPSHOT_BANDWIDTH_BYTES},
     ids::{ClusterId, GroupId, MemberId, Revision},
+    integrity::{Damage, Integrity},
     partitions::Partitioning,
     report::{
         ConfigVersion, Configuration, CopiedData, DeploymentInfo, Disk, FollowerLag, Footprint,
@@ -57,6 +58,8 @@ pub struct Node {
     pub stalled: bool,
     /// Its state differs from that of the other members.
     pub diverged: bool,
+    /// Its state file is damaged, and all others have passed a scrub.
+    pub damaged: bool,
     /// The TLS files that it has loaded.
     pub tls: Option<TlsStatus>,
     /// A snapshot in transit.
@@ -122,6 +125,8 @@ pub struct Group {
     pub job: Job,
     /// The promotion in the latest request to the follower.
     pub promotion: Option<flower_api::backup::standby::PromotionKind>,
+    /// The source in that request.
+    pub followed: Option<ClusterId>,
     /// The archives in the store; `None` while it cannot be listed.
     pub archives: Option<Vec<Archive>>,
     next_member: u64,
@@ -156,6 +161,7 @@ impl Group {
                 busy_resizes: 0,
                 stalled: false,
                 diverged: false,
+                damaged: false,
                 receiving: None,
                 tls: None,
             }
@@ -215,12 +221,16 @@ impl Group {
             self.leader = None;
             return;
         }
-        if leads.is_none_or(|id| !voters.contains(&id) || !self.voter_alive(id)) {
+        let hands_over = self
+            .nodes
+            .values()
+            .any(|node| node.damaged && Some(node.member) == leads);
+        if hands_over || leads.is_none_or(|id| !voters.contains(&id) || !self.voter_alive(id)) {
             let best = voters
                 .iter()
                 .filter(|id| self.voter_alive(**id))
                 .filter_map(|id| self.address_of(*id).cloned())
-                .max_by_key(|address| self.nodes[address].log);
+                .max_by_key(|address| (!self.nodes[address].damaged, self.nodes[address].log));
             self.leader = best;
             self.term += 1;
             self.committed += 1;
@@ -314,7 +324,7 @@ impl Group {
             backup: (!self.released).then(|| self.backup.clone()),
             tls: node.tls.clone(),
             resources: node.resources,
-            integrity: None,
+            integrity: node.damaged.then(|| self.damage()),
             feature_levels: self.feature_levels,
             variables: self.variables.clone(),
             files: self.files.clone(),
@@ -327,6 +337,18 @@ impl Group {
                 reserve_bytes: 64 << 20,
             },
         })
+    }
+
+    fn damage(&self) -> Integrity {
+        let damage = Damage {
+            why: "a page does not match its checksum".to_owned(),
+            serving: false,
+            verified_members: self.nodes.values().map(|node| node.member).collect(),
+        };
+        Integrity {
+            damage: Some(damage),
+            ..Integrity::default()
+        }
     }
 
     /// A member's lag, as the leader sees it.

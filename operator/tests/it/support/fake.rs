@@ -345,6 +345,7 @@ impl AdminApi for Fake {
         let fake = self.group_at(at);
         let mut group = fake.0.lock();
         group.promotion = call.promotion;
+        group.followed.clone_from(&call.source);
         let mut status = group.backup.follower.clone().unwrap_or_default();
         status.cut.take_if(|_| call.promotion.is_none());
         Ok(status)

@@ -42,6 +42,8 @@ pub struct TestEnv {
     mounts: BTreeMap<String, String>,
     /// Ordinals that cannot be scheduled.
     pub unschedulable: Vec<u32>,
+    /// Ordinals whose pods cannot be created.
+    pub uncreatable: Vec<u32>,
     /// Resizes of pods and volumes stay pending.
     pub resizes_stall: bool,
     /// The group whose pods and nodes this environment runs.
@@ -66,6 +68,7 @@ impl TestEnv {
             volumes: BTreeMap::new(),
             mounts: BTreeMap::new(),
             unschedulable: Vec::new(),
+            uncreatable: Vec::new(),
             resizes_stall: false,
             number: 0,
             others: Vec::new(),
@@ -260,7 +263,7 @@ impl TestEnv {
         let pod = format!("v1/namespaces/shop/pods/orders-g{number}-{ordinal}");
         let claim =
             format!("v1/namespaces/shop/persistentvolumeclaims/data-orders-g{number}-{ordinal}");
-        if self.api.contains(&pod) {
+        if self.api.contains(&pod) || self.uncreatable.contains(&ordinal) {
             return;
         }
         let set = self.api.get(set_key).expect("the StatefulSet");
@@ -438,6 +441,15 @@ impl TestEnv {
                 && node.is_some_and(|node| node.up && voters.contains(&node.member))
         };
         ((0..7).filter(works).collect(), voters.len())
+    }
+
+    /// Makes admission reject every new pod of this cluster, or none.
+    pub fn reject_pods(&mut self, is_on: bool) {
+        self.api.0.lock().rejection = is_on.then(|| "a webhook denies it".to_owned());
+        self.uncreatable = (0..7).filter(|_| is_on).collect();
+        self.others
+            .iter_mut()
+            .for_each(|group| group.reject_pods(is_on));
     }
 
     /// Approves the restarts that are waiting, if there are any.

@@ -170,6 +170,7 @@ async fn complete(ctx: &Ctx, state: &mut ClusterState) -> Result<(), Error> {
             tls_problem: tls_problem.map(|hold| hold.message.clone()),
             survey: survey.clone(),
             cordoned: cordoned.clone(),
+            live_template: references::live::check(ctx, group).await?,
             failed_expansions: expansions::failures(ctx, group).await?,
         });
     }
@@ -215,7 +216,7 @@ async fn find_rejected_pods(
 ) -> Result<bool, Error> {
     let mut found = false;
     for (Group { observed, .. }, planned) in state.groups.iter_mut().zip(&plan.groups) {
-        if observed.pod_rejected.is_none() {
+        if observed.pod_rejected.is_none() && !planned.limits.defers_template {
             observed.pod_rejected = admission::missing_pod(ctx, &planned.spec, observed).await?;
             found |= observed.pod_rejected.is_some();
         }

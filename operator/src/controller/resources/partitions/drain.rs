@@ -13,7 +13,7 @@ use super::{
     rebalance::{MOST_VOLUME_SHARE, Rebalance},
     space::Space,
 };
-use crate::controller::status::footprint::short;
+use crate::controller::{plan::refusals, status::footprint::short};
 
 /// A group that stays, or a partition.
 #[derive(Clone, Copy, Default)]
@@ -45,16 +45,13 @@ pub(super) fn plan(
     let volume = declared.cluster.as_ref()?.volume_bytes?;
     let mut named = HashMap::new();
     for tenant in declared.tenants.values().filter(|tenant| !tenant.deleting) {
-        match tenant.spec.group {
-            Some(group) if group.0 >= keep => {
-                return Some(Err(format!(
-                    "FlowerPartition {} names group {group}; change or remove its spec.group",
-                    tenant.name
-                )));
-            }
-            Some(group) => drop(named.insert(tenant.partition(), group)),
-            None => {}
+        let Some(group) = tenant.spec.group else {
+            continue;
+        };
+        if let Some(why) = refusals::named_group(&tenant.name, group.0, keep) {
+            return Some(Err(why));
         }
+        named.insert(tenant.partition(), group);
     }
     if !listing.unavailable.is_empty() {
         return None;
