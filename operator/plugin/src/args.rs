@@ -47,6 +47,8 @@ pub enum Command {
     Logs(Delegated),
     /// Make a pod the leader of its group.
     Promote(Member),
+    /// Promote a standby cluster in place of its source, after showing what would be lost.
+    PromoteStandby(Promotion),
     /// Restart each group's pods one at a time, the leader last.
     Restart {
         /// The FlowerCluster.
@@ -138,6 +140,20 @@ pub struct Delegated {
     /// The arguments and flags of the `flower` command.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub args: Vec<String>,
+}
+
+#[derive(Args)]
+pub struct Promotion {
+    /// The standby FlowerCluster.
+    pub cluster: String,
+    /// Do not wait for the source, and lose the writes that it has not archived.
+    #[arg(long)]
+    pub force: bool,
+    /// Promote it. Without this flag, only the consequences are shown.
+    #[arg(long)]
+    pub yes: bool,
+    #[command(flatten)]
+    pub wait: Wait,
 }
 
 #[derive(Args)]

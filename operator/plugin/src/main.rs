@@ -8,6 +8,7 @@ mod backup;
 mod cluster;
 mod console;
 mod delegate;
+mod health;
 mod kubectl;
 mod plan;
 mod promote;
@@ -15,6 +16,7 @@ mod redact;
 mod replace;
 mod report;
 mod restart;
+mod standby;
 mod status;
 mod tunnel;
 mod wait;
@@ -68,15 +70,16 @@ async fn run(
         let cluster = Cluster::find(&kubectl, name).await?;
         delegate::run(&cluster, pod.as_deref(), verb, args).await
     };
-    let mut exit = ExitCode::SUCCESS;
     let result = match command {
         Command::Plan(args) => {
-            let printed;
-            (printed, exit) = plan::run(&kubectl, &args).await?;
-            printed
+            let (printed, exit) = plan::run(&kubectl, &args).await?;
+            return print(&printed).map(|()| exit);
         }
         Command::Status { cluster, output } => status::run(&find(&cluster).await?, output).await?,
         Command::Promote(member) => promote::run(&find(&member.cluster).await?, &member).await?,
+        Command::PromoteStandby(args) => {
+            standby::promote(&find(&args.cluster).await?, &args).await?
+        }
         Command::Replace { member, yes } => {
             replace::run(&find(&member.cluster).await?, &member, yes).await?
         }
@@ -120,8 +123,12 @@ async fn run(
             ),
         },
     };
+    print(&result).map(|()| ExitCode::SUCCESS)
+}
+
+fn print(result: &str) -> Result<()> {
     match writeln!(std::io::stdout(), "{result}") {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(error.into()),
-        _ => Ok(exit),
+        _ => Ok(()),
     }
 }

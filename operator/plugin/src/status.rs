@@ -8,13 +8,18 @@ use serde_json::{Value, json};
 use crate::{
     args::Output,
     cluster::{Cluster, Pod},
+    health,
     kubectl::{items, text},
+    standby,
     tunnel::Admin,
 };
 
 /// Describes the cluster. It works without access to Secrets or pods, but then omits the lag.
 pub async fn run(cluster: &Cluster, output: Output) -> Result<String> {
-    let leaders = leaders(cluster).await;
+    let leaders = match standby::is_standby(cluster) {
+        true => Vec::new(),
+        false => leaders(cluster).await,
+    };
     Ok(match output {
         Output::Text => render(cluster, &leaders),
         Output::Json => format!(
@@ -60,7 +65,7 @@ pub fn plan(status: &Value) -> String {
 /// The text form.
 pub fn render(cluster: &Cluster, leaders: &[Report]) -> String {
     let status = cluster.status();
-    let conditions = items(&status["conditions"]).iter();
+    let conditions = health::by_urgency(&cluster.object).into_iter();
     let conditions = conditions
         .map(|one| ["type", "status", "reason", "message"].map(|field| cell(&one[field])));
     let groups = items(&status["groups"]).iter().map(|group| {
@@ -85,6 +90,7 @@ pub fn render(cluster: &Cluster, leaders: &[Report]) -> String {
         .iter()
         .map(|pod| pod_row(cluster, pod, leaders));
     [
+        health::headline(&cluster.object),
         table(["Cluster:", &cluster.name], summary(cluster)),
         table(["CONDITION", "STATUS", "REASON", "MESSAGE"], conditions),
         table(
@@ -124,10 +130,16 @@ fn summary(cluster: &Cluster) -> impl Iterator<Item = [String; 2]> {
         .iter()
         .map(|group| text(&group["time"]));
     let restore_warnings = Vec::from_iter(items(&restore["warnings"]).iter().map(text)).join("\n");
+    let lag = standby::is_standby(cluster).then(|| standby::lag(cluster));
     let rows = [
         ["Namespace:", field("/metadata/namespace")],
         ["Being deleted since:", field("/metadata/deletionTimestamp")],
         ["Cluster ID:", field("/status/clusterId")],
+        [
+            "Standby of:",
+            lag.as_ref().map_or("", |_| field("/status/standby/source")),
+        ],
+        ["Standby lag:", lag.as_deref().unwrap_or_default()],
         ["Image:", field("/status/image")],
         ["Application:", field("/status/app/hash")],
         ["Volume size:", field("/status/storage")],

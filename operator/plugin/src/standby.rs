@@ -1,0 +1,85 @@
+//! `promote-standby`, and the lag that it and `status` show.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use crate::{
+    args::Promotion,
+    cluster::Cluster,
+    health,
+    kubectl::{items, text},
+};
+
+/// Whether the cluster is a standby that has not been promoted.
+pub fn is_standby(cluster: &Cluster) -> bool {
+    let phase = text(&cluster.status()["standby"]["phase"]);
+    matches!(phase, "Following" | "Promoting")
+}
+
+/// A line for each group, as the operator last saw it.
+pub fn lag(cluster: &Cluster) -> String {
+    let standby = &cluster.status()["standby"];
+    let lines = items(&cluster.status()["groups"]).iter().map(|group| {
+        let number = &group["group"];
+        let mut known = items(&standby["groups"]).iter();
+        match known.find(|known| known["group"] == *number && known["lagSeconds"].is_u64()) {
+            Some(known) => format!(
+                "group {number}: {} s behind at {}, with revision {} and all writes before {}",
+                known["lagSeconds"],
+                text(&standby["observedAt"]),
+                known["revision"],
+                text(&known["time"])
+            ),
+            None => format!("group {number}: has not caught up, so its lag is unknown"),
+        }
+    });
+    Vec::from_iter(lines).join("\n")
+}
+
+/// Shows the consequences. With `--yes`, promotes the standby and waits until it serves.
+pub async fn promote(cluster: &Cluster, args: &Promotion) -> Result<String> {
+    let name = &cluster.name;
+    cluster.ensure_not(&["hibernated", "paused"])?;
+    ensure!(
+        is_standby(cluster),
+        "{name} is not a running standby, or has been promoted; see `kubectl flower status {name}`"
+    );
+    let (mode, loss) = match args.force {
+        true => (
+            "ForcePromote",
+            "Later writes are lost unless the standby has read them since. The source may accept writes until it reads of the promotion.",
+        ),
+        false => (
+            "Promote",
+            "No acknowledged write is lost: the source stops accepting writes, and the standby waits for the last one.",
+        ),
+    };
+    eprintln!(
+        "{}\n{}\n{loss}",
+        health::headline(&cluster.object),
+        lag(cluster)
+    );
+    ensure!(
+        args.yes,
+        "nothing was changed; pass --yes to promote {name}"
+    );
+    let object = format!("flowerclusters.flowerdb.dev/{name}");
+    let patch = json!({ "spec": { "restore": { "standby": mode } } }).to_string();
+    cluster
+        .kubectl
+        .run(&["patch", &object, "--type=merge", "--patch", &patch])
+        .await?;
+    eprintln!(
+        "If the spec is in Git, commit `standby: {mode}` now; a sync to Follow cancels an unfinished promotion."
+    );
+    let pending = |now: &Cluster| {
+        let serves = health::condition(&now.object, "Available")["status"] == "True";
+        (!serves).then(|| format!("phase {}", text(&now.status()["standby"]["phase"])))
+    };
+    let outcome = args.wait.for_cluster(cluster, pending).await?;
+    let promoted = Cluster::find(&cluster.kubectl, name).await?;
+    for warning in items(&promoted.status()["standby"]["warnings"]) {
+        eprintln!("warning: {}", text(warning));
+    }
+    Ok(format!("promotion of {name} {outcome}"))
+}
