@@ -354,6 +354,22 @@ impl Flower {
         Ok(processes)
     }
 
+    /// Kills the running sidecars of the group's pods.
+    pub async fn kill_sidecars(&self) -> Result<()> {
+        for pod in self.pods().await? {
+            let statuses = pod["status"]["initContainerStatuses"].as_array();
+            let ids = statuses
+                .into_iter()
+                .flatten()
+                .filter_map(|status| status["containerID"].as_str()?.split_once("://"));
+            for pid in ids.flat_map(|(_, id)| processes_of(id)) {
+                // It may have ended since.
+                let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+            }
+        }
+        Ok(())
+    }
+
     /// The processes of a pod's containers on this machine.
     pub async fn processes(&self, pod: &str) -> Result<Vec<i32>> {
         let object = self.fixture.get("Pod", pod).await?;

@@ -343,6 +343,11 @@ pub const ALL: &[Part] = &[
     },
     Part {
         name: "standby",
+        concurrent: &[
+            &[t::standby::faults::SUCCESSOR],
+            &[t::standby::faults::INCOMPLETE],
+            &[t::repairs::TEST],
+        ],
         exclusive: &[t::standby::TEST, t::standby::recovery_time::TEST],
         ..EMPTY
     },

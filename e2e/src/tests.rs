@@ -64,6 +64,7 @@ pub mod rebalancing;
 pub mod recover;
 pub mod refusals;
 pub mod release;
+pub mod repairs;
 pub mod restarts;
 pub mod scales;
 pub mod schedules;

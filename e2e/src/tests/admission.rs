@@ -133,3 +133,18 @@ async fn under_policy(fixture: &Fixture) -> Result<String> {
     }
     Ok("rejected with the default user; ready with a user in range and with none".to_owned())
 }
+
+/// Limits the namespace to `count` pods with the ResourceQuota `pods`.
+pub(super) async fn limit_pods(fixture: &Fixture, count: u32) -> Result<()> {
+    let quota = json!({
+        "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "pods"},
+        "spec": {"hard": {"pods": count.to_string()}},
+    });
+    fixture.apply(&quota).await?;
+    wait_for("the quota is in effect", || async {
+        let quota = fixture.get("ResourceQuota", "pods").await?;
+        ensure!(quota["status"]["used"]["pods"].is_string(), "{quota}");
+        Ok(())
+    })
+    .await
+}

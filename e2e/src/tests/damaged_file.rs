@@ -21,7 +21,7 @@ pub const TEST: Test = Test {
 };
 
 /// Ends the bundle, whose page no write replaces.
-const MARKER: &str = "a text that occurs once";
+pub(super) const MARKER: &str = "a text that occurs once";
 
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
@@ -53,7 +53,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     ))
 }
 
-fn flip(volume: &Path) -> Result<()> {
+pub(super) fn flip(volume: &Path) -> Result<()> {
     let mut folders = std::fs::read_dir(volume)?
         .flatten()
         .map(|entry| entry.path());

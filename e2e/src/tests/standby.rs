@@ -1,5 +1,6 @@
 //! A standby follows an encrypted archive, takes over under load, and hands back.
 
+pub mod faults;
 pub mod recovery_time;
 mod relay;
 

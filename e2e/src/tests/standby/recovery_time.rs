@@ -13,6 +13,7 @@ use crate::s3::S3;
 use crate::tests::{
     Test,
     backup::{reaches, request},
+    conditions::reported,
 };
 use crate::workload::Caller;
 
@@ -44,18 +45,9 @@ async fn run(fixture: Fixture) -> Result<String> {
     source.ready_within(LIMIT).await?;
     request(&source, "loaded").await?;
     reaches(&fixture, "loaded", &["Completed"]).await?;
-    let id = source.shows("/clusterId", "").await?;
     source.change(json!({"hibernated": true})).await?;
     source.shows("/plan/hold", "Hibernated").await?;
-    let lost = tokio::time::Instant::now();
-
-    let standby = Flower::new(&fixture, "standby");
-    let restore = json!({"store": store, "clusterId": id, "standby": "Follow"});
-    standby
-        .apply_app(APP, json!({"storage": storage, "restore": restore}))
-        .await?;
-    step("following", following(&standby)).await?;
-    tokio::time::sleep_until(lost + SOURCE_TIMEOUT).await;
+    tokio::time::sleep(SOURCE_TIMEOUT).await;
 
     let (restored, began) = (Flower::new(&fixture, "restored"), Instant::now());
     let backup = json!({"store": store, "autoRestore": true});
@@ -63,6 +55,15 @@ async fn run(fixture: Fixture) -> Result<String> {
         .apply_app(APP, json!({"storage": storage, "backup": backup}))
         .await?;
     let restoring = step("autoRestore", first_write(&restored, &last)).await? - began;
+
+    reported(&restored, "Archiving", "Archived", "").await?;
+    let id = restored.shows("/clusterId", "").await?;
+    let standby = Flower::new(&fixture, "standby");
+    let restore = json!({"store": store, "clusterId": id, "standby": "Follow"});
+    standby
+        .apply_app(APP, json!({"storage": storage, "restore": restore}))
+        .await?;
+    step("following", following(&standby)).await?;
     restored.change(json!({"hibernated": true})).await?;
     restored.shows("/plan/hold", "Hibernated").await?;
 
@@ -95,7 +96,7 @@ async fn load(flower: &Flower) -> Result<serde_json::Value> {
 async fn first_write(flower: &Flower, last: &serde_json::Value) -> Result<Instant> {
     let (caller, at) = wait_within("a write is acknowledged", LIMIT, || async {
         let (caller, args) = (Caller::of(flower).await?, json!({"n": 0}));
-        let write = caller.mutate("create", "first", &args);
+        let write = caller.mutate("create", &flower.name, &args);
         let response = tokio::time::timeout(Duration::from_secs(2), write).await??;
         ensure!(response.status == 200, "{}", response.body);
         Ok((caller, Instant::now()))
