@@ -75,10 +75,9 @@ async fn a_source_stays_mounted_while_an_active_bundle_needs_it() {
 async fn a_released_source_does_not_return_while_no_member_responds() {
     let mut env = with_secrets().await;
     report(&env, &["PAY"], &[]);
-    env.edit(|spec| {
-        spec["maintenance"] = json!({ "requireApproval": true });
-        spec["app"]["envFrom"] = sources(&["pay"]);
-    });
+    // The pods keep the source that the template has dropped.
+    env.reject_pods(true);
+    env.edit(|spec| spec["app"]["envFrom"] = sources(&["pay"]));
     env.run(3).await;
     (0..3).for_each(|at| env.node(at, |node| node.reachable = false));
     env.run(3).await;
