@@ -132,7 +132,7 @@ pub struct Outcome {
     pub errors: Vec<String>,
     /// The folders of other clusters that this cluster's backups may still refer to.
     pub needed_folders: Vec<String>,
-    /// What it could not cover, and what depends on other clusters' folders.
+    /// Gaps in the check, and dependencies on other clusters' folders.
     pub warnings: Vec<String>,
 }
 

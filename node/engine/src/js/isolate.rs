@@ -403,7 +403,7 @@ impl Isolate {
         let transaction = running.transaction;
         let is_trusted = match transaction.caller {
             Caller::Service | Caller::Admin => true,
-            // The node passes the errors of these on to whoever uploads or downloads.
+            // Errors of file functions reach the user who uploads or downloads.
             Caller::Action => !name.starts_with("__files."),
             Caller::Anonymous | Caller::User(_) | Caller::AnyUser => false,
         };

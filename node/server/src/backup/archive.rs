@@ -1,4 +1,4 @@
-//! What a node knows of its group's archive whether or not it leads.
+//! A node's view of its group's archive, as leader or follower.
 
 use std::sync::{
     Arc,

@@ -66,7 +66,7 @@ impl Floor {
     }
 }
 
-/// What the second store is known to hold.
+/// The known contents of the second store.
 #[derive(Default)]
 struct Progress {
     /// The copy's last run, and the snapshots of its timeline.

@@ -1,4 +1,4 @@
-//! What the leader knows its timeline to hold, and the audit that compares this with the store.
+//! The leader's inventory of its timeline, and the audit that compares it with the store.
 
 use std::sync::Arc;
 

@@ -28,7 +28,7 @@ pub(super) struct Retention {
     term: Arc<Term>,
     ownership: Arc<Ownership>,
     inventory: Arc<Inventory>,
-    /// What the last pruning left.
+    /// The result of the last pruning.
     pruned: Mutex<Retained>,
 }
 

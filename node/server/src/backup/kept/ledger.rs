@@ -37,7 +37,7 @@ struct Stored {
     snapshots: Vec<Note>,
 }
 
-/// What decides how long a snapshot is kept.
+/// The facts that determine a snapshot's retention.
 #[derive(Clone, Serialize, Deserialize)]
 struct Note {
     id: (u64, u64),
