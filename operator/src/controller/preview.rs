@@ -12,10 +12,10 @@ use super::{
         standby::readiness::backup_risk,
         work::WorkKind,
     },
-    validate::{Refusal, ValidatedCluster},
+    validate::{self, Refusal, ValidatedCluster},
 };
 use crate::{
-    amount::{Amount, duration_ms},
+    amount::duration_ms,
     conditions::Reason,
     crd::{
         FlowerCluster, WhenDeleted,
@@ -438,16 +438,9 @@ pub fn partition(live: Option<&FlowerPartition>, wanted: &FlowerPartition) -> Ve
             "an adopted partition gets exactly the quotas in spec.quota, and loses any others",
         );
     }
-    if (spec.quota.file_bytes.as_ref()).is_some_and(|limit| limit.plausible_bytes().is_none()) {
-        effects.add(Refused, "spec.quota.fileBytes is not a size such as 500Mi");
-    }
-    let limit = spec.quota.stored_bytes.as_ref();
-    match limit.map(Amount::plausible_bytes) {
-        Some(None) => effects.add(
-            Refused,
-            "spec.quota.storedBytes is not a size such as 500Mi",
-        ),
-        Some(Some(limit)) if status.stored_bytes.is_some_and(|stored| stored >= limit) => {
+    match validate::partition::quota(spec).map(|quota| quota.stored_bytes) {
+        Err(why) => effects.add(Refused, why),
+        Ok(Some(limit)) if status.stored_bytes.is_some_and(|stored| stored >= limit) => {
             effects.add(
                 Disruption,
                 "the partition exceeds the quota, so writes that grow it fail",

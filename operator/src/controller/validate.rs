@@ -37,6 +37,7 @@ mod containers;
 pub(super) mod files;
 pub(super) mod maintenance;
 mod memory;
+pub(super) mod partition;
 pub mod tls;
 
 /// Smallest usable volume: the reserve, the log and some data.

@@ -105,6 +105,7 @@ fn a_partition_change_shows_moves_and_full_quotas() {
             vec![Disruption],
         ),
         (json!({ "quota": { "storedBytes": "500m" } }), vec![Refused]),
+        (json!({ "quota": { "fileBytes": "9Pi" } }), vec![Refused]),
         (json!({ "deletionPolicy": "Delete" }), vec![DataAtRisk]),
     ] {
         let effects = preview::partition(Some(&partition(json!({}))), &partition(spec));

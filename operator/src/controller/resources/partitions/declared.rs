@@ -2,15 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use flower_api::{
-    ids::ClusterId,
-    partitions::{MAX_QUOTA, Quota},
-};
+use flower_api::{ids::ClusterId, partitions::Quota};
 use jiff::Timestamp;
 
 use crate::{
     amount::Amount,
     conditions::{self, Type},
+    controller::validate,
     crd::{
         FlowerCluster,
         autoscaling::GroupScaling,
@@ -167,27 +165,7 @@ impl Tenant {
             )
     }
 
-    /// The quota in the nodes' terms. The error says which field is out of range.
     pub fn quota(&self) -> Result<Quota, String> {
-        let spec = &self.spec.quota;
-        let bytes = |field: &str, amount: &Option<Amount>| {
-            let parse = |amount: &Amount| {
-                let bytes = amount.plausible_bytes().filter(|bytes| *bytes <= MAX_QUOTA);
-                bytes.ok_or_else(|| {
-                    format!(
-                        "spec.quota.{field} '{amount}' is invalid; use a quantity from 0 to 7Pi, such as 500Mi"
-                    )
-                })
-            };
-            amount.as_ref().map(parse).transpose()
-        };
-        let quota = Quota {
-            stored_bytes: bytes("storedBytes", &spec.stored_bytes)?,
-            file_bytes: bytes("fileBytes", &spec.file_bytes)?,
-            calls_per_second: spec.calls_per_second,
-            watches: spec.watches,
-        };
-        quota.check().map_err(|why| format!("spec.quota: {why}"))?;
-        Ok(quota)
+        validate::partition::quota(&self.spec)
     }
 }
