@@ -1,4 +1,4 @@
-// Decrypts one object of a backup archive to standard output; see docs/operator/encryption.md.
+// Decrypts one object of a backup archive to standard output; see docs/backup/encryption.md.
 // Usage: node decrypt-backup.mjs KEYS_FILE OBJECT_FILE
 import { createDecipheriv, createHash, hkdfSync } from "node:crypto";
 import { readFileSync } from "node:fs";

@@ -81,7 +81,7 @@ impl Bug {
         self.texts().0
     }
 
-    /// Its description in `docs/reliability.md`.
+    /// Its description in `docs/testing.md`.
     pub fn description(self) -> &'static str {
         self.texts().1
     }

@@ -1,4 +1,4 @@
-//! The recorded results of campaigns, and the part of `docs/reliability.md` that is generated from
+//! The recorded results of campaigns, and the part of `docs/testing.md` that is generated from
 //! them.
 
 use std::{

@@ -1,4 +1,4 @@
-//! Checks the results in `docs/reliability.md`. With `RELIABILITY_RESULTS=DIR`, first rewrites them
+//! Checks the results in `docs/testing.md`. With `RELIABILITY_RESULTS=DIR`, first rewrites them
 //! from the result files in that directory, which are not kept in git.
 
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use flower_sim::{bug::Bug, figures, seeds::MUST_REACH};
 use serde::de::DeserializeOwned;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reliability.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/testing.md");
 
 fn read<T: DeserializeOwned>(dir: &Path, name: &str) -> T {
     let path = dir.join(name);
@@ -35,7 +35,7 @@ fn the_page_reports_every_required_event_and_injected_bug() {
             .lines()
             .find(|line| line.starts_with(&format!("| {name} |")));
         row.unwrap_or_else(|| {
-            panic!("the results lack {name}; docs/reliability.md says how to update them")
+            panic!("the results lack {name}; docs/testing.md says how to update them")
         })
     };
     for event in MUST_REACH {

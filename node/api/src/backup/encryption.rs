@@ -1,5 +1,5 @@
 //! The key file, the header of an encrypted object, and the status of an archive's keys. See
-//! `docs/operator/encryption.md`.
+//! `docs/backup/encryption.md`.
 
 use std::fmt;
 

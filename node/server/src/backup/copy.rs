@@ -1,4 +1,4 @@
-//! The second store; see `docs/operator/second-store.md`.
+//! The second store; see `docs/backup/second-store.md`.
 //!
 //! Each leader copies its group's archive from the first store, in two loops that nothing else
 //! waits for: one for the log, and one for snapshots. They never delete, never replace a part or a

@@ -1,4 +1,4 @@
-//! Encrypts and decrypts chunks, in the format that `docs/operator/encryption.md` describes.
+//! Encrypts and decrypts chunks, in the format that `docs/backup/encryption.md` describes.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! Kept snapshots; see `docs/operator/retention.md`.
+//! Kept snapshots; see `docs/backup/retention.md`.
 //!
 //! A kept snapshot is the state of all groups at one time. The leader of group 0 builds it by
 //! restoring each group from the archive. It lies beside the groups' folders and needs no log, so

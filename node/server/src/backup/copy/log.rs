@@ -69,7 +69,7 @@ impl Mirror {
     async fn replace(&self, name: &str, document: Vec<u8>) -> Result<()> {
         let why = "a restore from the second store lacks recent writes until nodes may overwrite \
                    its JSON documents, which on GCS needs storage.objects.delete for them; see \
-                   docs/operator/second-store.md#permissions";
+                   docs/backup/second-store.md#permissions";
         match self.second.put(name, document).await {
             Err(error) if ErrorKind::Denied.caused(&error) => Err(error.context(why)),
             result => result,
