@@ -27,6 +27,12 @@ jobs:
         run: test "$GITHUB_REF_NAME" = "v$(cargo pkgid flower-node | sed 's/.*[#@]//')" && grep -qx "## ${GITHUB_REF_NAME#v}" CHANGELOG.md
       - uses: sigstore/cosign-installer@v4.0.0
       - uses: imjasonh/setup-crane@v0.4
+      - name: Name this repository in the npm packages, as trusted publishing requires
+        run: |
+          for folder in node/sdk node/sdk/client node/sdk/auth; do
+            npm pkg set --prefix "$folder" repository.type=git "repository.directory=$folder" \
+              "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
+          done
       # The training runs of the optimization profile and the local Kubernetes need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo e2e dist
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo e2e test --require-kubernetes --dist target/dist release-
@@ -42,7 +48,7 @@ jobs:
     permissions:
       contents: write
       packages: write
-      # For keyless signatures.
+      # For keyless signatures and npm's trusted publishing.
       id-token: write
     steps:
       - uses: actions/checkout@v4
@@ -59,7 +65,8 @@ jobs:
           version: v3.20.2
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          # Trusted publishing needs npm 11.5.1 or later.
+          node-version: 24
           registry-url: https://registry.npmjs.org
       - name: Push and sign the images, the charts and the npm packages
         run: |
@@ -67,7 +74,6 @@ jobs:
           e2e/packaging/publish target/dist "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"
         env:
           GH_TOKEN: ${{ github.token }}
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
       - name: Draft the release with this version's section of the changelog
         run: |
           awk -v version="${GITHUB_REF_NAME#v}" '$1 == "##" { found = $2 == version; next } found' CHANGELOG.md |
