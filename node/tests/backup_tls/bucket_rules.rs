@@ -56,13 +56,15 @@ fn await_keep_error(node: &Node, expected: Option<&str>) {
 
 #[test]
 fn uploads_get_checksums_and_a_gateways_404_is_no_loss() {
-    for size in [100, 5 << 20 | 1] {
+    for (size, hangs_up) in [(100, false), (1 << 20, true), (5 << 20 | 1, true)] {
         let fixture = Fixture::new();
         let node = start(&fixture);
         upload(&node, b"before the lock");
         fixture.s3.controls.object_lock.store(true, SeqCst);
+        fixture.s3.controls.hang_up.store(hangs_up, SeqCst);
         let body = vec![7; size];
         let file = upload(&node, &body);
+        fixture.s3.controls.hang_up.store(false, SeqCst);
         assert!(request(&node, Method::GET, &file, &[]).body == body);
         fixture.s3.controls.status.store(404, SeqCst);
         assert_eq!(request(&node, Method::GET, &file, &[]).status, 503);

@@ -41,6 +41,8 @@ pub struct Controls {
     pub stall_part: AtomicBool,
     /// Uploads need a checksum, as in a bucket with a default retention.
     pub object_lock: AtomicBool,
+    /// A refusal closes the connection without a response.
+    pub hang_up: AtomicBool,
     /// Requests to delete, which are refused while `forbid_deletes` is set.
     pub deletes: AtomicU64,
     pub forbid_deletes: AtomicBool,
@@ -138,6 +140,9 @@ async fn serve(listener: TcpListener, s3: S3Service, controls: Arc<Controls>) {
                 return Err(io::Error::other("the store is down"));
             }
             if let Some((status, body)) = controls.interfere(&request).await {
+                if controls.hang_up.load(SeqCst) {
+                    return Err(io::Error::other(body));
+                }
                 let response = Response::builder().status(status);
                 return Ok(response.body(s3s::Body::from(body.to_owned())).unwrap());
             }

@@ -1,15 +1,23 @@
-//! Writes objects, whole or in parts. A write that S3 calls a bad request is repeated with checksums.
+//! Writes objects, whole or in parts. A write that S3 refuses is repeated with checksums.
 
-use std::sync::Arc;
+use std::{error::Error, iter::successors, sync::Arc};
 
 use bytes::Bytes;
-use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, aws::Checksum, path::Path};
+use object_store::{
+    MultipartUpload, ObjectStore, ObjectStoreExt,
+    aws::Checksum,
+    client::{HttpError, HttpErrorKind},
+    path::Path,
+};
 
 use super::{Client, Result};
 
+/// A body up to this size fits in a socket's buffer, so a refusal cannot interrupt it.
+const BUFFERED_BYTES: usize = 16 << 10;
+
 impl Client {
     pub async fn put(&self, path: &Path, bytes: Bytes) -> Result<()> {
-        let mut writer = Writer::new(self);
+        let mut writer = Writer::new(self, &bytes);
         while let Err(error) = writer.store.put(path, bytes.clone().into()).await {
             writer
                 .add_checksums(error)
@@ -34,21 +42,26 @@ struct Writer<'a> {
     client: &'a Client,
     store: Arc<dyn ObjectStore>,
     has_checksums: bool,
+    is_large: bool,
 }
 
 impl<'a> Writer<'a> {
-    fn new(client: &'a Client) -> Self {
+    fn new(client: &'a Client, body: &Bytes) -> Self {
         let checksummed = client.checksummed.get();
         Self {
             client,
             store: checksummed.unwrap_or(&client.store).clone(),
             has_checksums: checksummed.is_some(),
+            is_large: body.len() > BUFFERED_BYTES,
         }
     }
 
     /// Prepares another attempt, or returns `error` if checksums cannot help.
     fn add_checksums(&mut self, error: object_store::Error) -> object_store::Result<()> {
-        let may_help = !self.has_checksums && error.to_string().contains("400 Bad Request");
+        // A store that refuses the headers may close the connection before its response is read.
+        let is_refusal = error.to_string().contains("400 Bad Request")
+            || (self.is_large && is_interruption(&error));
+        let may_help = !self.has_checksums && is_refusal;
         let s3 = self.client.s3.clone().filter(|_| may_help).ok_or(error)?;
         self.store = Arc::new(s3.with_checksum_algorithm(Checksum::SHA256).build()?);
         self.has_checksums = true;
@@ -60,6 +73,17 @@ impl<'a> Writer<'a> {
             let _ = self.client.checksummed.set(self.store);
         }
     }
+}
+
+fn is_interruption(error: &(dyn Error + 'static)) -> bool {
+    successors(Some(error), |&error| error.source())
+        .filter_map(|error| error.downcast_ref::<HttpError>())
+        .any(|error| {
+            !matches!(
+                error.kind(),
+                HttpErrorKind::Connect | HttpErrorKind::Timeout
+            )
+        })
 }
 
 /// An upload in parts. After a failure, it can only be aborted.
@@ -76,7 +100,7 @@ impl Multipart {
         if let Some(upload) = &mut self.upload {
             return upload.put_part(part.into()).await.map_err(failed);
         }
-        let mut writer = Writer::new(&client);
+        let mut writer = Writer::new(&client, &part);
         while let Err(error) = self.begin(&*writer.store, part.clone()).await {
             writer.add_checksums(error).map_err(&failed)?;
             // An upload declares its checksums when it begins. The refused one holds no part.
