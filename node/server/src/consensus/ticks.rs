@@ -11,6 +11,9 @@ use openraft::{Instant, RaftMetrics, ServerState, async_runtime::watch::WatchRec
 use super::{Raft, Timing, failover::Failover, types::Types};
 use crate::env::{Env, Fatal};
 
+/// The interval of a leader without other members, which has nobody to send heartbeats to.
+const SOLITARY_TICK: Duration = Duration::from_secs(1);
+
 /// Runs until the node stops.
 pub(super) async fn run(
     env: Env,
@@ -22,6 +25,7 @@ pub(super) async fn run(
     let mut last_index = None;
     loop {
         let leads = server.borrow_watched().state == ServerState::Leader;
+        let members = server.borrow_watched().membership_config.nodes().count();
         let now = env.clock.mono();
         let quiet_until = if leads {
             postponement(&raft.metrics().borrow_watched(), &mut last_index, timing)
@@ -38,6 +42,7 @@ pub(super) async fn run(
         }
         let next = match quiet_until {
             Some(until) => env.clock.sleep_until(until),
+            None if leads && members == 1 => env.tick(SOLITARY_TICK),
             None => env.tick(timing.heartbeat),
         };
         tokio::select! {

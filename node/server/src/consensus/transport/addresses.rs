@@ -24,7 +24,7 @@ pub(crate) async fn refresh(local: Arc<LocalRaft>) -> Result<(), Fatal> {
         tokio::select! {
             biased;
             () = env.tasks.stopping() => return Ok(()),
-            () = env.sleep(REFRESH_EVERY) => {}
+            () = env.tick(REFRESH_EVERY) => {}
             Ok(()) = changes.changed() => {}
         }
     }

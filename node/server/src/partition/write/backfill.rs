@@ -123,7 +123,7 @@ impl Task {
                     return Ok(());
                 },
                 () = self.work.notified() => {}
-                () = env.sleep(POLL_INTERVAL), if leads => tokio::select! {
+                () = env.tick(POLL_INTERVAL), if leads => tokio::select! {
                     biased;
                     () = env.tasks.stopping() => return Ok(()),
                     result = self.refresh_staged() => result?,
