@@ -3,6 +3,7 @@
 mod advice;
 mod forecast;
 mod history;
+mod idle;
 pub mod limits;
 mod pressure;
 
@@ -22,6 +23,7 @@ use crate::{
     partition::read::watch::Watches,
 };
 use history::{History, Sample};
+use idle::{Activity, IdleDetector};
 use limits::Policy;
 use pressure::Pressure;
 
@@ -81,13 +83,17 @@ impl Monitor {
     /// Records disk and cache usage until the node stops.
     pub(crate) async fn sample_usage(self: Arc<Self>) -> Result<(), Fatal> {
         let mut snapshots = 0;
-        while self
-            .group
-            .env
-            .within(SAMPLE_EVERY, self.group.env.tasks.stopping())
-            .await
-            .is_none()
-        {
+        let mut idle = IdleDetector::default();
+        let env = &self.group.env;
+        loop {
+            tokio::select! {
+                biased;
+                () = env.tasks.stopping() => return Ok(()),
+                () = env.tick(SAMPLE_EVERY) => {}
+            }
+            if idle.observe(self.activity()) {
+                self.release_free_memory();
+            }
             let view = self.group.consensus.view();
             let state = self.group.consensus.committed_stats();
             // The kernel's cache serves most misses of the page cache.
@@ -118,7 +124,21 @@ impl Monitor {
             }
             history.push(sample);
         }
-        Ok(())
+    }
+
+    fn activity(&self) -> Activity {
+        let results = self.group.queries.registry().cache_stats();
+        Activity {
+            revision: self.group.consensus.view().revision().0,
+            queries: results.hits + results.misses,
+            result_bytes: results.bytes,
+        }
+    }
+
+    /// The allocator keeps free pages for each thread, and only that thread can return them.
+    fn release_free_memory(&self) {
+        self.group.env.lanes.broadcast(release_free_memory);
+        release_free_memory();
     }
 
     /// The capacity section of the node's report.
@@ -192,6 +212,6 @@ impl Monitor {
         consensus.recent().with(|ring| ring.resize(recent));
         let values = pressure.remaining(plan.value_cache_bytes);
         consensus.resize_value_cache(values).await;
-        release_free_memory();
+        self.release_free_memory();
     }
 }

@@ -163,6 +163,14 @@ impl Threads for RealThreads {
         Ok(())
     }
 
+    fn broadcast(&self, job: fn()) {
+        let started = Vec::from_iter(self.lanes.lock().keys().copied());
+        for thread in started {
+            // A thread that has exited has nothing left to do.
+            let _ = self.submit(thread, Box::new(move |_| job()));
+        }
+    }
+
     fn replace(&self, stuck: ThreadId) {
         let Some(thread) = self.lanes.lock().get(&stuck).cloned() else {
             return;

@@ -77,6 +77,10 @@ pub trait Threads: Send + Sync {
     /// `ThreadGone` after `close`.
     fn submit(&self, thread: ThreadId, job: Job) -> Result<(), ThreadGone>;
 
+    /// Queues `job` on every operating system thread that has been started.
+    #[doc(hidden)]
+    fn broadcast(&self, _job: fn()) {}
+
     /// Abandons a thread that is stuck in a job, and runs the queued jobs in order on a new one.
     /// The old thread exits when its job returns.
     fn replace(&self, stuck: ThreadId);

@@ -370,7 +370,7 @@ impl Queries {
         recent.with(|ring| registry.catch_up(ring, applied, now_ms));
     }
 
-    /// Wakes the watches whose failed queries are due for a retry.
+    /// Wakes the watches whose failed queries are due for a retry, and expires unused results.
     pub fn tick(&self) {
         let now_ms = self.0.env.clock.mono().ms();
         self.registry().tick(now_ms);

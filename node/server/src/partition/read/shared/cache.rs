@@ -21,6 +21,11 @@ const LARGEST_PART: u64 = 4;
 /// Beyond this many entries, an unwatched result is cached only when its query is repeated.
 const OPEN_ENTRIES: usize = 4_096;
 
+/// An unwatched result expires once it has not been used for a whole period.
+const EXPIRY_PERIOD_MS: u64 = 240_000;
+/// The results that expire at a time, which bounds how long calls wait for the cache.
+const EXPIRY_BATCH: usize = 1_024;
+
 /// Cache statistics since startup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct CacheStats {
@@ -55,7 +60,18 @@ pub struct Cache {
     order: BTreeMap<Rank, Key>,
     doorkeeper: Doorkeeper,
     ticks: u64,
+    period: Period,
     stats: CacheStats,
+}
+
+/// The current expiry period.
+#[derive(Debug, Default)]
+struct Period {
+    start_ms: u64,
+    /// The last tick before it.
+    start_tick: u64,
+    /// The last tick before the previous period.
+    expired_tick: u64,
 }
 
 /// An entry's eviction class and last use.
@@ -105,6 +121,7 @@ impl Cache {
             order: BTreeMap::new(),
             doorkeeper: Doorkeeper::default(),
             ticks: 0,
+            period: Period::default(),
             stats: CacheStats::default(),
         }
     }
@@ -130,9 +147,9 @@ impl Cache {
             return CacheLookup::Nothing;
         }
         let ((kept, used), holds) = (entry.rank, entry.holds);
-        // An entry that is far from eviction need not move to the back of the order.
+        // An entry that is far from eviction and expiry need not move to the back of the order.
         let bytes_each = (self.stats.bytes / self.entries.len() as u64).max(1);
-        if self.ticks - used >= self.limit / bytes_each / 8 {
+        if used <= self.period.start_tick || self.ticks - used >= self.limit / bytes_each / 8 {
             self.rank(key, kept);
         }
         CacheLookup::Valid(outcome, holds)
@@ -217,6 +234,27 @@ impl Cache {
     pub fn resize(&mut self, limit: u64) -> Vec<Key> {
         self.limit = limit;
         self.evict()
+    }
+
+    /// Drops unwatched results that are no longer used, and returns their queries.
+    pub(super) fn expire(&mut self, now_ms: u64) -> Vec<Key> {
+        if now_ms >= self.period.start_ms + EXPIRY_PERIOD_MS {
+            self.period = Period {
+                start_ms: now_ms,
+                start_tick: self.ticks,
+                expired_tick: self.period.start_tick,
+            };
+        }
+        let last = (EvictionClass::Result, self.period.expired_tick);
+        let expired = self.order.range(..=last).take(EXPIRY_BATCH);
+        let expired = Vec::from_iter(expired.map(|(_, key)| key.clone()));
+        for key in &expired {
+            self.remove(key);
+        }
+        if !expired.is_empty() && self.entries.len() < EXPIRY_BATCH {
+            self.entries.shrink_to(EXPIRY_BATCH);
+        }
+        expired
     }
 
     fn evict(&mut self) -> Vec<Key> {

@@ -377,6 +377,9 @@ impl QueryRegistry {
     }
 
     pub(crate) fn tick(&mut self, now_ms: u64) {
+        for expired in self.cache.expire(now_ms) {
+            self.hub.forget(&expired);
+        }
         let invalidated = self.hub.tick(now_ms);
         self.wake(&invalidated);
     }

@@ -158,3 +158,22 @@ fn a_large_cache_admits_an_unwatched_query_on_its_second_miss() {
     assert!(cached("repeated", false));
     assert!(cached("watched", true));
 }
+
+#[test]
+fn only_unused_and_unwatched_results_expire() {
+    let ring = Ring::new(1 << 20, 10);
+    let mut cache = Cache::new(1 << 20);
+    let live = Arc::<str>::from("live");
+    let [unused, used, watched] = ["unused", "used", "watched"].map(key);
+    for key in [&unused, &used, &watched] {
+        cache.put(key, &live, 10, &outcome(key, "1", b"a"), *key == watched);
+    }
+    assert_eq!(cache.expire(EXPIRY_PERIOD_MS), []);
+    assert!(value(cache.find(&used, "live", 10, &ring)).is_some());
+    assert_eq!(cache.expire(2 * EXPIRY_PERIOD_MS - 1), []);
+    assert_eq!(cache.expire(2 * EXPIRY_PERIOD_MS), [unused]);
+    cache.watch(&watched, false);
+    assert_eq!(cache.expire(3 * EXPIRY_PERIOD_MS), [used]);
+    assert_eq!(cache.expire(4 * EXPIRY_PERIOD_MS), [watched]);
+    assert_eq!(cache.stats().bytes, 0);
+}
