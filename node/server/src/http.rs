@@ -41,6 +41,7 @@ mod relay;
 mod reuse;
 mod revocations;
 mod server;
+mod shedding;
 mod staging;
 mod traces;
 mod unread;

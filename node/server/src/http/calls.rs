@@ -38,6 +38,7 @@ use super::{
     proxy::{PROXIED_BY, Proxy, is_local},
     query,
     reuse::ReuseCheck,
+    shedding::Refusal,
     watch,
 };
 use crate::{
@@ -387,6 +388,9 @@ async fn serve_parts(
     let mut traced = None;
     let mut is_proxied = false;
     let reply = async {
+        if let Some(&refusal) = parts.extensions.get::<Refusal>() {
+            return Err(refusal.into());
+        }
         let identity = frontend.identify(&parts).await?;
         let mut call = prepare(&frontend, identity, parts.clone(), &id)?;
         traced = call.start_span();

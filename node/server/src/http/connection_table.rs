@@ -68,18 +68,19 @@ impl ConnectionTable {
         })
     }
 
-    /// Evicts the connection that has been idle longest, if any. Spares new connections, whose
-    /// first request may be in transit.
-    pub(super) fn evict(&self) {
+    /// Evicts the connection that has been idle longest, and returns whether there was one. Spares
+    /// new connections, whose first request may be in transit.
+    pub(super) fn evict(&self) -> bool {
         let (all, now) = (self.all.lock(), self.clock.mono());
         let idle = all.connection_table.iter().filter(|(_, connection)| {
             connection.calls == 0
                 && !connection.end.is_cancelled()
                 && now - connection.idle >= ARRIVAL
         });
-        if let Some((_, connection)) = idle.min_by_key(|(id, connection)| (connection.idle, **id)) {
-            connection.end.cancel();
-        }
+        let longest = idle.min_by_key(|(id, connection)| (connection.idle, **id));
+        longest
+            .inspect(|(_, connection)| connection.end.cancel())
+            .is_some()
     }
 
     fn change(&self, id: u64, change: impl FnOnce(&mut ConnectionState)) {

@@ -30,14 +30,16 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    calls::kind_of_call,
     connection_table::{ConnectionSlot, ConnectionTable},
     head_timer::{HEADER_LIMIT, HeadTimer},
     plaintext::Plaintext,
+    shedding::{Shedder, Slot},
     unread::{Reader, Unread},
 };
 use crate::{
     config::ServeSettings,
-    env::{ByteStream, Env, Fatal, Fut, Listener, tls::Accepted},
+    env::{ByteStream, Clock, Env, Fatal, Fut, Listener, tls::Accepted},
     users::tokens::Api,
 };
 use timed_stream::TimedStream;
@@ -111,6 +113,7 @@ impl Connections {
         };
         let capacity = Arc::new(Semaphore::new(self.connections));
         let connection_table = ConnectionTable::new(env.clock.clone());
+        let shedder = Shedder::new(self.connections);
         let unread = Arc::clone(&self.unread);
         let exempts_watches = self.exempts_watches.clone();
         env.tasks.spawn(role, async move {
@@ -119,7 +122,7 @@ impl Connections {
                     biased;
                     () = task_env.tasks.stopping() => return Ok::<(), Fatal>(()),
                     () = closing.cancelled() => break,
-                    accepted = next(&task_env, &mut *listener, &capacity, &connection_table) => accepted,
+                    accepted = next(&task_env, &mut *listener, &capacity, &connection_table, &shedder) => accepted,
                 };
                 let (reader, slot) = (unread.reader(), connection_table.enter());
                 let Some(watcher) = graceful.lock().as_ref().map(GracefulShutdown::watcher) else {
@@ -135,6 +138,7 @@ impl Connections {
                     handler: handler.clone(),
                     reader: reader.clone(),
                     slot: slot.clone(),
+                    shedder: shedder.clone(),
                     watcher,
                     closing: closing.clone(),
                 };
@@ -186,6 +190,7 @@ struct Connection {
     handler: Handler,
     reader: Arc<Reader>,
     slot: Arc<ConnectionSlot>,
+    shedder: Arc<Shedder>,
     watcher: Watcher,
     closing: CancellationToken,
 }
@@ -226,6 +231,7 @@ impl Connection {
         let (http2, marker) = (multiplexed.clone(), plaintext.clone());
         let shared = Shared::default();
         let counted = shared.clone();
+        let clock = self.env.clock.clone();
         let service = service_fn(move |mut request: Request<Incoming>| {
             http2.store(request.version() == Version::HTTP_2, Relaxed);
             if let Some(marker) = &marker {
@@ -241,9 +247,11 @@ impl Connection {
                 (true, _) => self.permit.clone(),
                 (false, _) => None,
             };
+            let admission = admit(&self.shedder, &*clock, &mut request);
             let reply = (self.handler)(request.map(Body::new), self.peer);
             async move {
                 let response = watches::exempt(reply.await, permit);
+                drop(admission);
                 Ok::<_, Infallible>(call.until_taken(responses.hold(response)))
             }
         });
@@ -259,17 +267,37 @@ impl Connection {
     }
 }
 
-/// Accepts the next connection, evicting an idle one if the table is full.
+/// Applies load shedding to a query or mutation that occupies a whole connection.
+fn admit(
+    shedder: &Arc<Shedder>,
+    clock: &dyn Clock,
+    request: &mut Request<Incoming>,
+) -> Option<Slot> {
+    let path = request.uri().path();
+    let applies = shedder.is_active()
+        && request.version() < Version::HTTP_2
+        && matches!(kind_of_call(path), Some("q" | "m"));
+    if !applies {
+        return None;
+    }
+    shedder.admit(path, clock.mono()).unwrap_or_else(|refusal| {
+        request.extensions_mut().insert(refusal);
+        None
+    })
+}
+
+/// Accepts the next connection. If the table is full, it evicts an idle one, or else sheds load.
 async fn next(
     env: &Env,
     listener: &mut dyn Listener,
     capacity: &Arc<Semaphore>,
     connection_table: &ConnectionTable,
+    shedder: &Shedder,
 ) -> (Box<dyn ByteStream>, SocketAddr, OwnedSemaphorePermit) {
     loop {
         let permit = loop {
-            if capacity.available_permits() == 0 {
-                connection_table.evict();
+            if capacity.available_permits() == 0 && !connection_table.evict() {
+                shedder.start(env.clock.mono());
             }
             let free = capacity.clone().acquire_owned();
             if let Some(Ok(permit)) = env.within(POLL_INTERVAL, free).await {
