@@ -6,6 +6,7 @@
 
 mod floods;
 mod gone;
+mod shedding;
 
 use std::{
     collections::BTreeSet,
