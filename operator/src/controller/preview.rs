@@ -29,6 +29,7 @@ use crate::{
 use EffectKind::{DataAtRisk, Disruption, Info, Move, Refused, Restart};
 
 mod model;
+mod standby;
 
 /// One consequence of a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -99,7 +100,7 @@ pub fn observed_cluster(
             for why in plan.refusals(&state) {
                 effects.add(Refused, why);
             }
-            if let Some(risk) = backup_risk(new, &plan.status) {
+            if let Some(risk) = backup_risk(&state.groups, &plan.status) {
                 effects.add(DataAtRisk, risk.message);
             }
             if !new.paused {
@@ -111,6 +112,7 @@ pub fn observed_cluster(
             if let Some(old) = &old {
                 settings(old, new, wanted, &mut effects);
                 protection(old, new, &mut effects);
+                standby::describe(old, new, wanted, &mut effects);
             }
         }
     }

@@ -385,6 +385,55 @@ async fn plaintext_backups_of_an_encrypted_archive_cause_warnings_from_the_start
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_planned_promotion_waits_until_the_pods_have_the_backup_keys() {
+    let mut env = following().await;
+    groups(&env).for_each(|group| group.nodes.0.lock().backup.can_encrypt = true);
+    for field in ["restore", "backup"] {
+        env.edit(|spec| spec[field]["encryption"] = json!({ "secretName": "keys" }));
+    }
+    set_mode(&env, "Promote");
+    env.run(4).await;
+    env.assert_holds("backups are plaintext until the pods have restarted");
+    assert!(promotion(&env).is_none() && env.is("BackupsAtRisk"));
+    set_mode(&env, "Follow");
+    env.run(15).await;
+    set_mode(&env, "Promote");
+    env.run(4).await;
+    assert!(promotion(&env).is_some() && !has(&env, "BackupsAtRisk"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_planned_promotion_reports_a_source_that_stays_silent() {
+    let mut env = following().await;
+    set_mode(&env, "Promote");
+    env.run(3).await;
+    change(&env, |follower| {
+        follower.waiting = Some("waiting for the source to stop".into());
+        follower.time_ms = Some(1_799_999_400_000);
+        follower.lag_ms = Some(600_000);
+    });
+    env.run(2).await;
+    env.assert_holds("change spec.restore.store");
+    assert_eq!(promotion(&env), Some(PromotionKind::Planned));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_preview_describes_a_promotion() {
+    let env = following().await;
+    let live = env.object();
+    for (mode, expected) in [
+        ("Follow", [false, false]),
+        ("Promote", [true, false]),
+        ("ForcePromote", [true, true]),
+    ] {
+        set_mode(&env, mode);
+        let effects = json!(preview::cluster(Some(&live), &env.object())).to_string();
+        let found = ["Disruption", "DataAtRisk"].map(|kind| effects.contains(kind));
+        assert_eq!(found, expected, "{effects}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn volumes_grow_for_a_standby_or_a_restore_that_does_not_fit() {
     let error = "the restored copy does not fit: the volume has 512 MiB free and needs at least 900 MiB; enlarge it";
     for standby in [Some("Follow"), None] {

@@ -189,7 +189,8 @@ fn decide(
     let mismatch = source::outdated(state, status, &followers).or_else(|| mismatch(&followers));
     let refusal = readiness::refusal(&state.groups, mode, status);
     let is_able = mismatch.is_none() && refusal.is_none() && followers.iter().all(can_be_forced);
-    let silence = source::silent(&followers).filter(|_| status.phase == StandbyPhase::Following);
+    let silence =
+        source::silent(&followers, status.phase).filter(|_| mode != StandbyMode::ForcePromote);
     // The error of a follower that can be forced must not hide the refusal.
     let refusal = refusal.filter(|_| followers.iter().all(can_be_forced));
     let holds = [mismatch, refusal, obstacle(responses), silence];

@@ -44,8 +44,7 @@ pub(in crate::controller) fn update(
             (Type::BackupsSuspended, suspension(groups, status)),
             (
                 Type::BackupsAtRisk,
-                backup_risk(&groups[0].cluster, status)
-                    .map(|risk| (true, risk.reason, risk.message)),
+                backup_risk(groups, status).map(|risk| (true, risk.reason, risk.message)),
             ),
         ],
         None => {

@@ -5,9 +5,9 @@ use flower_api::report::Lifecycle;
 use crate::{
     conditions::Reason,
     controller::{
+        build::mounts,
         observe::{containers, groups::Group},
-        plan::Hold,
-        validate::ValidatedCluster,
+        plan::{Hold, support},
     },
     crd::{
         FlowerClusterStatus,
@@ -15,14 +15,18 @@ use crate::{
     },
 };
 
-/// Why the promotion must not enter its next phase. A planned one begins only with every pod and
-/// the backup store. Anything else needs a majority of each group.
+const NO_KEYS: &str =
+    "backups are plaintext until the pods have restarted with spec.backup.encryption";
+
+/// Why the promotion must not enter its next phase. A planned one begins only with every pod, the
+/// backup store and its keys. Anything else needs a majority of each group.
 pub(super) fn refusal(groups: &[Group], mode: StandbyMode, status: &StandbyStatus) -> Option<Hold> {
     let needs_all = mode == StandbyMode::Promote && status.phase == StandbyPhase::Following;
     let pods = groups
         .iter()
         .find_map(|group| missing_pods(group, needs_all));
-    let why = pods.or_else(|| store_problem(status).filter(|_| needs_all))?;
+    let keys = lacks_keys(groups).then(|| NO_KEYS.to_owned());
+    let why = pods.or(keys.or(store_problem(status)).filter(|_| needs_all))?;
     let message = match (mode, status.phase) {
         (StandbyMode::Follow, _) => return None,
         (_, StandbyPhase::Following) => format!(
@@ -69,6 +73,12 @@ fn missing_pods(group: &Group, needs_all: bool) -> Option<String> {
         .cloned()
 }
 
+fn lacks_keys(groups: &[Group]) -> bool {
+    let backup = groups[0].cluster.backup.as_ref();
+    backup.is_some_and(|backup| backup.location.keys.is_some())
+        && support::setting(groups, mounts::KEYS_VARIABLE).any(|is_set| !is_set)
+}
+
 fn store_problem(status: &StandbyStatus) -> Option<String> {
     let why = status.backup_store_error.as_ref()?;
     Some(format!(
@@ -76,13 +86,20 @@ fn store_problem(status: &StandbyStatus) -> Option<String> {
     ))
 }
 
-/// What is wrong with the backups that a standby or a restored cluster takes, or is going to take.
+/// A problem with the backups that a standby or a restored cluster takes, or is going to take.
 pub(in crate::controller) fn backup_risk(
-    cluster: &ValidatedCluster,
+    groups: &[Group],
     status: &FlowerClusterStatus,
 ) -> Option<Hold> {
+    let cluster = &groups[0].cluster;
     let backup = cluster.backup.as_ref()?;
-    if cluster.restore.as_ref()?.location.keys.is_some() && backup.location.keys.is_none() {
+    let is_encrypted = cluster.restore.as_ref()?.location.keys.is_some();
+    let is_following =
+        super::is_active(groups) && super::mode(cluster) == Some(StandbyMode::Follow);
+    if is_encrypted && !is_following && lacks_keys(groups) {
+        return Some(Hold::new(Reason::BackupsUnencrypted, NO_KEYS));
+    }
+    if is_encrypted && backup.location.keys.is_none() {
         let message = "the archive in spec.restore is encrypted, but this cluster's own backups of that data are plaintext; set spec.backup.encryption";
         return Some(Hold::new(Reason::BackupsUnencrypted, message));
     }

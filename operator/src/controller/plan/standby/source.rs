@@ -9,7 +9,7 @@ use crate::{
         observe::archives::StandbyStores,
         plan::{Hold, cluster::ClusterState, origin},
     },
-    crd::standby::StandbyStatus,
+    crd::standby::{StandbyPhase, StandbyStatus},
 };
 
 /// An idle source writes to its archive once a minute.
@@ -21,7 +21,12 @@ fn pinned(state: &ClusterState) -> Option<&ClusterId> {
 
 /// Records what the listings of the stores show.
 pub(super) fn record(state: &ClusterState, stores: &StandbyStores, status: &mut StandbyStatus) {
-    status.backup_store_error = stores.own.clone().and_then(Result::err);
+    // An error includes its request's duration, and each change of the status causes another request.
+    let words = |error: &Option<String>| Some(error.as_ref()?.replace(char::is_numeric, ""));
+    let error = stores.own.clone().and_then(Result::err);
+    if words(&error) != words(&status.backup_store_error) {
+        status.backup_store_error = error;
+    }
     let own = &state.groups[0].observed.status.cluster_id;
     if let (Some(Ok(listing)), Some(own)) = (&stores.source, own) {
         let mut known = status.newest_source.iter().chain(&status.source);
@@ -63,12 +68,19 @@ pub(super) fn outdated(
 }
 
 /// The hold of followers at the end of an archive that no longer grows.
-pub(super) fn silent(followers: &[FollowerStatus]) -> Option<Hold> {
-    followers.iter().enumerate().find_map(|(group, follower)| {
-follower.lag_ms.filter(|lag| *lag > SILENT_MS && follower.waiting.is_none())?;
-let message = format!("group {group} has received nothing from after {}. If the source backs up elsewhere now, change spec.restore.store; if it is lost, ForcePromote takes over without any later writes", time(follower)?);
-Some(Hold::new(Reason::CutOff, message))
-})
+pub(super) fn silent(followers: &[FollowerStatus], phase: StandbyPhase) -> Option<Hold> {
+    let expects_more = |follower: &FollowerStatus| match phase {
+        StandbyPhase::Following => follower.waiting.is_none(),
+        _ => follower.cut.is_none(),
+    };
+    let mut groups = followers.iter().enumerate();
+    let (group, follower) =
+        groups.find(|(_, follower)| follower.lag_ms > Some(SILENT_MS) && expects_more(follower))?;
+    let time = time(follower)?;
+    let message = format!(
+        "group {group} has received nothing from after {time}. If the source backs up elsewhere now, change spec.restore.store; if it is lost, ForcePromote takes over without any later writes"
+    );
+    Some(Hold::new(Reason::CutOff, message))
 }
 
 /// How stale the state of a forced promotion is.
