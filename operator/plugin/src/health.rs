@@ -28,6 +28,9 @@ fn urgency(condition: &Value) -> Option<u8> {
     let (bad, rank) = match (text(&condition["type"]), text(&condition["reason"])) {
         (_, "Following" | "Hibernated" | "WaitingForDrill") => return None,
         (_, "WaitingForMaintenance" | "Paused") => return Some(4),
+        // `Following` says what a promotion waits for.
+        ("Available", "Promoting") => ("False", 2),
+        (_, "VotersColocated") => ("True", 3),
         ("Stalled", _) => ("True", 0),
         ("Available" | "Accepted" | "Following", _) => ("False", 1),
         ("Degraded" | "StaleSpec" | "BackupsSuspended", _) => ("True", 2),
@@ -88,11 +91,20 @@ mod tests {
                 "Degraded True Missing,Available False NoLeader",
                 "needs attention (NoLeader): why",
             ),
+            (
+                "Available False Promoting,Following False CutOff",
+                "needs attention (CutOff): why",
+            ),
+            (
+                "QuorumAtRisk True VotersColocated,SidecarsHealthy False Crash",
+                "needs attention (Crash): why",
+            ),
         ] {
-            let conditions = Vec::from_iter(conditions.split(',').map(|condition| {
-let words = Vec::from_iter(condition.split(' '));
-json!({ "type": words[0], "status": words[1], "reason": words[2], "message": "why" })
-}));
+            let parse = |condition: &str| {
+                let words = Vec::from_iter(condition.split(' '));
+                json!({"type": words[0], "status": words[1], "reason": words[2], "message": "why"})
+            };
+            let conditions = Vec::from_iter(conditions.split(',').map(parse));
             let object =
                 json!({ "metadata": { "name": "db" }, "status": { "conditions": conditions } });
             assert_eq!(headline(&object), format!("db {expected}"));

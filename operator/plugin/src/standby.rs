@@ -1,6 +1,7 @@
 //! `promote-standby`, and the lag that it and `status` show.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use flower_api::admin::AdminApi;
 use serde_json::json;
 
 use crate::{
@@ -8,6 +9,7 @@ use crate::{
     cluster::Cluster,
     health,
     kubectl::{items, text},
+    tunnel::Admin,
 };
 
 /// Whether the cluster is a standby that has not been promoted.
@@ -36,6 +38,27 @@ pub fn lag(cluster: &Cluster) -> String {
     Vec::from_iter(lines).join("\n")
 }
 
+/// A line for each group, from its first pod. The status can be a minute old.
+async fn current_lag(cluster: &Cluster) -> Result<String> {
+    let tokens = cluster.tokens().await?;
+    let mut lines = Vec::new();
+    for group in items(&cluster.status()["groups"]) {
+        let number = &group["group"];
+        let pod = format!("{}-g{number}-0", cluster.name);
+        let admin = Admin::open(cluster, &tokens, &pod).await?;
+        let report = admin.report(&admin.endpoint).await?;
+        let follower = report.backup.and_then(|backup| backup.follower);
+        let (revision, lag_ms) = follower
+            .and_then(|follower| follower.revision.zip(follower.lag_ms))
+            .with_context(|| format!("{pod} has not caught up"))?;
+        let seconds = lag_ms / 1_000;
+        lines.push(format!(
+            "group {number}: {seconds} s behind now, with revision {revision}"
+        ));
+    }
+    Ok(lines.join("\n"))
+}
+
 /// Shows the consequences. With `--yes`, promotes the standby and waits until it serves.
 pub async fn promote(cluster: &Cluster, args: &Promotion) -> Result<String> {
     let name = &cluster.name;
@@ -47,18 +70,16 @@ pub async fn promote(cluster: &Cluster, args: &Promotion) -> Result<String> {
     let (mode, loss) = match args.force {
         true => (
             "ForcePromote",
-            "Later writes are lost unless the standby has read them since. The source may accept writes until it reads of the promotion.",
+            "Later writes are lost unless the standby has read them since. The source may accept writes until it reads of the promotion, and never does so if it backs up elsewhere now: make sure that it has stopped.",
         ),
         false => (
             "Promote",
             "No acknowledged write is lost: the source stops accepting writes, and the standby waits for the last one.",
         ),
     };
-    eprintln!(
-        "{}\n{}\n{loss}",
-        health::headline(&cluster.object),
-        lag(cluster)
-    );
+    let outdated = |error| format!("cannot read the current lag: {error:#}\n{}", lag(cluster));
+    let lag = current_lag(cluster).await.unwrap_or_else(outdated);
+    eprintln!("{}\n{lag}\n{loss}", health::headline(&cluster.object));
     ensure!(
         args.yes,
         "nothing was changed; pass --yes to promote {name}"
