@@ -161,9 +161,14 @@ fn available(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> ConditionStat
             "mutations cannot commit until a majority of the voters has caught up with the leader"
                 .to_owned(),
         ),
-        Some(view) if view.formed && !inputs.observed.pods.values().any(|pod| pod.ready) => (false, Reason::NoReadyPods,
-"there is a leader, but no pod is ready, so Services send it no clients; see the condition SidecarsHealthy and the pods' events".to_owned()),
-Some(view) if view.formed => (
+        Some(view) if view.formed && !inputs.observed.pods.values().any(|pod| pod.ready) => (
+            false,
+            Reason::NoReadyPods,
+            "there is a leader, but no pod is ready, so Services send it no clients; see the \
+             condition SidecarsHealthy and the pods' events"
+                .to_owned(),
+        ),
+        Some(view) if view.formed => (
             true,
             Reason::LeaderElected,
             format!(

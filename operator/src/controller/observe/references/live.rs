@@ -45,10 +45,14 @@ pub(in crate::controller) async fn check(ctx: &Ctx, group: &Group) -> Result<Liv
         if !reference.blocks_pods && current.iter().any(|other| other.name == reference.name) {
             continue;
         }
-        found.unresolved.extend(resolve_if_allowed(ctx, group, &reference).await?.map(|missing| Unresolved {
-message: format!("{} {} is missing or unusable, but the pod template in effect still refers to it; restore it, or approve a change that drops it", reference.kind.name(), reference.name),
-..missing
-}));
+        if let Some(missing) = resolve_if_allowed(ctx, group, &reference).await? {
+            let message = format!(
+                "{} {} is missing or unusable, but the pod template in effect still refers to it; restore it, or approve a change that drops it",
+                reference.kind.name(),
+                reference.name
+            );
+            found.unresolved.push(Unresolved { message, ..missing });
+        }
     }
     let mut ordinals = 0..observed.statefulset_replicas().unwrap_or(0);
     if let Some(ordinal) = ordinals
