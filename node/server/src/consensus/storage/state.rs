@@ -473,6 +473,19 @@ impl Shared {
 
 type ApplyFn = fn(&mut State, LogPosition, &Payload) -> Result<Applied, flower_store::Fatal>;
 
+/// Commits a full write buffer before adding the entry, so that no caller waits for the commit of
+/// the last entry. It must run on the state thread.
+fn commit_and_buffer(
+    state: &mut State,
+    position: LogPosition,
+    payload: &Payload,
+) -> Result<Applied, flower_store::Fatal> {
+    if let Some(written) = state.begin_commit().map(|commit| commit.write()) {
+        state.finish_commit(written)?;
+    }
+    state.buffer(position, payload)
+}
+
 struct ToApply {
     position: LogPosition,
     payload: Payload,
@@ -514,13 +527,14 @@ impl RaftStateMachine<Types> for StateStore {
                 false => None,
             };
             let _turn = self.0.turn.lock().await;
-            if bytes > INLINE_BYTES {
-                self.on_thread(move |shared| shared.apply(batch, State::apply))
-                    .await?;
-                continue;
-            }
-            let full = self.0.apply(batch, State::buffer);
-            if full.map_err(|fatal| self.fail(fatal))? {
+            let full = if bytes > INLINE_BYTES {
+                self.on_thread(move |shared| shared.apply(batch, commit_and_buffer))
+                    .await?
+            } else {
+                let full = self.0.apply(batch, State::buffer);
+                full.map_err(|fatal| self.fail(fatal))?
+            };
+            if full {
                 self.start_commit().await?;
             }
         }
