@@ -6,6 +6,7 @@
 
 mod block;
 mod delta;
+mod gap;
 mod read;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,7 @@ use crate::{
 
 #[cfg(feature = "sim")]
 pub use block::{is_block, sample_block};
+pub(crate) use gap::LastGap;
 pub(crate) use read::{get, scan, visit_block};
 pub(crate) use write::Change;
 

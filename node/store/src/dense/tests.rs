@@ -121,3 +121,34 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_remembered_gap_hides_no_record_from_any_later_scan() {
+    let db = redb::Builder::new()
+        .create_with_backend(InMemoryBackend::new())
+        .unwrap();
+    let txn = db.begin_write().unwrap();
+    let mut table = txn.open_table(OWN).unwrap();
+    let keys = [[2_u8], [3], [7]];
+    let changes = keys
+        .each_ref()
+        .map(|key| (&key[..], Some(&[0_u8; 900][..])));
+    write::write(&mut table, &changes, &mut |_, _| ()).unwrap();
+    let ranges = Vec::from_iter((0..11_u8).flat_map(|to| (0..to).map(move |from| from..to)));
+    for earlier in &ranges {
+        for later in &ranges {
+            let gap = super::LastGap::default();
+            for range in [earlier, later] {
+                let mut found = Vec::new();
+                let visit = &mut |key: &[u8], _: &[u8]| {
+                    found.push([key[0]]);
+                    true
+                };
+                gap.scan(&table, &[range.start], &[range.end], visit)
+                    .unwrap();
+                let expected = keys.into_iter().filter(|[key]| range.contains(key));
+                assert_eq!(found, Vec::from_iter(expected), "{earlier:?}, {later:?}");
+            }
+        }
+    }
+}

@@ -34,6 +34,7 @@ pub(crate) struct Stored {
     pub block_bytes: Option<u64>,
     /// Indexed by first byte, which is a receipt's shard.
     last_receipts: Box<[LastKey]>,
+    index_gap: dense::LastGap,
     /// Keeps the file open, even after a snapshot has replaced it. `None` if the owner does that.
     pub file: Option<Arc<OpenFile>>,
 }
@@ -50,6 +51,7 @@ impl Stored {
             overflow: Overflow::open(txn)?,
             block_bytes: dense::block_bytes(&txn.open_table(tables::OWN)?)?,
             last_receipts: (0..=u8::MAX).map(|_| LastKey::new()).collect(),
+            index_gap: dense::LastGap::default(),
             file: file.cloned(),
         })
     }
@@ -88,7 +90,14 @@ impl Stored {
     ) -> Result<(), redb::Error> {
         let table = self.table(space)?;
         if self.has_blocks(space) {
-            return dense::scan(table, bounds, direction, visit);
+            return match (space, direction, bounds) {
+                (
+                    Space::Index,
+                    Direction::Forward,
+                    (Bound::Included(from), Bound::Excluded(to)),
+                ) => self.index_gap.scan(table, from, to, visit),
+                _ => dense::scan(table, bounds, direction, visit),
+            };
         }
         let mut range = table.range::<&[u8]>(bounds)?;
         loop {
