@@ -201,7 +201,7 @@ impl Call {
 
     /// The response of another group, or `None` if the call must run here with `body`.
     async fn proxy(&mut self, body: &mut Body) -> Result<Option<Response>, Box<Problem>> {
-        if let Some(credentials) = self.signed_credentials() {
+        if let Some(credentials) = self.identity.forwarded(&self.frontend, &self.parts) {
             Arc::make_mut(&mut self.parts)
                 .headers
                 .insert(standard::AUTHORIZATION, credentials);
@@ -307,22 +307,10 @@ impl Call {
         LogScope::of_traced_request(id.clone(), self.trace, state, move || span(&id, &parts.uri))
     }
 
-    /// The `Authorization` header for another node.
-    pub(super) fn signed_credentials(&self) -> Option<HeaderValue> {
-        self.identity.forwarded(&self.frontend, &self.parts)
-    }
-
     pub(super) fn origin(&self) -> Origin {
         Origin {
-            authorization: self.signed_credentials(),
-            ..self.unsigned_origin()
-        }
-    }
-
-    pub(super) fn unsigned_origin(&self) -> Origin {
-        Origin {
             request_id: String::from(&*self.id),
-            authorization: None,
+            authorization: self.identity.forwarded(&self.frontend, &self.parts),
             forwarded: self.parts.headers.contains_key(names::FORWARDED_BY),
             deadline: self.deadline,
         }
