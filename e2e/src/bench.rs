@@ -11,10 +11,11 @@ use crate::paths::{root, target};
 use crate::programs;
 use crate::run::show;
 
-const NAMES: [&str; 21] = [
+const NAMES: [&str; 22] = [
     "notes",
     "latency",
     "table",
+    "overload",
     "footprint",
     "density",
     "history",

@@ -9,6 +9,7 @@ mod footprint;
 mod history;
 pub mod latency;
 pub mod notes;
+pub mod overload;
 mod partitions;
 mod pgbench;
 mod scale;
@@ -43,6 +44,8 @@ pub enum Name {
     Latency,
     /// Throughput, latency, failover and idle cost beside PostgreSQL and etcd
     Table,
+    /// Twice the calls that a group can serve, for 30 seconds
+    Overload,
     /// Memory, restart and catch-up with 500,000 orders under a 512 MiB limit
     Footprint,
     /// One million values and counters beside Redis
@@ -110,6 +113,7 @@ impl Name {
         Ok(match self {
             Self::Notes => notes::checks(all),
             Self::Latency => latency::checks(all),
+            Self::Overload => overload::checks(all),
             Self::Table => targets::checks(all),
             Self::Footprint => footprint::checks(all),
             Self::Density => density::checks(all),
@@ -140,6 +144,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
     match name {
         Name::Notes => notes::run(options, &mut samples).await?,
         Name::Latency => latency::run(options, &mut samples).await?,
+        Name::Overload => overload::run(options, &mut samples).await?,
         Name::Table => table::run(options, &mut samples).await?,
         Name::Footprint => footprint::run(options, &mut samples).await?,
         Name::Density => density::run(options, &mut samples).await?,

@@ -6,7 +6,7 @@ pub mod http2;
 pub mod metrics;
 pub mod socket;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 
@@ -97,10 +97,40 @@ impl Http {
     }
 }
 
+/// The error for a complete response with an unsuccessful status.
+#[derive(Debug)]
+pub struct Rejected {
+    path: String,
+    status: StatusCode,
+    body: Bytes,
+}
+
+impl Rejected {
+    /// Flower's error code, or else the status.
+    pub fn code(&self) -> &str {
+        #[derive(serde::Deserialize)]
+        struct Problem<'a> {
+            code: &'a str,
+        }
+        serde_json::from_slice(&self.body).map_or(self.status.as_str(), |Problem { code }| code)
+    }
+}
+
+impl std::fmt::Display for Rejected {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let text = String::from_utf8_lossy(&self.body);
+        write!(formatter, "{} returned {}: {text}", self.path, self.status)
+    }
+}
+
+impl std::error::Error for Rejected {}
+
 fn successful(path: &str, (status, body): (StatusCode, Bytes)) -> Result<Bytes> {
-    let text = || String::from_utf8_lossy(&body);
-    ensure!(status.is_success(), "{path} returned {status}: {}", text());
-    Ok(body)
+    if status.is_success() {
+        return Ok(body);
+    }
+    let path = path.into();
+    Err(Rejected { path, status, body }.into())
 }
 
 /// Sends one request on a new connection, and returns any response.

@@ -17,6 +17,7 @@ use crate::workload::{Call, Operation};
 
 mod alternating;
 pub mod arrivals;
+pub mod proxy;
 
 /// A distribution of durations, with three significant digits.
 pub struct Latencies(Histogram<u64>);

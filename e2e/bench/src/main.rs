@@ -27,6 +27,9 @@ use report::{Report, Results, page, tables};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    // Backtraces of errors are never printed, and capturing one costs more than a refused call.
+    // SAFETY: no other thread has started.
+    unsafe { std::env::set_var("RUST_LIB_BACKTRACE", "0") };
     let options = Options::parse();
     let result = match options.serve_echo {
         Some(port) => systems::echo::serve(port),
@@ -68,7 +71,7 @@ async fn run(options: &Options) -> Result<()> {
         options.target.url.is_empty() || names == [Name::Garden],
         "--url applies only to the garden benchmark"
     );
-    options.check_rows(&names)?;
+    options.check_selection(&names)?;
     if options.publish {
         page::check(page::DIRECTORY.as_ref())?;
         if names.iter().any(|name| name.is_published()) {

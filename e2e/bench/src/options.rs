@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum, value_parser};
 
-use crate::benchmarks::{Name, density, table::Row};
+use crate::benchmarks::{Name, density, overload, table::Row};
 use crate::garden::settings::{Settings, Target};
 use crate::http::Protocol;
 use crate::systems::System;
@@ -60,6 +60,9 @@ pub struct Options {
     /// Flower's memory limit in the density benchmark
     #[arg(long, default_value_t = density::LIMIT_MIB, value_name = "MIB", value_parser = value_parser!(u64).range(16..=1 << 20))]
     pub density_limit: u64,
+    /// The most connections to each node in the overload benchmark
+    #[arg(long, default_value_t = overload::CONNECTIONS, value_name = "COUNT", value_parser = value_parser!(u32).range(overload::CLIENTS as i64..=10_000))]
+    pub overload_connections: u32,
     /// Directory for temporary data; it must be on a disk for fsync to be measured
     #[arg(long, default_value = "/var/tmp", value_name = "DIR")]
     pub data_dir: PathBuf,
@@ -69,8 +72,8 @@ pub struct Options {
     /// Compare --flower with this binary in alternating rounds of notes (the default), latency or table
     #[arg(long, value_name = "PATH", conflicts_with_all = NOT_PAIRED)]
     pub against: Option<PathBuf>,
-    /// With --against, run only the workloads whose names contain this text
-    #[arg(long, value_name = "TEXT", requires = "against", conflicts_with_all = NOT_PAIRED)]
+    /// With --against, latency, notes or overload, run only the workloads whose names contain this text
+    #[arg(long, value_name = "TEXT", conflicts_with = "publish")]
     pub only: Option<String>,
     /// A flower binary built with --no-default-features, for the allocator benchmark
     #[arg(long, value_name = "PATH")]
@@ -174,11 +177,22 @@ impl Options {
         }
     }
 
-    /// Fails if `--rows` would have no effect on these benchmarks.
-    pub fn check_rows(&self, names: &[Name]) -> Result<()> {
+    /// Whether `--only` admits a workload.
+    pub fn selects(&self, workload: &str) -> bool {
+        let text = self.only.as_deref().unwrap_or_default();
+        workload.to_lowercase().contains(&text.to_lowercase())
+    }
+
+    /// Fails if `--rows` or `--only` would have no effect on these benchmarks.
+    pub fn check_selection(&self, names: &[Name]) -> Result<()> {
         ensure!(
             self.rows.is_empty() || names.contains(&Name::Table),
             "--rows applies only to the table benchmark"
+        );
+        let filters = |name: &Name| matches!(name, Name::Latency | Name::Notes | Name::Overload);
+        ensure!(
+            self.only.is_none() || self.against.is_some() || names.iter().all(filters),
+            "--only applies only to --against, latency, notes and overload"
         );
         Ok(())
     }
@@ -204,6 +218,13 @@ impl Options {
                 .iter()
                 .map(|(name, value)| format!("--env {name}={value}")),
         );
+        words.extend(self.only.iter().map(|text| format!("--only {text:?}")));
+        if name == Name::Overload && self.overload_connections != overload::CONNECTIONS {
+            words.push(format!(
+                "--overload-connections {}",
+                self.overload_connections
+            ));
+        }
         if name == Name::Watches && self.flower_baseline.is_some() {
             words.push("--flower-baseline PATH".into());
         }

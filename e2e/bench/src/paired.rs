@@ -111,7 +111,6 @@ fn plan(options: &Options) -> Result<Vec<Benchmark>> {
         [] => &[Name::Notes],
         names => names,
     };
-    let text = options.only.as_deref().unwrap_or_default().to_lowercase();
     let mut plan = Vec::new();
     for &name in names {
         let mut workloads = match name {
@@ -124,7 +123,7 @@ fn plan(options: &Options) -> Result<Vec<Benchmark>> {
             ),
         };
         let known = Vec::from_iter(workloads.iter().map(|(workload, _)| workload.clone()));
-        workloads.retain(|(workload, _)| workload.to_lowercase().contains(&text));
+        workloads.retain(|(workload, _)| options.selects(workload));
         ensure!(
             !workloads.is_empty(),
             "--only matches none of the workloads of {}:\n  {}",
@@ -133,7 +132,7 @@ fn plan(options: &Options) -> Result<Vec<Benchmark>> {
         );
         plan.push(Benchmark { name, workloads });
     }
-    options.check_rows(names)?;
+    options.check_selection(names)?;
     Ok(plan)
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::table::end_turn;
 use crate::host::process::{self, Process};
@@ -44,7 +44,9 @@ const ROWS: [Row; 5] = [
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     let keys = options.size(100_000, 10_000);
     let has_quota = |row: &Row| row.2 == Contention::Quota;
-    for rows in ROWS.chunk_by(|a, b| has_quota(a) == has_quota(b)) {
+    let selected = Vec::from_iter(ROWS.into_iter().filter(|row| options.selects(row.0)));
+    ensure!(!selected.is_empty(), "--only matches no workload");
+    for rows in selected.chunk_by(|a, b| has_quota(a) == has_quota(b)) {
         let mut options = options.clone();
         options.cpu_quota = has_quota(&rows[0]).then_some(0.5);
         let mut groups = Vec::new();

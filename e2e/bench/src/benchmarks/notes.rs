@@ -1,6 +1,6 @@
 //! The path that applications take: signed-in users, many tenants and a bundle with libraries.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::table::end_turn;
 use crate::load::Load;
@@ -64,7 +64,9 @@ const ROWS: [Row; 8] = [
 /// Runs all rows. Those with a slow disk get new servers.
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     let keys = options.size(100_000, 10_000);
-    for rows in ROWS.chunk_by(|a, b| a.slow_disk == b.slow_disk) {
+    let selected = Vec::from_iter(ROWS.into_iter().filter(|row| options.selects(row.case)));
+    ensure!(!selected.is_empty(), "--only matches no workload");
+    for rows in selected.chunk_by(|a, b| a.slow_disk == b.slow_disk) {
         let mut options = options.clone();
         options.fsync_delay_micros = rows[0].slow_disk.then_some(FSYNC_DELAY_MICROS);
         let mut systems = Vec::new();

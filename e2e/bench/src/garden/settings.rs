@@ -136,7 +136,7 @@ pub struct Target {
     /// A modified copy of docs/examples/pizza.js to run instead
     #[arg(long, value_name = "PATH", conflicts_with = "publish")]
     pub application: Option<PathBuf>,
-    /// Keep the nodes' data and logs; also applies to the soak benchmark
+    /// Keep the nodes' data and logs; also applies to soak, overload and footprint
     #[arg(long)]
     pub keep_data: bool,
     /// The JSON report

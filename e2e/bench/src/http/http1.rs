@@ -24,7 +24,7 @@ pub async fn send(
     socket.flush().await?;
     loop {
         socket.fill().await?;
-        match take_head(&mut socket.input)? {
+        match take_head(socket)? {
             Some((status, Some(length))) => return Ok((status, socket.take(length).await?)),
             Some((status, None)) => return Ok((status, chunks(socket).await?)),
             None => {}
@@ -33,10 +33,10 @@ pub async fn send(
 }
 
 /// Consumes a complete response head. Returns the status and, unless it is chunked, the body's length.
-fn take_head(input: &mut BytesMut) -> Result<Option<(StatusCode, Option<usize>)>> {
+fn take_head(socket: &mut Socket) -> Result<Option<(StatusCode, Option<usize>)>> {
     let mut headers = [httparse::EMPTY_HEADER; 24];
     let mut response = httparse::Response::new(&mut headers);
-    let httparse::Status::Complete(size) = response.parse(input)? else {
+    let httparse::Status::Complete(size) = response.parse(&socket.input)? else {
         return Ok(None);
     };
     let status = StatusCode::from_u16(response.code.unwrap_or_default())?;
@@ -46,9 +46,11 @@ fn take_head(input: &mut BytesMut) -> Result<Option<(StatusCode, Option<usize>)>
             length = Some(str::from_utf8(header.value)?.parse()?);
         } else if header.name.eq_ignore_ascii_case("transfer-encoding") {
             length = None;
+        } else if header.name.eq_ignore_ascii_case("connection") {
+            socket.closing = header.value.eq_ignore_ascii_case(b"close");
         }
     }
-    input.advance(size);
+    socket.input.advance(size);
     Ok(Some((status, length)))
 }
 

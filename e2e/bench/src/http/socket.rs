@@ -19,6 +19,8 @@ pub struct Socket {
     pub input: BytesMut,
     /// Bytes for the next [`Self::flush`].
     pub output: BytesMut,
+    /// Whether the server has announced that it will close the connection.
+    pub closing: bool,
 }
 
 impl Socket {
@@ -28,7 +30,14 @@ impl Socket {
             stream: dial(port).await?,
             input: BytesMut::with_capacity(4096),
             output: BytesMut::new(),
+            closing: false,
         })
+    }
+
+    /// Whether an idle connection is still open, as far as is known without waiting.
+    pub fn is_reusable(&self) -> bool {
+        let is_silent = |error: std::io::Error| error.kind() == std::io::ErrorKind::WouldBlock;
+        !self.closing && self.stream.try_read(&mut [0]).is_err_and(is_silent)
     }
 
     /// Sends the output buffer.

@@ -81,7 +81,7 @@ impl Arrivals {
     }
 
     /// The offsets at which calls arrive.
-    fn schedule(self, duration: Duration) -> impl Iterator<Item = Duration> {
+    pub(super) fn schedule(self, duration: Duration) -> impl Iterator<Item = Duration> {
         let mut at = Duration::ZERO;
         std::iter::from_fn(move || {
             at += Duration::from_secs_f64(-(1.0 - rand::random::<f64>()).ln() / self.rate);
@@ -136,14 +136,19 @@ impl Arrivals {
         keys: u32,
         scheduled: Instant,
     ) -> (Client, Operation, Result<Duration>) {
-        let operation = match rand::random_bool(self.reads) {
-            true => Operation::Read,
-            false => Operation::Write,
-        };
-        let call = Call::new(operation, rand::random_range(0..keys));
+        let call = random_call(self.reads, keys);
         let result = client.call(&call).await.map(|()| scheduled.elapsed());
-        (client, operation, result)
+        (client, call.operation, result)
     }
+}
+
+/// A call on a random key: an uncached read with the probability `reads`, or else a write.
+pub(super) fn random_call(reads: f64, keys: u32) -> Call {
+    let operation = match rand::random_bool(reads) {
+        true => Operation::Read,
+        false => Operation::Write,
+    };
+    Call::new(operation, rand::random_range(0..keys))
 }
 
 impl Tally {

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 pub enum Metric {
     /// Successful calls per second.
     CallsPerSecond,
+    /// Calls sent per second.
+    OfferedPerSecond,
     /// Successful calls per second of CPU time on all replicas.
     CallsPerCoreSecond,
     /// One run's calls per second, divided by those of the next run.
@@ -24,6 +26,8 @@ pub enum Metric {
     P50Ms,
     /// 99th percentile of latency.
     P99Ms,
+    /// 99th percentile of the time until a refusal.
+    RefusalP99Ms,
     /// 99th percentile of mutation latency outside failovers.
     MutationP99Ms,
     /// 99th percentile of timer lateness outside failovers.
@@ -42,6 +46,10 @@ pub enum Metric {
     ServerMicrosPerCall,
     /// CPU time of the load generator.
     DriverMicrosPerCall,
+    /// CPU used by all replicas.
+    ServerCores,
+    /// CPU used by the load generator.
+    DriverCores,
     /// CPU used by kernel threads, other processes and the hypervisor.
     OtherCores,
     /// Resident memory of one node.
@@ -80,6 +88,16 @@ pub enum Metric {
     Violations,
     /// Processes killed for exceeding the memory limit.
     OomKills,
+    /// Increase of the Raft term.
+    Elections,
+    /// Connections that the driver opened.
+    NewConnections,
+    /// Calls that the driver dropped at its bound on connections.
+    Unsent,
+    /// Calls refused with `overloaded`.
+    Refused,
+    /// Errors with one code.
+    Errors,
     /// Calls with an error or a wrong result.
     Failed,
 }
@@ -89,6 +107,7 @@ impl Metric {
     pub fn label(self) -> &'static str {
         match self {
             Self::CallsPerSecond => "Calls/s",
+            Self::OfferedPerSecond => "Offered/s",
             Self::CallsPerCoreSecond => "Calls/core-s",
             Self::GoodputRatio => "Goodput ratio",
             Self::CoreSecondRatio => "Calls/core-s ratio",
@@ -97,6 +116,7 @@ impl Metric {
             Self::SpreadPercent => "Spread %",
             Self::P50Ms => "p50 ms",
             Self::P99Ms => "p99 ms",
+            Self::RefusalP99Ms => "Refusal p99 ms",
             Self::MutationP99Ms => "Mutation p99 ms",
             Self::LatenessP99Ms => "Timer lateness p99 ms",
             Self::AcknowledgedMs => "Write p50 ms",
@@ -106,6 +126,8 @@ impl Metric {
             Self::AfterAcknowledgedMs => "After write p50 ms",
             Self::ServerMicrosPerCall => "Server µs/call",
             Self::DriverMicrosPerCall => "Driver µs/call",
+            Self::ServerCores => "Server cores",
+            Self::DriverCores => "Driver cores",
             Self::OtherCores => "Other cores",
             Self::ResidentMib => "RSS MiB",
             Self::PeakMib => "Peak MiB",
@@ -125,6 +147,11 @@ impl Metric {
             Self::Partitions => "Partitions",
             Self::Violations => "Violations",
             Self::OomKills => "OOM kills",
+            Self::Elections => "Elections",
+            Self::NewConnections => "New connections",
+            Self::Unsent => "Unsent",
+            Self::Refused => "Refused",
+            Self::Errors => "Errors",
             Self::Failed => "Failed",
         }
     }

@@ -102,6 +102,16 @@ pub fn tenant(index: u32) -> String {
 impl Notes {
     /// Starts a system and loads `keys` notes.
     pub async fn start(system: System, options: &Options, keys: u32) -> Result<Self> {
+        Self::start_in(system, options, keys, &[]).await
+    }
+
+    /// Like [`Self::start`], with a cgroup for each of Flower's nodes.
+    pub async fn start_in(
+        system: System,
+        options: &Options,
+        keys: u32,
+        cgroups: &[Cgroup],
+    ) -> Result<Self> {
         let issuer = Issuer::new()?;
         let user = |at: u32, number: u32| {
             let (id, tenant) = (format!("user-{at}-{number}"), tenant(at));
@@ -112,33 +122,66 @@ impl Notes {
             .map(|at| (0..USERS_PER_TENANT).map(|n| user(at, n)).collect())
             .collect::<Result<_>>()?;
         let group = match system {
-            System::Flower => start_flower(options, &PLAIN, &issuer, keys).await?,
+            System::Flower => {
+                start_flower(options, &Variant { cgroups, ..PLAIN }, &issuer, keys).await?
+            }
             _ => start_postgres(options, keys).await?,
         };
         Ok(Self { group, users })
     }
 
+    /// The users' entrance to each HTTP server.
+    pub fn entrances(&self) -> Vec<Entrance> {
+        let entrance = |&port: &u16| Entrance {
+            port,
+            tenants: self.users.clone(),
+        };
+        self.group.ports.iter().map(entrance).collect()
+    }
+
     /// Connects clients to the leader, whose index is also returned.
     pub async fn connect(&self, callers: Callers, count: usize) -> Result<(usize, Vec<Client>)> {
-        let tenants = match callers {
-            Callers::Users => self.users.clone(),
-            Callers::Service => Arc::new([vec![Caller::new(SINGLE, None)]]),
-        };
-        let (leader, mut clients) = (self.group.leader().await?, Vec::new());
+        let leader = self.group.leader().await?;
         let port = self.group.ports[leader];
+        let entrances = self.entrances();
+        let mut clients = Vec::new();
         for _ in 0..count {
-            let connection = match self.group.system {
-                System::Flower => Connection::Flower(Http::connect(port, Protocol::Http1).await?),
-                _ => Connection::Postgres(
-                    postgres::Session::with_statements(port, &STATEMENTS).await?,
-                ),
-            };
-            clients.push(Client::Notes(Editor {
-                connection,
-                tenants: tenants.clone(),
+            clients.push(Client::Notes(match callers {
+                _ if self.group.system == System::Postgres => {
+                    let session = postgres::Session::with_statements(port, &STATEMENTS).await?;
+                    Editor {
+                        connection: Connection::Postgres(session),
+                        tenants: self.users.clone(),
+                    }
+                }
+                Callers::Users => entrances[leader].connect().await?,
+                Callers::Service => Entrance::of_service(port).connect().await?,
             }));
         }
         Ok((leader, clients))
+    }
+}
+
+/// An HTTP server, and the callers that use it.
+#[derive(Clone)]
+pub struct Entrance {
+    port: u16,
+    tenants: Tenants,
+}
+
+impl Entrance {
+    /// The entrance of the backend.
+    pub fn of_service(port: u16) -> Self {
+        let tenants = Arc::new([vec![Caller::new(SINGLE, None)]]);
+        Self { port, tenants }
+    }
+
+    /// Opens an HTTP/1.1 connection.
+    pub async fn connect(&self) -> Result<Editor> {
+        Ok(Editor {
+            connection: Connection::Flower(Http::connect(self.port, Protocol::Http1).await?),
+            tenants: self.tenants.clone(),
+        })
     }
 }
 
@@ -237,6 +280,11 @@ impl Editor {
             connection: Connection::Flower(http),
             tenants: Arc::new([vec![caller]]),
         }
+    }
+
+    /// Whether it has an HTTP/1.1 connection that can take another call.
+    pub fn is_reusable(&self) -> bool {
+        matches!(&self.connection, Connection::Flower(Http::Http1(socket)) if socket.is_reusable())
     }
 
     /// Its connection, if that is to PostgreSQL.
