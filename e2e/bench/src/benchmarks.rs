@@ -38,7 +38,7 @@ use crate::systems::System;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Name {
-    /// Signed-in users of many tenants and a bundle with libraries, beside PostgreSQL
+    /// Signed-in users of many tenants and a bundle with libraries, beside Node and PostgreSQL
     Notes,
     /// Latency at fixed arrival rates beside PostgreSQL and etcd
     Latency,
@@ -170,6 +170,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
     for system in [
         System::Flower,
         System::Postgres,
+        System::Node,
         System::Etcd,
         System::Redis,
     ] {

@@ -170,6 +170,7 @@ impl Load {
         values.extend([
             (Metric::ServerMicrosPerCall, server * 1e6 / calls),
             (Metric::DriverMicrosPerCall, driver * 1e6 / calls),
+            (Metric::SystemMib, usage::proportional_mib(&group.processes)),
             (Metric::OtherCores, other / elapsed.as_secs_f64()),
             (
                 Metric::ResidentMib,

@@ -42,7 +42,7 @@ pub struct Options {
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "flower,postgres,etcd,redis,echo"
+        default_value = "flower,postgres,node,etcd,redis,echo"
     )]
     pub systems: Vec<System>,
     /// Protocols for Flower in the table benchmark; the latency benchmark and --against use the first

@@ -28,6 +28,8 @@ pub enum System {
     Flower,
     /// PostgreSQL with two quorum standbys
     Postgres,
+    /// Three Node servers in front of that, in the notes benchmark
+    Node,
     /// etcd
     Etcd,
     /// Redis, in the density benchmark
@@ -38,10 +40,11 @@ pub enum System {
 
 impl System {
     /// The name in reports.
-    pub fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Flower => "Flower",
             Self::Postgres => "PostgreSQL",
+            Self::Node => "Node with PostgreSQL",
             Self::Etcd => "etcd",
             Self::Redis => "Redis",
             Self::Echo => "axum echo",
@@ -67,6 +70,7 @@ impl System {
         let program = match self {
             Self::Flower => options.flower()?,
             Self::Postgres => postgres::programs(options)?.join("postgres"),
+            Self::Node => return Ok(format!("Node {}", process::version("node".as_ref())?)),
             Self::Etcd => options.etcd.clone(),
             Self::Redis => options.redis.clone(),
             Self::Echo => return Ok(self.name().into()),
@@ -172,6 +176,7 @@ impl Group {
         match system {
             System::Flower => flower::Setup::new(options, flower::KV)?.start().await,
             System::Postgres => postgres::start(options).await,
+            System::Node => anyhow::bail!("Node serves only the notes"),
             System::Etcd => etcd::start(options).await,
             System::Redis => redis::start(options).await,
             System::Echo => echo::start(options).await,
@@ -206,7 +211,7 @@ impl Group {
         let port = self.ports[self.leader().await?];
         let stored = match self.system {
             System::Flower => flower::fill(self, keys).await?,
-            System::Postgres => postgres::fill(port, keys).await?,
+            System::Postgres | System::Node => postgres::fill(port, keys).await?,
             System::Etcd => etcd::fill(port, keys).await?,
             System::Redis => redis::fill(port, keys, false).await?,
             System::Echo => return Ok(()),
@@ -225,10 +230,10 @@ impl Group {
             match self.system {
                 System::Flower => flower::leader(self).await,
                 System::Etcd => etcd::leader(self).await,
-                System::Postgres if self.ports.len() > 1 => {
+                System::Postgres | System::Node if self.ports.len() > 1 => {
                     postgres::check_standbys(self.ports[0]).await.map(|()| 0)
                 }
-                System::Postgres | System::Redis | System::Echo => Ok(0),
+                System::Postgres | System::Node | System::Redis | System::Echo => Ok(0),
             }
         })
         .await
@@ -265,7 +270,9 @@ impl Group {
                 System::Flower => return http(protocol, Client::Flower).await,
                 System::Echo => return http(protocol, Client::Echo).await,
                 System::Etcd => return http(Protocol::H2c, Client::Etcd).await,
-                System::Postgres => Client::Postgres(postgres::Session::prepared(port).await?),
+                System::Postgres | System::Node => {
+                    Client::Postgres(postgres::Session::prepared(port).await?)
+                }
                 System::Redis => Client::Redis(Socket::connect(port).await?),
             });
         }
@@ -277,7 +284,7 @@ impl Group {
         match self.system {
             System::Flower => flower::counters(self.admin_ports[node]).await,
             System::Etcd => etcd::counters(self.ports[node]).await,
-            System::Postgres => postgres::counters(self.ports[node], clients).await,
+            System::Postgres | System::Node => postgres::counters(self.ports[node], clients).await,
             System::Redis | System::Echo => Ok(Counters::default()),
         }
     }

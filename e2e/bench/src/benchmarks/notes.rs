@@ -13,7 +13,11 @@ use crate::systems::System;
 use crate::systems::notes::{Callers, Notes};
 use crate::workload::Operation::{self, Read, Write};
 
-const SYSTEMS: [System; 2] = [System::Flower, System::Postgres];
+const SYSTEMS: [System; 3] = [System::Flower, System::Node, System::Postgres];
+const FLOWER: &str = System::Flower.name();
+const NODE: &str = System::Node.name();
+const POSTGRES: &str = System::Postgres.name();
+const BALANCED: &str = "Flower, all nodes";
 const SERVICE: &str = "Flower, client token";
 /// The time added to every fsync in the last rows, as on a network volume.
 const FSYNC_DELAY_MICROS: u32 = 2_000;
@@ -49,13 +53,15 @@ const fn open(case: &'static str, rate: f64, reads: f64, slow_disk: bool) -> Row
 
 const READS: &str = "Uncached reads, 64 clients";
 const WRITES: &str = "Writes, 64 clients";
+const BUSY: &str = "3,000 calls/s, 70% reads";
+const MEMORY: &str = "Memory of the whole system";
 
 const ROWS: [Row; 8] = [
     closed(READS, Read, 64, false),
     closed(WRITES, Write, 64, false),
     closed("Writes, 1 client", Write, 1, false),
     open("300 calls/s, 70% reads", 300.0, 0.7, false),
-    open("3,000 calls/s, 70% reads", 3_000.0, 0.7, false),
+    open(BUSY, 3_000.0, 0.7, false),
     open("3,000 calls/s, 70% reads, 2 ms fsync", 3_000.0, 0.7, true),
     closed("Writes, 64 clients, 2 ms fsync", Write, 64, true),
     closed("Writes, 1 client, 2 ms fsync", Write, 1, true),
@@ -73,12 +79,30 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
         for system in SYSTEMS.iter().filter(|s| options.systems.contains(s)) {
             eprintln!("  starting {} with {keys} notes", system.name());
             let notes = Notes::start(*system, &options, keys).await?;
+            warm_up(&options, &notes, keys).await?;
             end_turn(&notes.group, true).await;
             systems.push(notes);
         }
         for row in rows {
             compare(&options, &systems, row, keys, samples).await?;
         }
+    }
+    Ok(())
+}
+
+/// Lets every server load its code and fill its pool, and lets Node compile its hot functions.
+async fn warm_up(options: &Options, notes: &Notes, keys: u32) -> Result<()> {
+    let passes = match notes.group.system {
+        System::Node => options.size(6, 1),
+        _ => 1,
+    };
+    for operation in [Write, Read].repeat(passes) {
+        let workload = Workload::Closed(operation, 64);
+        let values = measure(options, notes, Callers::BalancedUsers, workload, keys).await?;
+        ensure!(
+            values[&Metric::Failed] == 0.0,
+            "calls failed in the warm-up"
+        );
     }
     Ok(())
 }
@@ -105,8 +129,15 @@ async fn compare(
 ) -> Result<()> {
     let mut turns = Vec::new();
     for notes in systems {
-        turns.push((notes, Callers::Users, notes.group.system.name()));
-        if notes.group.system == System::Flower && [READS, WRITES].contains(&row.case) {
+        if notes.group.system != System::Flower {
+            turns.push((notes, Callers::BalancedUsers, notes.group.system.name()));
+            continue;
+        }
+        turns.push((notes, Callers::Users, FLOWER));
+        if !matches!(row.workload, Workload::Closed(_, 1)) {
+            turns.push((notes, Callers::BalancedUsers, BALANCED));
+        }
+        if [READS, WRITES].contains(&row.case) {
             turns.push((notes, Callers::Service, SERVICE));
         }
     }
@@ -143,67 +174,121 @@ async fn measure(
     }
 }
 
+/// Limits a figure of Flower to a multiple of a peer's.
+fn relative(
+    all: &[Measurement],
+    title: &str,
+    case: &str,
+    metric: Metric,
+    [flower, peer]: [&str; 2],
+    limit: f64,
+) -> Check {
+    let figure = |label| find_labelled(all, case, label, metric);
+    Check {
+        at_least: metric.higher_is_better(),
+        ..Check::at_most(title, figure(flower), limit).times(peer, figure(peer))
+    }
+}
+
 /// The targets for end users' calls.
 pub fn checks(all: &[Measurement]) -> Vec<Check> {
-    let [flower, postgres] = SYSTEMS.map(System::name);
     let mut checks = Vec::new();
-    for (case, noun) in [(READS, "read"), (WRITES, "write")] {
-        let rate = |label| find_labelled(all, case, label, Metric::CallsPerSecond);
+    for (case, noun, of_postgres, of_node) in
+        [(READS, "read", 0.95, 3.0), (WRITES, "write", 0.8, 2.5)]
+    {
+        let rate = |suffix, sides, limit| {
+            let title = format!("End users' {noun}s per second{suffix}");
+            relative(all, &title, case, Metric::CallsPerSecond, sides, limit)
+        };
         let cpu = |label| find_labelled(all, case, label, Metric::ServerMicrosPerCall);
         checks.extend([
-            Check::at_least(&format!("End users' {noun}s per second"), rate(flower), 0.8)
-                .times(postgres, rate(postgres)),
-            Check::at_most(&format!("CPU of an end user's {noun}"), cpu(flower), 1.5)
+            rate("", [FLOWER, POSTGRES], 0.8),
+            rate("", [FLOWER, POSTGRES], of_postgres).goal(),
+            rate(" on the leader", [FLOWER, NODE], of_node).goal(),
+            rate(" on all nodes", [BALANCED, NODE], of_node).goal(),
+            Check::at_most(&format!("CPU of an end user's {noun}"), cpu(FLOWER), 1.5)
                 .times("the client token", cpu(SERVICE)),
         ]);
+    }
+    let tail = format!("Write p99, {BUSY}");
+    checks.extend([
+        relative(
+            all,
+            MEMORY,
+            WRITES,
+            Metric::SystemMib,
+            [BALANCED, NODE],
+            0.5,
+        )
+        .goal(),
+        relative(
+            all,
+            &tail,
+            BUSY,
+            Metric::WriteP99Ms,
+            [FLOWER, POSTGRES],
+            1.5,
+        )
+        .goal(),
+    ]);
+    checks
+}
+
+/// Compares the memory, and each row's rate or 99th percentile of write latency, with both peers'.
+pub fn parity(all: &[Measurement]) -> Vec<Check> {
+    let mut checks = Vec::new();
+    for Row { case, workload, .. } in &ROWS {
+        let (unit, metric, beside_node) = match workload {
+            Workload::Closed(_, 1) => ("calls/s", Metric::CallsPerSecond, FLOWER),
+            Workload::Closed(..) => ("calls/s", Metric::CallsPerSecond, BALANCED),
+            Workload::Open(_) => ("write p99", Metric::WriteP99Ms, BALANCED),
+        };
+        for sides in [[FLOWER, POSTGRES], [beside_node, NODE]] {
+            checks.push(relative(
+                all,
+                &format!("{case}: {unit}"),
+                case,
+                metric,
+                sides,
+                1.0,
+            ));
+            if *case == WRITES {
+                checks.push(relative(all, MEMORY, case, Metric::SystemMib, sides, 1.0));
+            }
+        }
     }
     checks
 }
 
-/// Compares each row's rate, or its 99th percentile of write latency, with PostgreSQL's.
-pub fn parity(all: &[Measurement]) -> Vec<Check> {
-    let compare = |Row { case, workload, .. }: &Row| {
-        let figures =
-            |metric| SYSTEMS.map(|system| find_labelled(all, case, system.name(), metric));
-        let (check, peer) = match workload {
-            Workload::Closed(..) => {
-                let [flower, peer] = figures(Metric::CallsPerSecond);
-                (
-                    Check::at_least(&format!("{case}: calls/s"), flower, 1.0),
-                    peer,
-                )
-            }
-            Workload::Open(_) => {
-                let [flower, peer] = figures(Metric::WriteP99Ms);
-                (
-                    Check::at_most(&format!("{case}: write p99"), flower, 1.0),
-                    peer,
-                )
-            }
-        };
-        check.times(System::Postgres.name(), peer)
-    };
-    ROWS.iter().map(compare).collect()
-}
-
 /// The headline table, with one column per system.
 pub fn comparison(all: &[Measurement]) -> String {
-    let [flower, postgres] = SYSTEMS.map(System::name);
-    let mut table = Table::new(["Workload", flower, postgres], 1);
-    for Row { case, workload, .. } in ROWS.iter().filter(|_| !all.is_empty()) {
-        let (unit, metrics): (_, &[_]) = match workload {
-            Workload::Closed(..) => ("calls/s", &[Metric::CallsPerSecond]),
-            Workload::Open(_) => (
-                "write p50 / p99, ms",
-                &[Metric::AcknowledgedMs, Metric::WriteP99Ms],
-            ),
-        };
-        let cell = |system: System| {
-            let figure = |metric: &Metric| find_labelled(all, case, system.name(), *metric);
+    let mut table = Table::new(["Workload", BALANCED, NODE, "Flower, leader", POSTGRES], 1);
+    let mut push = |title: String, case: &str, metrics: &[Metric]| {
+        let cells = [BALANCED, NODE, FLOWER, POSTGRES].map(|label| {
+            let figure = |metric: &Metric| find_labelled(all, case, label, *metric);
             Vec::from_iter(metrics.iter().filter_map(figure).map(number)).join(" / ")
-        };
-        let [flower, postgres] = SYSTEMS.map(cell);
-        table.push(&[&format!("{case}: {unit}"), &flower, &postgres], &[]);
+        });
+        if cells.iter().any(|cell| !cell.is_empty()) {
+            table
+                .rows
+                .push(std::iter::once(title).chain(cells).collect());
+        }
+    };
+    push(format!("{MEMORY}, MiB"), WRITES, &[Metric::SystemMib]);
+    for Row { case, workload, .. } in &ROWS {
+        match workload {
+            Workload::Closed(..) => {
+                push(format!("{case}: calls/s"), case, &[Metric::CallsPerSecond])
+            }
+            Workload::Open(_) => {
+                let metrics = [Metric::AcknowledgedMs, Metric::WriteP99Ms];
+                push(format!("{case}: write p50 / p99, ms"), case, &metrics);
+            }
+        }
+        if *case == BUSY {
+            let metrics = [Metric::ReadP50Ms, Metric::ReadP99Ms];
+            push(format!("{case}: read p50 / p99, ms"), case, &metrics);
+        }
     }
     table.text()
 }

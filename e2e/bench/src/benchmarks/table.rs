@@ -79,7 +79,7 @@ impl Row {
                 !matches!(self, Self::WriteFollower | Self::ReadFresh | Self::Failover)
             }
             System::Echo => self == Self::ReadHit,
-            System::Redis => false,
+            System::Node | System::Redis => false,
         }
     }
 }

@@ -133,7 +133,9 @@ pub fn output(command: &mut Command) -> Result<String> {
 /// The version number that `program --version` prints.
 pub fn version(program: &Path) -> Result<String> {
     let printed = output(command(program).arg("--version"))?;
-    let mut words = printed.split([' ', '=', '\n']);
+    let mut words = printed
+        .split([' ', '=', '\n'])
+        .map(|word| word.trim_start_matches('v'));
     let number = words.find(|word| word.starts_with(|c: char| c.is_ascii_digit()));
     Ok(number
         .with_context(|| format!("no version in {printed:?}"))?

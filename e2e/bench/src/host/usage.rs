@@ -177,8 +177,17 @@ pub fn resident_mib(process: &Process) -> Result<f64> {
     if pids.len() <= 1 {
         return status_mib(process, "VmRSS:");
     }
-    let proportional = |pid| field(&read(format!("/proc/{pid}/smaps_rollup")), "Pss:");
-    Ok(pids.iter().filter_map(proportional).sum::<f64>() / 1024.0)
+    Ok(proportional_mib(std::slice::from_ref(process)))
+}
+
+/// Resident MiB of servers and their children. A shared page is divided among its users.
+pub fn proportional_mib(servers: &[Process]) -> f64 {
+    let kib = |pid| field(&read(format!("/proc/{pid}/smaps_rollup")), "Pss:");
+    with_children(servers)
+        .into_iter()
+        .filter_map(kib)
+        .sum::<f64>()
+        / 1024.0
 }
 
 /// Voluntary context switches per second and server, measured over `duration`.

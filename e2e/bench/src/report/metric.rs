@@ -54,6 +54,8 @@ pub enum Metric {
     OtherCores,
     /// Resident memory of one node.
     ResidentMib,
+    /// Proportional set size of all processes of a system.
+    SystemMib,
     /// Highest resident memory since the node started.
     PeakMib,
     /// The cgroup's memory limit.
@@ -130,6 +132,7 @@ impl Metric {
             Self::DriverCores => "Driver cores",
             Self::OtherCores => "Other cores",
             Self::ResidentMib => "RSS MiB",
+            Self::SystemMib => "System MiB",
             Self::PeakMib => "Peak MiB",
             Self::LimitMib => "Limit MiB",
             Self::DataMib => "Data MiB",

@@ -1,6 +1,7 @@
 //! Signed-in users of many tenants who read and edit notes, on Flower and on PostgreSQL.
 
 mod issuer;
+mod node;
 
 use std::path::Path;
 use std::process::Command;
@@ -43,6 +44,8 @@ const STATEMENTS: [(&str, &str); 2] = [
 pub enum Callers {
     /// Each call comes from a random user of its key's tenant.
     Users,
+    /// The same, with the clients spread over all HTTP servers, as behind a load balancer.
+    BalancedUsers,
     /// All calls come from a backend, and go to one partition.
     Service,
 }
@@ -75,6 +78,7 @@ type Tenants = Arc<[Vec<Caller>]>;
 pub struct Notes {
     /// Its nodes.
     pub group: Group,
+    http_ports: Vec<u16>,
     users: Tenants,
 }
 
@@ -121,13 +125,23 @@ impl Notes {
         let users = (0..TENANTS)
             .map(|at| (0..USERS_PER_TENANT).map(|n| user(at, n)).collect())
             .collect::<Result<_>>()?;
-        let group = match system {
+        let mut group = match system {
             System::Flower => {
                 start_flower(options, &Variant { cgroups, ..PLAIN }, &issuer, keys).await?
             }
             _ => start_postgres(options, keys).await?,
         };
-        Ok(Self { group, users })
+        let http_ports = match system {
+            System::Flower => group.ports.clone(),
+            System::Node => node::start(&mut group, &issuer).await?,
+            _ => Vec::new(),
+        };
+        group.system = system;
+        Ok(Self {
+            group,
+            http_ports,
+            users,
+        })
     }
 
     /// The users' entrance to each HTTP server.
@@ -136,16 +150,16 @@ impl Notes {
             port,
             tenants: self.users.clone(),
         };
-        self.group.ports.iter().map(entrance).collect()
+        self.http_ports.iter().map(entrance).collect()
     }
 
-    /// Connects clients to the leader, whose index is also returned.
+    /// Connects clients to the leader, unless they are balanced. Also returns the leader's index.
     pub async fn connect(&self, callers: Callers, count: usize) -> Result<(usize, Vec<Client>)> {
         let leader = self.group.leader().await?;
         let port = self.group.ports[leader];
         let entrances = self.entrances();
         let mut clients = Vec::new();
-        for _ in 0..count {
+        for index in 0..count {
             clients.push(Client::Notes(match callers {
                 _ if self.group.system == System::Postgres => {
                     let session = postgres::Session::with_statements(port, &STATEMENTS).await?;
@@ -155,6 +169,7 @@ impl Notes {
                     }
                 }
                 Callers::Users => entrances[leader].connect().await?,
+                Callers::BalancedUsers => entrances[index % entrances.len()].connect().await?,
                 Callers::Service => Entrance::of_service(port).connect().await?,
             }));
         }
@@ -179,7 +194,7 @@ impl Entrance {
     /// Opens an HTTP/1.1 connection.
     pub async fn connect(&self) -> Result<Editor> {
         Ok(Editor {
-            connection: Connection::Flower(Http::connect(self.port, Protocol::Http1).await?),
+            connection: Connection::Http(Http::connect(self.port, Protocol::Http1).await?),
             tenants: self.tenants.clone(),
         })
     }
@@ -218,11 +233,19 @@ pub async fn start_flower(
     Ok(group)
 }
 
-/// Deploys the application as a user would: the CLI bundles it with its npm packages.
-fn deploy(options: &Options, project: &Path, port: u16) -> Result<()> {
+/// Installs the npm packages if necessary, and makes them available in a directory.
+fn link_packages(project: &Path) -> Result<()> {
     let packages = process::output(&mut Command::new(INSTALL))?;
     let modules = Path::new(packages.trim()).join("node_modules");
-    std::os::unix::fs::symlink(modules, project.join("node_modules"))?;
+    Ok(std::os::unix::fs::symlink(
+        modules,
+        project.join("node_modules"),
+    )?)
+}
+
+/// Deploys the application as a user would: the CLI bundles it with its npm packages.
+fn deploy(options: &Options, project: &Path, port: u16) -> Result<()> {
+    link_packages(project)?;
     let mut command = process::command(&options.flower()?);
     command
         .arg("deploy")
@@ -256,7 +279,7 @@ async fn start_postgres(options: &Options, keys: u32) -> Result<Group> {
 }
 
 enum Connection {
-    Flower(Http),
+    Http(Http),
     Postgres(postgres::Session),
 }
 
@@ -277,37 +300,37 @@ impl Editor {
     pub fn of_user(http: Http, tenant_index: u32, id: String, token: String) -> Self {
         let caller = Caller::new(&tenant(tenant_index), Some((id, token)));
         Self {
-            connection: Connection::Flower(http),
+            connection: Connection::Http(http),
             tenants: Arc::new([vec![caller]]),
         }
     }
 
     /// Whether it has an HTTP/1.1 connection that can take another call.
     pub fn is_reusable(&self) -> bool {
-        matches!(&self.connection, Connection::Flower(Http::Http1(socket)) if socket.is_reusable())
+        matches!(&self.connection, Connection::Http(Http::Http1(socket)) if socket.is_reusable())
     }
 
     /// Its connection, if that is to PostgreSQL.
     pub fn session(&mut self) -> Option<&mut postgres::Session> {
         match &mut self.connection {
-            Connection::Flower(_) => None,
+            Connection::Http(_) => None,
             Connection::Postgres(session) => Some(session),
         }
     }
 
-    /// Makes a call and checks the response, including the reader that Flower saw.
+    /// Makes a call and checks the response, including the reader that the server saw.
     pub async fn call(&mut self, call: &Call) -> Result<()> {
         let callers = &self.tenants[call.index as usize % self.tenants.len()];
         let caller = &callers[rand::random_range(0..callers.len())];
         let (id, writes) = (caller.id.as_deref(), call.operation == Operation::Write);
         match &mut self.connection {
-            Connection::Flower(http) if writes => {
+            Connection::Http(http) if writes => {
                 let args = flower::request(call).1;
                 let result = flower::send_mutation(http, &caller.put, args).await?;
                 ensure!(result.trim_ascii() == b"null", "put returned {result:?}");
                 Ok(())
             }
-            Connection::Flower(http) => {
+            Connection::Http(http) => {
                 let body = http
                     .send(&caller.get, None, flower::request(call).1)
                     .await?;
