@@ -11,7 +11,7 @@ use crate::paths::{root, target};
 use crate::programs;
 use crate::run::show;
 
-const NAMES: [&str; 22] = [
+const NAMES: [&str; 21] = [
     "notes",
     "latency",
     "table",
@@ -31,7 +31,6 @@ const NAMES: [&str; 22] = [
     "upkeep",
     "search",
     "traceparent",
-    "scale",
     "soak",
     "budgets",
 ];
@@ -42,7 +41,7 @@ pub const NODE: &str = "-p flower-node -p flower-operator --bin flower";
 /// Benchmark selection.
 #[derive(clap::Args)]
 pub struct Options {
-    /// The benchmark to run [default: all except scale, soak and budgets]
+    /// The benchmark to run [default: all except soak and budgets]
     #[arg(value_parser = NAMES)]
     name: Option<String>,
     /// Use small data sets and one short round

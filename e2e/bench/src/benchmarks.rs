@@ -5,14 +5,13 @@ mod backup;
 mod budgets;
 pub mod density;
 mod failover;
-mod footprint;
+pub mod footprint;
 mod history;
 pub mod latency;
 pub mod notes;
 pub mod overload;
 mod partitions;
 mod pgbench;
-mod scale;
 mod search;
 mod soak;
 pub mod table;
@@ -46,7 +45,7 @@ pub enum Name {
     Table,
     /// Twice the calls that a group can serve, for 30 seconds
     Overload,
-    /// Memory, restart and catch-up with 500,000 orders under a 512 MiB limit
+    /// Memory, cold updates, restart and catch-up with 5,000,000 orders under a 128 MiB limit
     Footprint,
     /// One million values and counters beside Redis
     Density,
@@ -76,8 +75,6 @@ pub enum Name {
     Search,
     /// The cost of a traceparent header while tracing is off
     Traceparent,
-    /// 500,000 and 5,000,000 orders under a 512 MiB limit; runs only when named
-    Scale,
     /// Memory, open files and disk space over 30 minutes of mixed load; runs only when named
     Soak,
     /// Check the counts in budgets.json; needs the count-allocations feature
@@ -90,7 +87,7 @@ impl Name {
         Self::value_variants()
             .iter()
             .copied()
-            .filter(|name| !matches!(name, Self::Budgets | Self::Scale | Self::Soak))
+            .filter(|name| !matches!(name, Self::Budgets | Self::Soak))
     }
 
     /// Whether the performance page shows its results.
@@ -128,7 +125,6 @@ impl Name {
             Self::Upkeep => upkeep::checks(all),
             Self::Search => search::checks(all),
             Self::Traceparent => traceparent::checks(all),
-            Self::Scale => scale::checks(all),
             Self::Soak => soak::checks(all),
             Self::Watches => watches::checks(all),
             Self::Allocator => Vec::new(),
@@ -161,7 +157,6 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         Name::Upkeep => upkeep::run(options, &mut samples).await?,
         Name::Search => search::run(options, &mut samples).await?,
         Name::Traceparent => traceparent::run(options, &mut samples).await?,
-        Name::Scale => scale::run(options, &mut samples).await?,
         Name::Soak => soak::run(options, &mut samples).await?,
         Name::Budgets => budgets::run(options, &mut samples).await?,
     }

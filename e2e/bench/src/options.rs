@@ -18,7 +18,7 @@ const NOT_PAIRED: [&str; 5] = ["publish", "gate", "systems", "url", "flower_base
 #[derive(Clone, Parser)]
 #[command(version, args_override_self = true)]
 pub struct Options {
-    /// Benchmarks to run [default: all except scale, soak and budgets]
+    /// Benchmarks to run [default: all except soak and budgets]
     pub names: Vec<Name>,
     /// Use small data sets and one short round
     #[arg(long)]
@@ -60,6 +60,9 @@ pub struct Options {
     /// Flower's memory limit in the density benchmark
     #[arg(long, default_value_t = density::LIMIT_MIB, value_name = "MIB", value_parser = value_parser!(u64).range(16..=1 << 20))]
     pub density_limit: u64,
+    /// The largest size in the footprint benchmark [default: 5000000, or 50000 with --quick]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u32).range(50_000..))]
+    pub orders: Option<u32>,
     /// The most connections to each node in the overload benchmark
     #[arg(long, default_value_t = overload::CONNECTIONS, value_name = "COUNT", value_parser = value_parser!(u32).range(overload::CLIENTS as i64..=10_000))]
     pub overload_connections: u32,
@@ -219,6 +222,9 @@ impl Options {
                 .map(|(name, value)| format!("--env {name}={value}")),
         );
         words.extend(self.only.iter().map(|text| format!("--only {text:?}")));
+        if name == Name::Footprint {
+            words.extend(self.orders.map(|orders| format!("--orders {orders}")));
+        }
         if name == Name::Overload && self.overload_connections != overload::CONNECTIONS {
             words.push(format!(
                 "--overload-connections {}",

@@ -1,4 +1,6 @@
-//! A database that outgrows its memory limit: memory, batch time, restart and catch-up.
+//! A database far larger than its memory limit, measured at three sizes as it grows.
+
+mod orders;
 
 use std::fs::File;
 use std::io::{BufReader, BufWriter, Read, Seek};
@@ -7,27 +9,35 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
 
 use crate::host::{MIB, cgroup::Cgroup, usage};
 use crate::http::metrics::Metrics;
-use crate::load::Latencies;
 use crate::options::Options;
 use crate::report::{Measurement, Metric, Samples, Values, number, targets::Check};
-use crate::systems::flower::{self, Session, Setup};
+use crate::systems::flower::{self, Setup};
 use crate::systems::{Group, System};
+use orders::{APPLICATION, Orders};
 
-pub(super) const ORDERS: &str = include_str!("../../../../node/bench/src/workload.js");
-pub(super) const LIMIT_MIB: u64 = 512;
-pub(super) const BATCH: u32 = 500;
-pub(super) const CATCH_UP: &str = "snapshot catch-up";
-pub(super) const COPY_SNAPSHOT: &str = "copy of the snapshot's size";
-pub(super) const COPY_FILE: &str = "copy of the state file";
+const LIMIT_MIB: u64 = 128;
 
-/// Loads one node, restarts it, and adds a second. An OOM kill is an error.
+/// The step that loads orders. A case is a step, followed by a comma and the size.
+pub const LOAD: &str = "load";
+/// The step that updates random orders.
+pub const UPDATES: &str = "cold updates";
+/// The step that kills the node and starts it again.
+pub const RESTART: &str = "restart after SIGKILL";
+/// The step that reads random orders.
+pub const LOOKUPS: &str = "cold lookups";
+/// The step that adds an empty node.
+pub const CATCH_UP: &str = "snapshot catch-up";
+const COPY_SNAPSHOT: &str = "copy of the snapshot's size";
+const COPY_FILE: &str = "copy of the state file";
+
+/// Loads, updates and restarts one node, backs it up, and adds a second. An OOM kill is an error.
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     let cgroups = [Cgroup::create(LIMIT_MIB)?, Cgroup::create(LIMIT_MIB)?];
-    let mut setup = Setup::new(options, ORDERS)?;
+    let mut setup = Setup::new(options, APPLICATION)?;
+    setup.settings = &[("FLOWER_PROFILE", "small")];
     setup.nodes = 1;
     setup.cgroups = &cgroups;
     let result = measure(options, &setup, samples).await;
@@ -36,40 +46,46 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
 }
 
 async fn measure(options: &Options, setup: &Setup<'_>, samples: &mut Samples) -> Result<()> {
-    let name = System::Flower.name();
+    let mut record = |step: &str, size: u32, values| {
+        let case = format!("{step}, {} orders", number(size.into()));
+        samples.add(&case, System::Flower.name(), values);
+    };
+    let (_archive, archive_url) = super::backup::archive(options)?;
     let mut group = setup.start().await?;
-    let mut session = Session::open(&group).await?;
-    let mut loaded = 0;
-    let sizes: &[u32] = options.size(
-        &[50_000, 100_000, 200_000, 350_000, 500_000],
-        &[25_000, 50_000],
-    );
-    for &orders in sizes {
-        let mut batches = Latencies::default();
-        while loaded < orders {
-            let start = Instant::now();
-            session
-                .mutate("seed", json!({ "from": loaded, "count": BATCH }))
-                .await?;
-            batches.record(start.elapsed());
-            loaded += BATCH;
-        }
-        let mut values = batches.values();
+    group.keep_data(options);
+    let state = group.directory.path().join("0/state.redb");
+    let mut orders = Orders::default();
+    let largest = options.orders.unwrap_or(options.size(5_000_000, 50_000));
+    for size in [largest / 100, largest / 10, largest] {
+        let mut values = orders.grow(&group, size as usize).await?;
         values.extend(super::memory(&group.processes[0])?);
-        values.insert(Metric::DataMib, flower::file_mib(&group).await?);
-        samples.add(&format!("{} orders", number(orders.into())), name, values);
+        flower::admin::checkpoint(group.admin_ports[0]).await?;
+        let mib = flower::state_mib(&group);
+        values.insert(Metric::DataMib, mib);
+        values.insert(Metric::BytesPerOrder, mib * MIB / f64::from(size));
+        record(LOAD, size, values);
+
+        usage::evict(&File::open(&state)?)?;
+        let mut values = orders.update(&group).await?;
+        values.extend(super::memory(&group.processes[0])?);
+        values.insert(Metric::DataMib, flower::state_mib(&group));
+        record(UPDATES, size, values);
+        record(RESTART, size, restart(&mut group, &orders).await?);
+        usage::evict(&File::open(&state)?)?;
+        record(LOOKUPS, size, orders.look_up(group.ports[0]).await?);
     }
-    samples.add(
-        "restart after SIGKILL",
-        name,
-        restart(&mut group, loaded).await?,
-    );
+    record("backup", largest, back_up(&mut group, &archive_url).await?);
     usage::settle().await;
     let values = catch_up(setup, &mut group).await?;
+    orders.look_up(group.ports[1]).await?;
     let snapshot_bytes = (values[&Metric::DataMib] * MIB) as u64;
-    samples.add(CATCH_UP, name, values);
+    record(CATCH_UP, largest, values);
+    record(
+        "snapshot sender",
+        largest,
+        super::memory(&group.processes[0])?,
+    );
     group.processes.clear();
-    let state = group.directory.path().join("0/state.redb");
     for _ in 0..options.rounds() {
         for (case, bytes) in [(COPY_SNAPSHOT, Some(snapshot_bytes)), (COPY_FILE, None)] {
             usage::settle().await;
@@ -79,34 +95,41 @@ async fn measure(options: &Options, setup: &Setup<'_>, samples: &mut Samples) ->
     Ok(())
 }
 
-/// The time from process start to a linearizable read of the last order before the kill.
-pub(super) async fn restart(group: &mut Group, orders: u32) -> Result<Values> {
-    let order = Session::open(group)
-        .await?
-        .mutate("create", json!({ "n": orders }))
-        .await?;
-    let total = async |group: &Group| {
-        Session::open(group)
-            .await?
-            .query("totalOf", json!({ "order": order }))
-            .await
-    };
-    let (expected, records) = (total(group).await?, flower::records(group, 0).await?);
+/// The time from process start to a linearizable read of the last update before the kill.
+async fn restart(group: &mut Group, orders: &Orders) -> Result<Values> {
+    let records = flower::records(group, 0).await?;
     group.processes[0].stop();
     let start = Instant::now();
     group.processes[0].restart()?;
-    let found = total(group).await?;
+    orders
+        .check_last(group.ports[group.leader().await?])
+        .await?;
     let mut values = Values::from([(Metric::Seconds, start.elapsed().as_secs_f64())]);
     ensure!(
-        found == expected && flower::records(group, 0).await? == records,
+        flower::records(group, 0).await? == records,
         "the restart changed the data"
     );
     values.extend(super::memory(&group.processes[0])?);
     Ok(values)
 }
 
+/// The time from a restart that turns on archiving until its first snapshot is complete.
+async fn back_up(group: &mut Group, url: &str) -> Result<Values> {
+    let start = Instant::now();
+    group.processes[0].restart_with(&[("FLOWER_BACKUP_URL", url)])?;
+    let snapshot = async || {
+        let backup = flower::admin::report(group.admin_ports[0]).await?.backup;
+        let last = backup.and_then(|backup| backup.last_snapshot);
+        last.context("the backup is still running")
+    };
+    group.wait_long("the backup", snapshot).await?;
+    let mut values = super::memory(&group.processes[0])?;
+    values.insert(Metric::Seconds, start.elapsed().as_secs_f64());
+    Ok(values)
+}
+
 /// The time from adding an empty node until it has applied everything.
-pub(super) async fn catch_up(setup: &Setup<'_>, group: &mut Group) -> Result<Values> {
+async fn catch_up(setup: &Setup<'_>, group: &mut Group) -> Result<Values> {
     setup.start_node(group).await?;
     let start = Instant::now();
     flower::join(group).await?;
@@ -128,7 +151,7 @@ pub(super) async fn catch_up(setup: &Setup<'_>, group: &mut Group) -> Result<Val
 
 /// Sends a file over loopback TCP into a new file, and flushes that. With `bytes`, the file is cut or
 /// repeated to that size.
-pub(super) fn copy(source: &Path, bytes: Option<u64>) -> Result<Values> {
+fn copy(source: &Path, bytes: Option<u64>) -> Result<Values> {
     let input = File::open(source).with_context(|| format!("cannot open {}", source.display()))?;
     usage::evict(&input)?;
     let output = tempfile::tempfile_in(source.parent().context("the file has no directory")?)?;
@@ -159,25 +182,32 @@ pub(super) fn copy(source: &Path, bytes: Option<u64>) -> Result<Values> {
 
 /// Requires bounded memory. The times come from a single run, so they have only goals.
 pub fn checks(all: &[Measurement]) -> Vec<Check> {
-    let series = |metric| all.iter().filter_map(move |measured| measured.get(metric));
-    let seconds = |case| {
-        all.iter()
-            .find(|measured| measured.case == case)?
-            .get(Metric::Seconds)
+    let largest_first = |step: &'static str, metric| {
+        let cases = all
+            .iter()
+            .rev()
+            .filter(move |measured| measured.case.starts_with(step));
+        cases.filter_map(move |measured| measured.get(metric))
     };
-    let goal = |title, value, limit| Check {
-        required: false,
-        ..Check::at_most(title, value, limit)
+    let growth = |title, step, metric, limit| {
+        let mut values = largest_first(step, metric);
+        Check::at_most(title, values.next(), limit).times("a tenth of the orders", values.next())
     };
-    let peak = series(Metric::PeakMib).reduce(f64::max);
-    let mut batches = series(Metric::P50Ms);
+    let seconds = |step| largest_first(step, Metric::Seconds).next();
+    let peaks = all
+        .iter()
+        .filter_map(|measured| measured.get(Metric::PeakMib));
     vec![
-        Check::at_most("Peak memory", peak, 0.8).times("the limit", Some(LIMIT_MIB as f64)),
-        goal("Batch time at the largest size", batches.next_back(), 1.25)
-            .times("the smallest", batches.next()),
-        goal("Catch-up time", seconds(CATCH_UP), 3.0)
-            .times("a copy of the same size", seconds(COPY_SNAPSHOT)),
-        goal("Catch-up time, dense file", seconds(CATCH_UP), 5.0)
-            .times("a copy of the state file", seconds(COPY_FILE)),
+        Check::at_most("Peak memory", peaks.reduce(f64::max), 0.8)
+            .times("the limit", Some(LIMIT_MIB as f64)),
+        growth("Resident memory", LOAD, Metric::ResidentMib, 1.1),
+        growth("Batch time", LOAD, Metric::P50Ms, 1.25).goal(),
+        growth("Restart time", RESTART, Metric::Seconds, 2.0).goal(),
+        Check::at_most("Catch-up time", seconds(CATCH_UP), 3.0)
+            .times("a copy of the same size", seconds(COPY_SNAPSHOT))
+            .goal(),
+        Check::at_most("Catch-up time, dense file", seconds(CATCH_UP), 5.0)
+            .times("a copy of the state file", seconds(COPY_FILE))
+            .goal(),
     ]
 }

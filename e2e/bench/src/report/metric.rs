@@ -62,6 +62,8 @@ pub enum Metric {
     LimitMib,
     /// Size of a node's files, or of a snapshot.
     DataMib,
+    /// Disk space of the state file for each order.
+    BytesPerOrder,
     /// File descriptors of one node.
     OpenFiles,
     /// Bytes of keys and values written.
@@ -136,6 +138,7 @@ impl Metric {
             Self::PeakMib => "Peak MiB",
             Self::LimitMib => "Limit MiB",
             Self::DataMib => "Data MiB",
+            Self::BytesPerOrder => "Bytes/order",
             Self::OpenFiles => "Open files",
             Self::LogicalBytesPerCall => "Record B/call",
             Self::DiskBytesPerCall => "Disk B/call",
