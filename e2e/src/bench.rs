@@ -11,7 +11,7 @@ use crate::paths::{root, target};
 use crate::programs;
 use crate::run::show;
 
-const NAMES: [&str; 21] = [
+const NAMES: [&str; 22] = [
     "notes",
     "latency",
     "table",
@@ -30,6 +30,7 @@ const NAMES: [&str; 21] = [
     "tpc-b",
     "upkeep",
     "search",
+    "streams",
     "traceparent",
     "soak",
     "budgets",

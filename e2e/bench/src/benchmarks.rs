@@ -14,6 +14,7 @@ mod partitions;
 mod pgbench;
 mod search;
 mod soak;
+mod streams;
 pub mod table;
 mod tls;
 mod totals;
@@ -29,7 +30,7 @@ use sha2::{Digest, Sha256};
 use crate::garden;
 use crate::host::{process::Process, usage};
 use crate::options::Options;
-use crate::report::targets::{self, Check};
+use crate::report::targets::Check;
 use crate::report::{Measurement, Metric, Report, Samples, Values};
 use crate::systems::System;
 
@@ -73,6 +74,8 @@ pub enum Name {
     Upkeep,
     /// Text search in 10,000 and 1,000,000 rows beside PostgreSQL
     Search,
+    /// Bytes through a JavaScript stream per core-second
+    Streams,
     /// The cost of a traceparent header while tracing is off
     Traceparent,
     /// Memory, open files and disk space over 30 minutes of mixed load; runs only when named
@@ -111,7 +114,7 @@ impl Name {
             Self::Notes => notes::checks(all),
             Self::Latency => latency::checks(all),
             Self::Overload => overload::checks(all),
-            Self::Table => targets::checks(all),
+            Self::Table => table::checks(all),
             Self::Footprint => footprint::checks(all),
             Self::Density => density::checks(all),
             Self::History => history::checks(all),
@@ -123,6 +126,7 @@ impl Name {
             Self::Budgets => budgets::checks(all)?,
             Self::Accounts | Self::TpcB => pgbench::checks(all),
             Self::Upkeep => upkeep::checks(all),
+            Self::Streams => streams::checks(all),
             Self::Search => search::checks(all),
             Self::Traceparent => traceparent::checks(all),
             Self::Soak => soak::checks(all),
@@ -155,6 +159,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         Name::Accounts => pgbench::accounts(options, &mut samples).await?,
         Name::TpcB => pgbench::tpc_b(options, &mut samples).await?,
         Name::Upkeep => upkeep::run(options, &mut samples).await?,
+        Name::Streams => streams::run(options, &mut samples).await?,
         Name::Search => search::run(options, &mut samples).await?,
         Name::Traceparent => traceparent::run(options, &mut samples).await?,
         Name::Soak => soak::run(options, &mut samples).await?,

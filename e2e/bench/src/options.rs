@@ -8,6 +8,7 @@ use clap::{Parser, ValueEnum, value_parser};
 
 use crate::benchmarks::{Name, density, overload, table::Row};
 use crate::garden::settings::{Settings, Target};
+use crate::host::cgroup::CpuQuota;
 use crate::http::Protocol;
 use crate::systems::System;
 
@@ -99,9 +100,9 @@ pub struct Options {
     /// Run the echo server on this port
     #[arg(long, hide = true)]
     pub serve_echo: Option<u16>,
-    /// The cores that each server may use. The latency benchmark sets it for one row.
+    /// The cores that the servers may use. The latency benchmark sets it for some rows.
     #[arg(skip)]
-    pub cpu_quota: Option<f64>,
+    pub cpu_quota: Option<CpuQuota>,
     /// The time added to each server's fsyncs. The notes benchmark sets it for some rows.
     #[arg(skip)]
     pub fsync_delay_micros: Option<u32>,

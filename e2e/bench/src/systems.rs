@@ -13,7 +13,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use tempfile::TempDir;
 
-use crate::host::cgroup::Cgroup;
+use crate::host::cgroup::{Cgroup, CpuQuota};
 use crate::host::process::{self, Process};
 use crate::host::slow_disk;
 use crate::http::{Http, Protocol, socket::Socket};
@@ -111,8 +111,8 @@ pub struct Group {
     /// Other directories that the nodes read.
     files: Vec<TempDir>,
     fsync_delay_micros: Option<u32>,
-    /// The cores that each node may use.
-    cpu_quota: Option<f64>,
+    /// The cores that the nodes may use.
+    cpu_quota: Option<CpuQuota>,
     /// The cgroups that enforce it.
     quotas: Vec<Cgroup>,
 }
@@ -145,10 +145,14 @@ impl Group {
 
     /// Starts a node and waits until it accepts connections on `port`.
     async fn add(&mut self, mut command: std::process::Command, port: u16) -> Result<()> {
-        if let Some(cores) = self.cpu_quota {
-            let cgroup = Cgroup::with_cpu_quota(cores)?;
+        match (self.cpu_quota, self.quotas.is_empty()) {
+            (Some(CpuQuota::Each(cores)), _) | (Some(CpuQuota::Shared(cores)), true) => {
+                self.quotas.push(Cgroup::with_cpu_quota(cores)?);
+            }
+            _ => {}
+        }
+        if let Some(cgroup) = self.quotas.last() {
             cgroup.confine(&mut command)?;
-            self.quotas.push(cgroup);
         }
         if let Some(micros) = self.fsync_delay_micros {
             slow_disk::delay_fsyncs(&mut command, self.directory.path(), micros)?;

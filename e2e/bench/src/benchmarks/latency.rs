@@ -5,7 +5,9 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use super::table::end_turn;
+use crate::host::cgroup::CpuQuota;
 use crate::host::process::{self, Process};
+use crate::http::Protocol;
 use crate::load::arrivals::Arrivals;
 use crate::options::Options;
 use crate::paired::Calls;
@@ -23,7 +25,21 @@ enum Contention {
     Busy,
     /// A cgroup quota of half a core for each replica.
     Quota,
+    /// Half a core for all replicas together. Flower is called over HTTP/2, as etcd is.
+    Starved,
 }
+
+impl Contention {
+    fn quota(self) -> Option<CpuQuota> {
+        match self {
+            Self::None | Self::Busy => None,
+            Self::Quota => Some(CpuQuota::Each(0.5)),
+            Self::Starved => Some(CpuQuota::Shared(0.5)),
+        }
+    }
+}
+
+const STARVED: &str = "1,500 calls/s, 70% reads, half a core in total";
 
 struct Row(&'static str, Arrivals, Contention);
 
@@ -32,23 +48,23 @@ const fn row(name: &'static str, rate: f64, reads: f64, contention: Contention) 
 }
 
 #[rustfmt::skip]
-const ROWS: [Row; 5] = [
+const ROWS: [Row; 6] = [
     row("300 calls/s, 70% reads", 300.0, 0.7, Contention::None),
     row("3,000 calls/s, 70% reads", 3_000.0, 0.7, Contention::None),
     row("2,000 writes/s", 2_000.0, 0.0, Contention::None),
     row("1,500 calls/s, 70% reads, beside two busy processes", 1_500.0, 0.7, Contention::Busy),
     row("1,500 calls/s, 70% reads, half a core per replica", 1_500.0, 0.7, Contention::Quota),
+    row(STARVED, 1_500.0, 0.7, Contention::Starved),
 ];
 
-/// Runs all rows. Servers size themselves at startup, so the quota row gets new ones.
+/// Runs all rows. Servers size themselves at startup, so each quota gets new ones.
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     let keys = options.size(100_000, 10_000);
-    let has_quota = |row: &Row| row.2 == Contention::Quota;
     let selected = Vec::from_iter(ROWS.into_iter().filter(|row| options.selects(row.0)));
     ensure!(!selected.is_empty(), "--only matches no workload");
-    for rows in selected.chunk_by(|a, b| has_quota(a) == has_quota(b)) {
+    for rows in selected.chunk_by(|a, b| a.2.quota() == b.2.quota()) {
         let mut options = options.clone();
-        options.cpu_quota = has_quota(&rows[0]).then_some(0.5);
+        options.cpu_quota = rows[0].2.quota();
         let mut groups = Vec::new();
         for system in SYSTEMS.iter().filter(|s| options.systems.contains(s)) {
             eprintln!("  starting {} with {keys} keys", system.name());
@@ -79,7 +95,10 @@ async fn compare(
     keys: u32,
     samples: &mut Samples,
 ) -> Result<()> {
-    let protocol = options.protocols[0];
+    let protocol = match contention {
+        Contention::Starved => Protocol::H2c,
+        _ => options.protocols[0],
+    };
     let mut order: Vec<_> = groups.iter().collect();
     for _ in 0..options.rounds_or(5) {
         for group in &order {
@@ -128,14 +147,28 @@ fn compare_medians(all: &[Measurement], peer: System, limit: f64, required: bool
 /// The requirement and the goal of each row.
 pub fn checks(all: &[Measurement]) -> Vec<Check> {
     let etcd = |limit, required| compare_medians(all, System::Etcd, limit, required);
-    [etcd(1.25, true), etcd(0.5, false)].concat()
+    let cpu = |system| find(all, STARVED, system, Metric::ServerMicrosPerCall);
+    let starved = Check::at_most(
+        "CPU per call, half a core in total",
+        cpu(System::Flower),
+        0.8,
+    )
+    .times(System::Etcd.name(), cpu(System::Etcd));
+    [etcd(1.25, true), etcd(0.5, false), vec![starved.goal()]].concat()
 }
 
 /// Checks that fail where a peer is faster.
 pub fn parity(all: &[Measurement]) -> Vec<Check> {
-    let peers = PEERS.iter();
-    let checks = peers.flat_map(|peer| compare_medians(all, *peer, 1.0, false));
-    checks.collect()
+    let mut checks = Vec::new();
+    for peer in PEERS {
+        checks.extend(compare_medians(all, *peer, 1.0, false));
+        for Row(case, ..) in &ROWS {
+            let p99 = |system| find(all, case, system, Metric::WriteP99Ms);
+            let check = Check::at_most(&format!("Write p99, {case}"), p99(System::Flower), 1.0);
+            checks.push(check.times(peer.name(), p99(*peer)));
+        }
+    }
+    checks
 }
 
 /// The headline table: write latency, with one column per system.
@@ -147,7 +180,10 @@ pub fn comparison(all: &[Measurement]) -> String {
     };
     let [flower, postgres, etcd] = SYSTEMS.map(System::name);
     let mut table = Table::new(["Write p50 / p99, ms", flower, postgres, etcd], 1);
-    for Row(case, ..) in ROWS.iter().filter(|_| !all.is_empty()) {
+    for Row(case, ..) in ROWS
+        .iter()
+        .filter(|row| all.iter().any(|found| found.case == row.0))
+    {
         let [flower, postgres, etcd] = SYSTEMS.map(|system| cell(case, system));
         table.push(&[case, &flower, &postgres, &etcd], &[]);
     }

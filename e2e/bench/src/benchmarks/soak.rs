@@ -19,19 +19,23 @@ const APPLICATION: &str = include_str!("../../apps/soak.js");
 const LIMIT_MIB: u64 = 512;
 const POLL: Duration = Duration::from_millis(500);
 
+const EARLY: &str = "minutes 0 to 10";
 const STEADY: &str = "minutes 10 to 20";
 const RECOVERED: &str = "minutes 21 to 30";
 const UNUSED: &str = "idle before";
 const IDLE: &str = "idle afterwards";
+const RESTED: &str = "idle, minute 10";
 
 /// Each phase's name, minutes and concurrent users.
-const PHASES: [(&str, u32, u32); 6] = [
+const PHASES: [(&str, u32, u32); 8] = [
     (UNUSED, 1, 0),
-    ("minutes 0 to 10", 10, 500),
+    (EARLY, 10, 500),
     (STEADY, 10, 500),
     ("burst of 4 times the users", 1, 2_000),
     (RECOVERED, 9, 500),
     (IDLE, 1, 0),
+    ("idle, minutes 2 to 9", 8, 0),
+    (RESTED, 1, 0),
 ];
 
 /// Runs the phases on one group of three nodes. An OOM kill is an error.
@@ -128,12 +132,26 @@ pub fn checks(all: &[Measurement]) -> Vec<Check> {
         Check::at_most(title, get(RECOVERED, metric), 1.25).times("before it", get(STEADY, metric))
     };
     vec![
-        Check::at_most("Peak memory", get(IDLE, Metric::PeakMib), 1.0)
+        Check::at_most("Peak memory", get(RESTED, Metric::PeakMib), 1.0)
             .times("the limit", Some(LIMIT_MIB as f64)),
         growth("Memory after the burst", Metric::ResidentMib),
         growth("Open files after the burst", Metric::OpenFiles),
         growth("Disk space after the burst", Metric::DataMib),
         Check::at_most("Open files when idle", get(IDLE, Metric::OpenFiles), 1.5)
             .times("before the run", get(UNUSED, Metric::OpenFiles)),
+        Check::at_most(
+            "Memory under steady load",
+            get(STEADY, Metric::ResidentMib),
+            1.02,
+        )
+        .times("ten minutes earlier", get(EARLY, Metric::ResidentMib))
+        .goal(),
+        Check::at_most(
+            "Memory after ten idle minutes",
+            get(RESTED, Metric::ResidentMib),
+            1.3,
+        )
+        .times("before the run", get(UNUSED, Metric::ResidentMib))
+        .goal(),
     ]
 }

@@ -9,8 +9,9 @@ use super::failover;
 use crate::host::usage;
 use crate::load::Load;
 use crate::options::{Options, spelling};
-use crate::report::{Metric, Samples, Values};
-use crate::systems::{Group, System};
+use crate::report::targets::{self, Check};
+use crate::report::{Measurement, Metric, Samples, Values, find};
+use crate::systems::{Group, System, flower};
 use crate::workload::Operation;
 
 /// The keys that cached reads choose among.
@@ -21,16 +22,18 @@ const CACHED_KEYS: u32 = 1_000;
 pub enum Row {
     /// Memory and wake-ups of an empty group
     Idle,
+    /// The same of a single Flower node
+    IdleSingle,
     /// Writes from 64 clients, and their p99
     Write,
+    /// Writes through a follower
+    WriteFollower,
     /// Writes from 256 clients
     #[value(name = "write-256")]
     Write256,
     /// Writes from one client
     #[value(name = "write-1")]
     Write1,
-    /// Writes through a follower
-    WriteFollower,
     /// Writes to one key
     WriteHot,
     /// Local reads that miss the query cache
@@ -68,7 +71,7 @@ impl Row {
                 follower: true,
                 ..Load::new(Operation::FreshRead, keys)
             },
-            Self::Idle | Self::Failover => return None,
+            Self::Idle | Self::IdleSingle | Self::Failover => return None,
         })
     }
 
@@ -88,6 +91,14 @@ impl Row {
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     let mut rows = Row::value_variants().to_vec();
     rows.retain(|row| options.rows.is_empty() || options.rows.contains(row));
+    if rows.contains(&Row::IdleSingle) && options.systems.contains(&System::Flower) {
+        let values = idle_single(options).await?;
+        samples.add(&spelling(&Row::IdleSingle), System::Flower.name(), values);
+        if rows.len() == 1 {
+            return Ok(());
+        }
+    }
+    rows.retain(|row| *row != Row::IdleSingle);
     let mut groups = Vec::new();
     for system in &options.systems {
         if rows.iter().any(|row| row.includes(*system)) {
@@ -115,40 +126,37 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     }
     usage::settle().await;
     groups.iter().for_each(|group| group.set_paused(true));
-    for row in rows {
-        compare(options, &mut groups, row, keys, samples).await?;
+    // A failover restarts a node with empty caches, so it follows all other rounds.
+    for rows in rows.chunk_by(|_, next| *next != Row::Failover) {
+        compare(options, &mut groups, rows, keys, samples).await?;
     }
     Ok(())
 }
 
+/// Every round runs all rows, so that a change in the machine's speed favors none of them.
 async fn compare(
     options: &Options,
     groups: &mut [Group],
-    row: Row,
+    rows: &[Row],
     keys: u32,
     samples: &mut Samples,
 ) -> Result<()> {
     let mut turns = Vec::new();
-    for (index, group) in groups
-        .iter()
-        .enumerate()
-        .filter(|(_, group)| row.includes(group.system))
-    {
-        let count = if group.system.has_protocols() {
-            options.protocols.len()
-        } else {
-            1
-        };
-        turns.extend(
-            options.protocols[..count]
-                .iter()
-                .map(|protocol| (index, *protocol)),
-        );
+    for &row in rows {
+        for (index, group) in groups.iter().enumerate() {
+            let protocols = match group.system {
+                system if !row.includes(system) => continue,
+                system if system.has_protocols() => &options.protocols[..],
+                _ => &options.protocols[..1],
+            };
+            turns.extend(protocols.iter().map(|protocol| (row, index, *protocol)));
+        }
     }
     for _ in 0..options.rounds_or(5) {
-        for (index, protocol) in &turns {
+        for (row, index, protocol) in &turns {
             let group = &mut groups[*index];
-            let (case, label) = (spelling(&row), group.system.label(*protocol));
+            let case = spelling(row);
+            let label = group.system.label(*protocol);
             group.set_paused(false);
             let values = match row.load(keys) {
                 Some(load) => load.measure(group, *protocol, options.duration()).await,
@@ -192,6 +200,25 @@ async fn compare_idle(options: &Options, groups: &[Group], samples: &mut Samples
         }
     }
     Ok(())
+}
+
+/// Measures one long interval, because a median of short ones would miss infrequent timers.
+async fn idle_single(options: &Options) -> Result<Values> {
+    let mut setup = flower::Setup::new(options, flower::KV)?;
+    setup.nodes = 1;
+    let group = setup.start().await?;
+    tokio::time::sleep(options.duration() * 5).await;
+    idle(&group, options.duration() * 10).await
+}
+
+/// The targets of the measured rows.
+pub fn checks(all: &[Measurement]) -> Vec<Check> {
+    let mut checks = targets::checks(all);
+    let case = spelling(&Row::IdleSingle);
+    if let wakeups @ Some(_) = find(all, &case, System::Flower, Metric::WakeupsPerSecond) {
+        checks.push(Check::at_most("Idle wake-ups/s of a single node", wakeups, 2.0).goal());
+    }
+    checks
 }
 
 /// Wake-ups and resident memory, averaged over the nodes.

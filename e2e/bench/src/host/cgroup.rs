@@ -13,6 +13,15 @@ use super::usage::{field, read};
 /// The period of CPU quotas in microseconds, as in Kubernetes.
 const PERIOD: f64 = 100_000.0;
 
+/// A limit on the CPU time of a group's servers.
+#[derive(Clone, Copy, PartialEq)]
+pub enum CpuQuota {
+    /// This many cores for each server.
+    Each(f64),
+    /// This many cores for all servers together.
+    Shared(f64),
+}
+
 /// A cgroup. Drop its processes first, or it cannot be removed.
 pub struct Cgroup {
     path: PathBuf,

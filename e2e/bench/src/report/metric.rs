@@ -12,6 +12,8 @@ pub enum Metric {
     OfferedPerSecond,
     /// Successful calls per second of CPU time on all replicas.
     CallsPerCoreSecond,
+    /// MiB transferred per second of the server's CPU time.
+    MibPerCoreSecond,
     /// One run's calls per second, divided by those of the next run.
     GoodputRatio,
     /// The same for calls per core-second.
@@ -113,6 +115,7 @@ impl Metric {
             Self::CallsPerSecond => "Calls/s",
             Self::OfferedPerSecond => "Offered/s",
             Self::CallsPerCoreSecond => "Calls/core-s",
+            Self::MibPerCoreSecond => "MiB/core-s",
             Self::GoodputRatio => "Goodput ratio",
             Self::CoreSecondRatio => "Calls/core-s ratio",
             Self::CpuRatio => "CPU per call ratio",
