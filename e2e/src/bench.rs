@@ -110,16 +110,18 @@ async fn prepare(options: &Options) -> Result<Command> {
     if options.wants("density") && !on_path("redis-server") && on_path("apt-get") {
         programs::install_packages(vec!["redis-server"]).await?;
     }
-    if options.wants("allocator") && (options.name.is_some() || !options.publish) {
+    // Published results are recorded under the release binary, so that they join the others.
+    let needs_release = options.publish || options.name.as_deref() != Some("allocator");
+    if options.wants("allocator") {
         let system = build_plain("flower-system", "--no-default-features").await?;
         let mimalloc = build_plain("flower-mimalloc", "--features flower-node/mimalloc").await?;
         command.arg("--flower-system-allocator").arg(system);
         command.arg("--flower-mimalloc").arg(&mimalloc);
-        if options.name.is_some() {
+        if !needs_release {
             flower = mimalloc;
         }
     }
-    if options.name.as_deref() != Some("allocator") {
+    if needs_release {
         let mut cargo = release_build(NODE);
         cargo.args(crate::pgo::optimized());
         show(cargo).await?;

@@ -78,34 +78,26 @@ pub enum Name {
     Streams,
     /// The cost of a traceparent header while tracing is off
     Traceparent,
-    /// Memory, open files and disk space over 30 minutes of mixed load; runs only when named
+    /// Memory, open files and disk space over 30 minutes of mixed load; runs only when named or published
     Soak,
     /// Check the counts in budgets.json; needs the count-allocations feature
     Budgets,
 }
 
 impl Name {
-    /// The benchmarks that run by default.
-    pub fn defaults() -> impl Iterator<Item = Self> {
-        Self::value_variants()
-            .iter()
-            .copied()
-            .filter(|name| !matches!(name, Self::Budgets | Self::Soak))
+    /// The benchmarks that run if none is named.
+    pub fn defaults(publish: bool) -> impl Iterator<Item = Self> {
+        let all = Self::value_variants().iter().copied();
+        all.filter(move |name| match publish {
+            true => name.is_published(),
+            false => !matches!(name, Self::Budgets | Self::Soak),
+        })
     }
 
     /// Whether the performance page shows its results.
     pub fn is_published(self) -> bool {
-        use Name::{Allocator, Budgets, History, Totals, Traceparent, Upkeep, Watches};
-        ![
-            Allocator,
-            Budgets,
-            History,
-            Totals,
-            Traceparent,
-            Upkeep,
-            Watches,
-        ]
-        .contains(&self)
+        use Name::{Budgets, Totals, Traceparent, Upkeep, Watches};
+        ![Budgets, Totals, Traceparent, Upkeep, Watches].contains(&self)
     }
 
     /// Compares this benchmark's measurements with its targets.

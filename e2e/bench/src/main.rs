@@ -65,7 +65,7 @@ async fn run(options: &Options) -> Result<()> {
     }
     let mut names = options.names.clone();
     if names.is_empty() {
-        names.extend(Name::defaults().filter(|name| name.is_published() || !options.publish));
+        names.extend(Name::defaults(options.publish));
     }
     ensure!(
         options.target.url.is_empty() || names == [Name::Garden],

@@ -10,7 +10,7 @@ use crate::host::usage::{self, Usage};
 use crate::http::metrics::Metrics;
 use crate::load::{arrivals::Arrivals, proxy::Proxy};
 use crate::options::Options;
-use crate::report::{Measurement, Metric, Samples, Values, find, targets::Check};
+use crate::report::{Measurement, Metric, Samples, Values, find, tables::Table, targets::Check};
 use crate::systems::{Group, System, notes::Notes};
 
 /// The default bound on the connections to each node, which is just below the node's own.
@@ -22,6 +22,7 @@ pub const CLIENTS: usize = 192;
 /// The name of each workload, and its share of reads.
 const MIXES: [(&str, f64); 2] = [("70% reads", 0.7), ("writes", 0.0)];
 
+const WARM_UP: &str = "warm-up";
 const CAPACITY: &str = "capacity";
 const BEFORE: &str = "before";
 const BURST: &str = "burst";
@@ -39,7 +40,7 @@ enum Pace {
 fn phases(unit: Duration) -> [(&'static str, Pace, Duration); 6] {
     let usual = Pace::Times(0.25);
     [
-        ("warm-up", Pace::Saturated, unit),
+        (WARM_UP, Pace::Saturated, unit),
         (CAPACITY, Pace::Saturated, unit * 3),
         (BEFORE, usual, unit * 2),
         (BURST, Pace::Times(2.0), unit * 10),
@@ -156,6 +157,42 @@ fn resources_since(group: &Group, before: &Usage, start: Instant) -> Result<Valu
         ),
         (Metric::PeakMib, peak),
     ]))
+}
+
+/// The main figures of each phase, and the number of elections.
+pub fn summary(all: &[Measurement]) -> String {
+    use Metric::{CallsPerSecond, Failed, OfferedPerSecond, P50Ms, P99Ms, PeakMib, Refused};
+    let metrics = [
+        OfferedPerSecond,
+        CallsPerSecond,
+        P50Ms,
+        P99Ms,
+        PeakMib,
+        Refused,
+        Failed,
+    ];
+    let mut table = Table::new(
+        std::iter::once("Phase").chain(metrics.map(Metric::label)),
+        1,
+    );
+    for measured in all {
+        if measured.get(CallsPerSecond).is_some() && !measured.case.ends_with(WARM_UP) {
+            table.push(
+                &[&measured.case],
+                &metrics.map(|metric| measured.get(metric)),
+            );
+        }
+    }
+    let elections = all
+        .iter()
+        .filter_map(|measured| measured.get(Metric::Elections));
+    let total = elections.reduce(|sum, count| sum + count);
+    total.map_or(String::new(), |total| {
+        format!(
+            "{}Leader elections during these runs: {total}.",
+            table.text()
+        )
+    })
 }
 
 /// The group must keep its leader and its throughput, and recover at once.

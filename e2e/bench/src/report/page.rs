@@ -1,4 +1,6 @@
-//! Writes the results of one build into the marked sections of `performance.md`, and draws its chart.
+//! Writes `performance.md` from a template and the results of one build, and draws its chart.
+
+mod absolute;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use super::tables::{self, Table};
 use super::targets::{Check, LINES, PEERS};
 use super::{Measurement, Report, Results, chart};
-use crate::benchmarks::{Name, density, latency, notes};
+use crate::benchmarks::{Name, density, latency, notes, overload};
 use crate::options::spelling;
 use crate::systems::System;
 
@@ -19,13 +21,15 @@ pub const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/ben
 const JSON: &str = "performance.json";
 const PAGE: &str = "performance.md";
 const CHART: &str = "performance.svg";
+const TEMPLATE: &str = include_str!("page/performance.md.in");
 
 /// A peer must be better by this factor to count, because results vary between rounds.
 const LOSS_FACTOR: f64 = 1.1;
 
 /// Fails if results could not be published, so that this is known before they are measured.
 pub fn check(directory: &Path) -> Result<()> {
-    filled(directory, &recorded(directory)?).map(drop)
+    read(directory, PAGE)?;
+    recorded(directory).map(drop)
 }
 
 /// Fails unless a program is in Cargo's `release` folder. A binary does not record its profile, so
@@ -70,7 +74,7 @@ pub fn render(directory: &Path) -> Result<()> {
         !results.is_empty(),
         "no results are recorded in this checkout; run a benchmark with --publish"
     );
-    let page = filled(directory, &results)?;
+    let page = filled(&results);
     let chart = chart::render(figures(&results, Name::Table));
     write(directory, CHART, &chart)?;
     write(directory, PAGE, &page)
@@ -89,42 +93,43 @@ fn figures(results: &Results, name: Name) -> &[Measurement] {
     report.map_or(&[], |report| &report.measurements)
 }
 
-/// The page with these results.
-fn filled(directory: &Path, results: &Results) -> Result<String> {
+/// The page with these results. A section without figures is left out.
+fn filled(results: &Results) -> String {
+    use Name::{Footprint, History, Latency, Notes, Overload, Soak};
     let figures = |name| figures(results, name);
-    let (mut others, mut losses) = (Vec::new(), Vec::new());
+    let mut checks = Vec::new();
     for (&name, report) in results.iter().filter(|(name, _)| name.is_published()) {
-        let is_headline = matches!(name, Name::Notes | Name::Latency | Name::Table);
-        for check in
-            comparisons(name, &report.measurements).unwrap_or_else(|| report.checks.clone())
-        {
-            if is_loss(&check) {
-                losses.push((name, check));
-            } else if !is_headline {
-                others.push((name, check));
-            }
-        }
+        let own = comparisons(name, &report.measurements).unwrap_or_else(|| report.checks.clone());
+        checks.extend(own.into_iter().map(|check| (name, check)));
     }
-    losses.sort_by(|(_, a), (_, b)| deficit(b).total_cmp(&deficit(a)));
-    let sections = [
-        ("provenance", provenance(results)),
-        ("end users", notes::comparison(figures(Name::Notes))),
-        ("arrivals", latency::comparison(figures(Name::Latency))),
-        ("comparison", tables::comparison(figures(Name::Table))),
-        ("soak", tables::measurements(figures(Name::Soak)).text()),
-        ("others", summary(&others)),
-        ("losses", summary(&losses)),
+    let losses = losses(&checks);
+    let with_tables = [
+        Footprint,
+        History,
+        Latency,
+        Notes,
+        Overload,
+        Soak,
+        Name::Table,
     ];
-    let mut page = read(directory, PAGE)?;
-    for (name, text) in sections {
-        let text = if text.is_empty() {
-            "No figures for this build.\n\n"
-        } else {
-            &text
-        };
-        replace(&mut page, name, text)?;
-    }
-    Ok(page)
+    checks.retain(|(name, _)| !with_tables.contains(name));
+    let parts = [
+        ("{{provenance}}", provenance(results)),
+        ("{{absolute}}", absolute::table(results)),
+        ("{{notes}}", notes::comparison(figures(Notes))),
+        ("{{losses}}", losses),
+        ("{{overload}}", overload::summary(figures(Overload))),
+        ("{{latency}}", latency::comparison(figures(Latency))),
+        ("{{table}}", tables::comparison(figures(Name::Table))),
+        ("{{soak}}", tables::measurements(figures(Soak)).text()),
+        ("{{others}}", summary(&checks)),
+    ];
+    let fill = |section: &str| match parts.iter().find(|(marker, _)| section.contains(marker)) {
+        Some((_, text)) if text.is_empty() => None,
+        Some((marker, text)) => Some(section.replace(marker, text.trim_end())),
+        None => Some(section.into()),
+    };
+    Vec::from_iter(TEMPLATE.split("\n## ").filter_map(fill)).join("\n## ")
 }
 
 /// The ratios to each peer, for the benchmarks whose targets leave some out.
@@ -149,20 +154,45 @@ fn deficit(check: &Check) -> f64 {
 }
 
 fn is_loss(check: &Check) -> bool {
-    let peers = [System::Postgres, System::Etcd, System::Redis].map(System::name);
+    let peers = [System::Postgres, System::Node, System::Etcd, System::Redis].map(System::name);
     let reference = check.relative_to.as_deref().unwrap_or_default();
     peers.contains(&reference) && deficit(check) > LOSS_FACTOR
+}
+
+/// One item for each benchmark and peer with a loss, largest first.
+fn losses(checks: &[(Name, Check)]) -> String {
+    let mut lost = Vec::from_iter(checks.iter().filter(|(_, check)| is_loss(check)));
+    lost.sort_by(|(_, a), (_, b)| deficit(b).total_cmp(&deficit(a)));
+    let mut list = String::new();
+    while let Some(&(name, largest)) = lost.first() {
+        let before = lost.len();
+        lost.retain(|(other, check)| other != name || check.relative_to != largest.relative_to);
+        let more = match before - lost.len() - 1 {
+            0 => String::new(),
+            count => format!(", and {count} more"),
+        };
+        let result = largest.figure() + &largest.unit();
+        list += &format!(
+            "- `{}`: {result} ({}){more}\n",
+            spelling(name),
+            title(largest)
+        );
+    }
+    list
+}
+
+fn title(check: &Check) -> String {
+    match check.system.strip_prefix("Flower ") {
+        Some(protocol) => format!("{}, {protocol}", check.title),
+        None => check.title.clone(),
+    }
 }
 
 fn summary(checks: &[(Name, Check)]) -> String {
     let mut table = Table::new(["Benchmark", "Figure", "Result"], 3);
     for (name, check) in checks.iter().filter(|(_, check)| check.value.is_some()) {
-        let title = match check.system.strip_prefix("Flower ") {
-            Some(protocol) => format!("{}, {protocol}", check.title),
-            None => check.title.clone(),
-        };
         let result = check.figure() + &check.unit();
-        table.push(&[&spelling(name), &title, &result], &[]);
+        table.push(&[&spelling(name), &title(check), &result], &[]);
     }
     table.text()
 }
@@ -202,17 +232,6 @@ fn write(directory: &Path, file: &str, contents: &str) -> Result<()> {
         .with_context(|| format!("cannot write {file} in {}", directory.display()))
 }
 
-/// Replaces the text between the markers for `name`.
-fn replace(page: &mut String, name: &str, text: &str) -> Result<()> {
-    let begin = format!("<!-- begin {name} -->");
-    let end = format!("<!-- end {name} -->");
-    let missing = || format!("the page must contain {begin} and {end}");
-    let from = page.find(&begin).with_context(missing)? + begin.len();
-    let to = from + page[from..].find(&end).with_context(missing)?;
-    page.replace_range(from..to, &format!("\n\n{text}"));
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -238,7 +257,11 @@ mod tests {
             |title, value| Check::at_most(title, Some(value), 1.0).times("PostgreSQL", Some(1.0));
         let report = Report {
             build: build.into(),
-            checks: vec![time("Rare word", 0.5), time("Two words", 4.0)],
+            checks: vec![
+                time("Rare word", 0.5),
+                time("Prefix", 2.0),
+                time("Two words", 4.0),
+            ],
             ..Report::default()
         };
         (Name::Search, report)
@@ -267,10 +290,34 @@ mod tests {
     fn losses_are_listed_once_and_by_size() -> Result<()> {
         let (page, archived) = published([table("a"), search("a")])?;
         assert!(archived.is_empty());
-        let losses = "| search | Two words | 4 × PostgreSQL | \
-                      | table | Writes/s, h2c | 0.75 × PostgreSQL | <!-- end losses";
+        let losses = "- `search`: 4 × PostgreSQL (Two words), and 1 more \
+                      - `table`: 0.75 × PostgreSQL (Writes/s, h2c) ##";
         assert!(page.contains(losses), "{page}");
-        assert!(page.contains("| search | Rare word | 0.5 × PostgreSQL | <!-- end others"));
+        assert!(page.contains("| search | Prefix | 2 × PostgreSQL |"));
+        Ok(())
+    }
+
+    #[test]
+    fn the_footprint_leads_and_sections_without_figures_are_left_out() -> Result<()> {
+        let size = |case, mib| Measurement::single(case, "Flower", Metric::DataMib, mib);
+        let footprint = Report {
+            measurements: vec![
+                size("load, 500 orders", 1.0),
+                size("load, 5,000 orders", 9.0),
+            ],
+            ..Report::default()
+        };
+        let (page, _) = published([table(""), (Name::Footprint, footprint)])?;
+        let headings = page
+            .split("## ")
+            .skip(1)
+            .filter_map(|text| text.split(' ').next());
+        assert_eq!(
+            Vec::from_iter(headings),
+            ["Footprint", "Losses", "Throughput", "Method"]
+        );
+        assert!(page.contains("| 500 orders / 5,000 orders | | State file, MiB | 1 / 9 |"));
+        assert!(!page.contains("{{"));
         Ok(())
     }
 
@@ -298,10 +345,8 @@ mod tests {
     }
 
     #[test]
-    fn the_page_is_short() -> Result<()> {
-        let page = read(DIRECTORY.as_ref(), PAGE)?;
+    fn the_text_around_the_figures_is_short() {
         let is_word = |word: &&str| word.contains(char::is_alphanumeric);
-        assert!(page.split_whitespace().filter(is_word).count() <= 2_000);
-        Ok(())
+        assert!(TEMPLATE.split_whitespace().filter(is_word).count() <= 750);
     }
 }
