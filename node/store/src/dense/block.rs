@@ -7,11 +7,15 @@
 //!
 //! Bases are copies of values that no record owns, so changing one record re-encodes no other value.
 
+mod splice;
+
 use std::ops::Range;
 
 use smallvec::SmallVec;
 
 use super::delta::{self, Base, put_varint, take_varint};
+
+pub(super) use splice::splice;
 
 /// Two entries of this size fill a leaf page of redb, which then splits without leaving a gap.
 const ENTRY_BYTES: usize = 2_046;
@@ -50,6 +54,7 @@ impl<'a> Encoded<'a> {
 pub(super) type Entry<'k, 'a> = (&'k [u8], Option<&'a [u8]>, Encoded<'a>);
 
 /// Reads a block's records in order. Methods return `None` if the block is malformed.
+#[derive(Clone)]
 pub(super) struct Reader<'a> {
     pub bases: SmallVec<[&'a [u8]; MAX_BASES]>,
     rest: &'a [u8],

@@ -69,6 +69,9 @@ proptest! {
             let at = at % bytes.len();
             bytes[at] = byte;
         }
+        for value in [None, Some(&b"new"[..])] {
+            block::splice(records[0].key, &bytes, &[(records[count / 2].key, value)]);
+        }
         for (.., value) in block::Decoded::new(records[0].key, &bytes).unwrap_or_default().records() {
             value.decode(&mut Vec::new());
         }
@@ -81,8 +84,10 @@ proptest! {
     #[test]
     fn a_table_of_blocks_behaves_like_a_map(
         batches in vec(prop::collection::btree_map(key(), value(), 1..120), 1..12),
+        scattered in vec(prop::collection::btree_map(key(), value(), 1..4), 0..100),
         ranges in vec((bound(), bound()), 20),
     ) {
+        let batches = [batches, scattered].concat();
         let db = redb::Builder::new().create_with_backend(InMemoryBackend::new()).unwrap();
         let txn = db.begin_write().unwrap();
         let mut table = txn.open_table(OWN).unwrap();
@@ -118,6 +123,43 @@ proptest! {
                 prop_assert_eq!(&found, &expected);
                 expected.reverse();
             }
+        }
+    }
+}
+
+/// The block that is built from all of these records.
+fn built(records: &BTreeMap<Vec<u8>, Vec<u8>>) -> Vec<u8> {
+    let records = Vec::from_iter(records.iter().map(|(key, value)| block::Record {
+        key,
+        key_delta: None,
+        value: block::Value::New(value),
+    }));
+    let (block, count) = block::build(&records, &[]).unwrap();
+    assert_eq!(count, records.len());
+    block
+}
+
+#[test]
+fn a_splice_at_any_position_equals_the_rebuilt_block() {
+    let key = |number: usize| format!("row {:04} of a table", number * 37).into_bytes();
+    let value =
+        |number: usize| format!(r#"revision{{"name":"{number}","done":false}}"#).into_bytes();
+    let records = BTreeMap::from_iter((0..=100).step_by(2).map(|at| (key(at), value(at))));
+    let stored = built(&records);
+    for at in 1..=100 {
+        for new in [None, Some(value(7_777)), Some(b"short".to_vec())] {
+            let spliced = block::splice(&key(0), &stored, &[(&key(at), new.as_deref())]).unwrap();
+            let mut changed = records.clone();
+            let old = match new {
+                Some(new) => changed.insert(key(at), new),
+                None => changed.remove(&key(at)),
+            };
+            assert_eq!(spliced.block, built(&changed), "at {at}");
+            let buffer = &mut Vec::new();
+            assert_eq!(
+                spliced.old.and_then(|old| old.decode(buffer)),
+                old.as_deref()
+            );
         }
     }
 }

@@ -59,6 +59,20 @@ fn rewrite(
     let mut old = before
         .as_ref()
         .map(|(key, block)| (key.value(), block.value()));
+    if let Some((first, stored)) = old
+        && let Some(spliced) = block::splice(first, stored, changes)
+    {
+        match spliced.old {
+            Some(value) => replaced(0, Some(value.decode(&mut Vec::new()).ok_or_else(damaged)?)),
+            None => replaced(0, None),
+        }
+        return Ok(Rewrite {
+            changes: 1,
+            keeps_old: spliced.block == stored,
+            old: Some((first.to_vec(), entry_bytes(first, stored))),
+            new: vec![(first.to_vec(), spliced.block)],
+        });
+    }
     let decode = |(key, block)| Decoded::new(key, block).ok_or_else(damaged);
     let mut decoded = old.map(decode).transpose()?.unwrap_or_default();
     let count = match decoded.last_key() {
