@@ -13,6 +13,7 @@ mod memory;
 mod owners;
 mod refused;
 mod schema;
+mod search;
 mod silent;
 mod waiting;
 

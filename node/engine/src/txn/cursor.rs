@@ -358,13 +358,14 @@ impl Transaction {
         self.scan_at(&scan, most, take)
     }
 
-    /// Scans up to `most` keys in ascending order, of which several count as one row.
+    /// Scans up to `most` keys in ascending order, of which several count as one row. It ends
+    /// early if `take` returns false.
     pub(super) fn scan_keys(
         &mut self,
         space: Space,
         range: &KeyRange,
         most: u64,
-        take: &mut dyn FnMut(&[u8]),
+        take: &mut dyn FnMut(&[u8]) -> bool,
     ) -> Result<()> {
         let scan = Scan {
             version: NOW,
@@ -373,11 +374,7 @@ impl Transaction {
             direction: Direction::Forward,
             keys_only: true,
         };
-        let mut visit = |key: &[u8], _: &[u8]| {
-            take(key);
-            true
-        };
-        self.scan_at(&scan, most, &mut visit).map(drop)
+        self.scan_at(&scan, most, &mut |key, _| take(key)).map(drop)
     }
 
     fn scan_at(

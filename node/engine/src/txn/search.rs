@@ -6,14 +6,11 @@
 //! The driver is the rarest word, unless all are common and often occur together.
 
 mod any;
+mod entries;
+mod intersection;
 mod position;
 
-use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, HashMap},
-    ops::Bound,
-    sync::Arc,
-};
+use std::{cmp::Reverse, collections::BTreeMap, ops::Bound, sync::Arc};
 
 use flower_api::plain;
 use serde_json::{Map, Value, json};
@@ -36,6 +33,7 @@ use crate::{
     },
     problem,
 };
+use entries::{WordEntries, row_id};
 use position::{Position, Rank};
 
 const BLOCK: u64 = 1_000;
@@ -53,6 +51,8 @@ const MAX_ANY_WORDS: usize = 128;
 const MAX_TEXT_BYTES: usize = 1_024;
 /// The bytes of an entry after its term: the weight and the id.
 const TAIL_BYTES: usize = 9 + codec::ID_CHARS;
+/// The assumed size of an entry's term and value.
+const TYPICAL_BYTES: usize = 24;
 
 /// A handler's request for a page of results.
 pub(crate) struct SearchRequest<'a> {
@@ -94,15 +94,6 @@ impl Posting {
     fn term(&self) -> Option<&[u8]> {
         self.key.get(1..self.key.len().checked_sub(TAIL_BYTES + 2)?)
     }
-}
-
-/// The scores of one word by row id, if all of its entries were read.
-type Scores = Option<HashMap<String, u32>>;
-
-/// The scores from all entries of a word. A row's first entry counts.
-fn scores_of(postings: &[Posting]) -> Scores {
-    let scores = postings.iter().rev();
-    Some(scores.map(|one| (one.id().to_owned(), one.score)).collect())
 }
 
 impl<'a> Query<'a> {
@@ -176,6 +167,18 @@ impl<'a> Query<'a> {
         range
     }
 
+    /// The estimated size of an entry.
+    fn entry_bytes(&self) -> u64 {
+        (self.scope.len() + TAIL_BYTES + TYPICAL_BYTES) as u64
+    }
+
+    /// The score of a word's entry, from its key without the scope; `None` if that is malformed.
+    fn entry_score(&self, word: usize, key: &[u8]) -> Option<u32> {
+        let term_bytes = key.len().checked_sub(TAIL_BYTES + 3)?;
+        let weight = codec::pop(&key[key.len() - TAIL_BYTES..])?.0.as_i64()?;
+        Some(self.words[word].score(term_bytes, u32::try_from(-weight).ok()?))
+    }
+
     /// Whether a row satisfies the conditions on fields outside the index.
     fn holds(&self, row: &Row) -> bool {
         let index: StoredIndex = self.index;
@@ -207,8 +210,8 @@ impl<'a> Query<'a> {
 }
 
 /// The word with the fewest entries, or else the longest, which is likely to be the rarest.
-fn driver(words: &[Word], scores: &[Scores]) -> usize {
-    let rows = |word: &usize| scores[*word].as_ref().map_or(usize::MAX, HashMap::len);
+fn driver(words: &[Word], entries: &[WordEntries]) -> usize {
+    let rows = |word: &usize| entries[*word].rows().unwrap_or(usize::MAX);
     let best = (0..words.len()).min_by_key(|word| (rows(word), words[*word].prefix));
     best.unwrap_or(0)
 }
@@ -242,16 +245,18 @@ impl Transaction {
         let from = Position::decode(request.cursor, query)?;
         let until = Position::decode(request.end, query)?;
         let mut read_limit = self.cost.rows_read + PAGE_READS;
-        let mut scores = self.probe(query)?;
+        let byte_limit = self.cost.bytes_read + self.limits.bytes_read / 4;
+        let mut entries = self.probe(query)?;
+        let race_bytes = byte_limit.saturating_sub(self.cost.bytes_read);
         let is_first = from.is_none() && until.is_none();
-        if is_first && self.is_sparse(query, &scores)? {
-            scores = self.race(query)?;
+        if is_first && self.is_sparse(query, &entries)? {
+            self.race(query, &mut entries, race_bytes)?;
             read_limit = self.cost.rows_read + PAGE_READS;
         }
         let chosen = until.as_ref().map(|until| until.driver);
         let mut at = from.unwrap_or_else(|| {
             Position::block(
-                chosen.unwrap_or_else(|| driver(&query.words, &scores)),
+                chosen.unwrap_or_else(|| driver(&query.words, &entries)),
                 Vec::new(),
             )
         });
@@ -260,8 +265,11 @@ impl Transaction {
         }
         loop {
             let ending = until.as_ref().filter(|until| at.start >= until.start);
-            let postings = self.block(query, &mut at, until.as_ref())?;
-            for (rank, posting) in self.rank(query, at.driver, postings, &scores)? {
+            let mut postings = self.block(query, &mut at, until.as_ref())?;
+            let saved = intersection::narrow(self, query, at.driver, &mut entries, &mut postings)?;
+            // A page ends at the same candidate, whether entries or rows have ruled out the others.
+            read_limit = read_limit.saturating_add_signed(-saved);
+            for (rank, posting) in self.rank(query, at.driver, postings, &entries)? {
                 if at.last.as_ref() >= Some(&rank) {
                     continue;
                 }
@@ -299,11 +307,10 @@ impl Transaction {
         let (mut keys, skip) = (Vec::new(), query.scope.len());
         self.scan_keys(Space::Index, range, most, &mut |key| {
             keys.push(key[skip..].to_vec());
+            true
         })?;
         let parse = |key: Vec<u8>| {
-            let term_bytes = key.len().checked_sub(TAIL_BYTES + 3)?;
-            let weight = codec::pop(&key[key.len() - TAIL_BYTES..])?.0.as_i64()?;
-            let score = query.words[word].score(term_bytes, u32::try_from(-weight).ok()?);
+            let score = query.entry_score(word, &key)?;
             Some(Posting { key, score })
         };
         let postings = keys.into_iter().map(parse).collect::<Option<_>>();
@@ -311,24 +318,22 @@ impl Transaction {
     }
 
     /// Reads the entries of each word, unless they are many more than those of the rarest so far.
-    fn probe(&mut self, query: &Query) -> Result<Vec<Scores>> {
-        let (mut all, mut most) = (vec![None; query.words.len()], BLOCK);
-        for word in (0..all.len()).filter(|_| query.words.len() > 1) {
-            let postings = self.postings(query, word, &query.range(word, &[], &[]), most)?;
-            if (postings.len() as u64) < most {
-                most = most.min(KEYS_PER_ROW * postings.len() as u64);
-                all[word] = scores_of(&postings);
-            }
+    fn probe(&mut self, query: &Query) -> Result<Vec<WordEntries>> {
+        let mut all = Vec::from_iter((0..query.words.len()).map(WordEntries::new));
+        let mut most = BLOCK;
+        for entries in all.iter_mut().filter(|_| query.words.len() > 1) {
+            let count = entries.read(self, query, most)?;
+            most = most.min(KEYS_PER_ROW * count);
         }
         Ok(all)
     }
 
     /// Whether all words are common, and the one that would be the driver yields few results.
-    fn is_sparse(&mut self, query: &Query, scores: &[Scores]) -> Result<bool> {
-        if scores.len() < 2 || scores.iter().any(Option::is_some) {
+    fn is_sparse(&mut self, query: &Query, entries: &[WordEntries]) -> Result<bool> {
+        if entries.len() < 2 || entries.iter().any(WordEntries::is_complete) {
             return Ok(false);
         }
-        let word = driver(&query.words, scores);
+        let word = driver(&query.words, entries);
         let mut matches = 0;
         for posting in self.postings(query, word, &query.range(word, &[], &[]), SAMPLE)? {
             matches += usize::from(self.verify(query, word, &posting)?.is_some());
@@ -339,29 +344,20 @@ impl Transaction {
         Ok(true)
     }
 
-    /// Reads a block of every word in turn, until one of them ends. It takes at most an eighth of
-    /// the call's rows, and about a quarter of its bytes.
-    fn race(&mut self, query: &Query) -> Result<Vec<Scores>> {
-        let words = query.words.len();
-        let entries = RACE_ENTRIES.min(self.limits.rows_read / 8 * KEYS_PER_ROW);
-        let byte_limit = self.cost.bytes_read + self.limits.bytes_read / 4;
-        let mut read: Vec<Vec<Posting>> = (0..words).map(|_| Vec::new()).collect();
-        let mut all = vec![None; words];
-        for _ in 0..entries / BLOCK / words as u64 {
-            for (word, postings) in read.iter_mut().enumerate() {
-                let start = postings.last().map_or(&[][..], |last| &last.key);
-                let block = self.postings(query, word, &query.range(word, start, &[]), BLOCK)?;
-                let has_ended = (block.len() as u64) < BLOCK;
-                postings.extend(block);
-                if has_ended {
-                    all[word] = scores_of(postings);
-                }
-            }
-            if all.iter().any(Option::is_some) || self.cost.bytes_read > byte_limit {
+    /// Reads another block of every word in turn, until one of them ends. With the first blocks, it
+    /// takes at most an eighth of the call's rows. It stops once it has read `bytes`.
+    fn race(&mut self, query: &Query, all: &mut [WordEntries], bytes: u64) -> Result<()> {
+        let most = RACE_ENTRIES.min(self.limits.rows_read / 8 * KEYS_PER_ROW);
+        let byte_limit = self.cost.bytes_read + bytes;
+        for _ in 1..most / BLOCK / all.len() as u64 {
+            if all.iter().any(WordEntries::is_complete) || self.cost.bytes_read >= byte_limit {
                 break;
             }
+            for entries in &mut *all {
+                entries.read(self, query, BLOCK)?;
+            }
         }
-        Ok(all)
+        Ok(())
     }
 
     /// Reads the block at a position, and fixes its end there if it is new.
@@ -398,19 +394,18 @@ impl Transaction {
         query: &Query,
         driver: usize,
         postings: Vec<Posting>,
-        scores: &[Scores],
+        entries: &[WordEntries],
     ) -> Result<BTreeMap<Rank, Posting>> {
-        let others = || (0..scores.len()).filter(|word| *word != driver);
-        let complete = others().all(|word| scores[word].is_some());
+        let others = || entries.iter().filter(|entries| entries.word != driver);
+        let is_complete = others().all(WordEntries::is_complete);
         let mut ranked = Vec::new();
         for posting in postings {
-            let known = others().filter_map(|word| scores[word].as_ref());
-            let known: Option<u32> = known.map(|scores| scores.get(posting.id())).sum();
-            let score = match known {
-                Some(_) if !complete => self
-                    .verify(query, driver, &posting)?
-                    .map(|(score, _)| score),
-                known => known.map(|known| known + posting.score),
+            let score = if is_complete {
+                let scores = others().map(|entries| entries.score(row_id(&posting.key)));
+                scores.chain([Some(posting.score)]).sum()
+            } else {
+                self.verify(query, driver, &posting)?
+                    .map(|(score, _)| score)
             };
             ranked.extend(score.map(|score| ((Reverse(score), posting.key.clone()), posting)));
         }

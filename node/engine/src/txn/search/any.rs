@@ -16,7 +16,7 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use flower_api::plain;
 use serde::{Deserialize, Serialize};
 
-use super::{KEYS_PER_ROW, PAGE_READS, Posting, Query, RACE_ENTRIES, SearchRequest, TAIL_BYTES};
+use super::{KEYS_PER_ROW, PAGE_READS, Posting, Query, RACE_ENTRIES, SearchRequest};
 use crate::{
     data::record::Row,
     txn::{
@@ -29,8 +29,6 @@ use crate::{
 const IDF_ONE: f64 = 65_536.0;
 /// Unranked entries that are read at once.
 const CHUNK: u64 = 256;
-/// The assumed size of an entry's term and value.
-const TYPICAL_BYTES: usize = 24;
 
 /// How a word takes part in the ranking.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -174,10 +172,9 @@ impl Transaction {
     /// Reads the entries to rank, and counts them. The words share an eighth of the call's rows, and
     /// about a quarter of its bytes; those that need less leave the rest to the others.
     fn survey(&mut self, query: &Query) -> Result<(Vec<Term>, Vec<Vec<Posting>>)> {
-        let entry_bytes = (query.scope.len() + TAIL_BYTES + TYPICAL_BYTES) as u64;
         let mut left = RACE_ENTRIES
             .min(self.limits.rows_read / 8 * KEYS_PER_ROW)
-            .min(self.limits.bytes_read / 4 / entry_bytes);
+            .min(self.limits.bytes_read / 4 / query.entry_bytes());
         let mut all: Vec<Vec<Posting>> = query.words.iter().map(|_| Vec::new()).collect();
         let mut open = Vec::from_iter(0..all.len());
         while !open.is_empty() {
