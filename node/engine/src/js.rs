@@ -2,6 +2,7 @@
 //! against a view under limits. It holds no application state and has no clock.
 
 pub mod action;
+pub(crate) mod attachments;
 mod builtin;
 mod bundle;
 mod callee;
@@ -15,6 +16,7 @@ mod host;
 mod integers;
 mod interrupt;
 mod isolate;
+mod messages;
 mod meter;
 mod names;
 mod plain;

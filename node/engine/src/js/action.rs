@@ -14,8 +14,8 @@ use flower_api::{
 };
 use serde_json::{Value, json};
 
-use super::calls;
 pub use super::redactor::Redactor;
+use super::{attachments::Attachments, calls, messages::Event};
 use crate::{CallError, Limits};
 
 #[doc(hidden)]
@@ -57,8 +57,10 @@ pub struct Run {
     pub(super) signature: Function,
     pub(super) endpoint: bool,
     pub(super) entropy: [u8; 32],
-    /// Each with its time, without the forgotten ones. The first starts the action.
-    pub(super) events: Vec<(u64, String)>,
+    /// Without the forgotten ones. The first starts the action.
+    pub(super) events: Vec<Event>,
+    /// The bytes that the requests of its last step refer to.
+    pub(super) attachments: Attachments,
     /// The number of events that it has handled.
     pub(super) delivered: usize,
     /// The number of events that have been freed.
@@ -163,7 +165,8 @@ impl Run {
             signature,
             endpoint,
             entropy: start.entropy,
-            events: vec![(start.now_ms, event)],
+            events: vec![Event::new(start.now_ms, event)],
+            attachments: Attachments::new(),
             delivered: 0,
             forgotten: 0,
             is_low_on_gas: false,
@@ -178,13 +181,13 @@ impl Run {
     /// earlier attempts have stored. Call it before the first step.
     pub fn resume_job(&mut self, idempotency_key: Option<&str>, steps: &BTreeMap<String, String>) {
         let stored = json!({ "idempotencyKey": idempotency_key, "steps": steps });
-        let (_, start) = &mut self.events[0];
+        let start = &mut self.events[0].json;
         start.insert_str(1, &format!("\"stored\":{stored},"));
     }
 
     /// Gives the action the origin at which clients reach the cluster. Call it before the first step.
     pub fn set_public_url(&mut self, origin: &str) {
-        let (_, start) = &mut self.events[0];
+        let start = &mut self.events[0].json;
         start.insert_str(1, &format!("\"publicUrl\":{},", json!(origin)));
     }
 
@@ -198,7 +201,7 @@ impl Run {
         let mut event = event.to_string();
         event.shrink_to_fit();
         let bytes = event.len() + EVENT_OVERHEAD;
-        self.events.push((now_ms, event));
+        self.events.push(Event::new(now_ms, event));
         bytes
     }
 

@@ -5,7 +5,8 @@ use std::{cell::RefCell, collections::BTreeMap, mem::ManuallyDrop, rc::Rc};
 
 use flower_api::manifest::{FunctionKind, Manifest};
 use rquickjs::{
-    Context, Ctx, Error, Exception, Function, Module, Object, Persistent, Runtime, Value,
+    ArrayBuffer, Context, Ctx, Error, Exception, Function, Module, Object, Persistent, Runtime,
+    Value,
     context::{EvalOptions, intrinsic},
     promise::PromiseState,
     qjs,
@@ -17,6 +18,7 @@ use super::{
     heap::{self, Blocks, Heap},
     host::{self, Slot},
     interrupt::Interrupt,
+    messages::{Event, Output},
     meter::{Account, Meter, Stop},
     plain,
     promises::Promises,
@@ -286,17 +288,18 @@ impl Engine {
         })
     }
 
-    /// Delivers an event to the running action, runs it until it waits again, and returns the JSON
-    /// of its effects.
-    pub fn deliver(&self, event: &str, stamp: Stamp) -> Result<String, String> {
+    /// Delivers an event to the running action, and runs it until it waits again.
+    pub fn deliver(&self, event: &Event, stamp: Stamp) -> Result<Output, String> {
         self.meter.stack.begin(&self.context);
         self.context.with(|ctx| {
-            let step = || -> Result<String, Error> {
+            let step = || -> Result<Output, Error> {
+                let copy = |bytes: &[u8]| ArrayBuffer::new_copy(ctx.clone(), bytes);
+                let attachment = event.attachment.as_deref().map(copy).transpose()?;
                 self.set_stamp(&ctx, stamp)?;
                 let runtime = self.handles.runtime.clone().restore(&ctx)?;
                 runtime
                     .get::<_, Function>("deliver")?
-                    .call::<_, ()>((event,))?;
+                    .call::<_, ()>((event.json.as_str(), attachment))?;
                 while self.meter.stopped().is_none() && ctx.execute_pending_job() {}
                 runtime.get::<_, Function>("effects")?.call(())
             };

@@ -496,7 +496,7 @@
       freeze(globalThis);
       freeze(globalThis.Reflect);
     },
-    deliver: (event) => stamp.actions.deliver(event),
+    deliver: (event, attachment) => stamp.actions.deliver(event, attachment),
     effects: () => stamp.actions.effects(),
     // Makes a page of a build; answers as a call.
     build() {

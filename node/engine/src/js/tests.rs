@@ -15,6 +15,7 @@ mod refused;
 mod schema;
 mod search;
 mod silent;
+mod streams;
 mod waiting;
 
 use std::sync::Arc;

@@ -14,6 +14,7 @@ use flower_api::wire::{Problem, code};
 use flower_engine::{
     Deadline, Deployment,
     fair::Account,
+    internal::{attach_to_outcome, take_attachments},
     js::action::{ActionStep, Failed, Run},
 };
 use futures::FutureExt;
@@ -88,7 +89,7 @@ impl<'a> Driver<'a> {
             if step.outcome.is_none() {
                 self.free_responses(&mut run)?;
             }
-            pending.update(step.requests, &step.cancelled)?;
+            pending.update(step.requests, take_attachments(&mut run), &step.cancelled)?;
             if let Some(outcome) = step.outcome {
                 return outcome;
             }
@@ -106,9 +107,14 @@ impl<'a> Driver<'a> {
                 let why = "it waits for a promise that nothing can settle";
                 broken(&context.call.name, why.into())
             })?);
-            while let Some((id, outcome)) = settled {
+            while let Some((id, response)) = settled {
+                let response = response?;
                 let now_ms = context.actions.node.group.agreed_time.clock.wall_ms();
-                let bytes = run.settle(id, outcome?, now_ms);
+                let mut bytes = run.settle(id, response.result, now_ms);
+                if let Some(attachment) = response.attachment {
+                    bytes += attachment.len();
+                    attach_to_outcome(&mut run, attachment);
+                }
                 context.memory.retain(bytes)?;
                 self.new_bytes += bytes as u64;
                 settled = pending.next().now_or_never().flatten();

@@ -7,7 +7,7 @@ use std::{
 };
 
 use flower_api::{actions::DIFFERENT_ARGUMENTS, logs::Line, wire::code};
-use flower_engine::js::action::Failed;
+use flower_engine::{internal::Attachments, js::action::Failed};
 use futures::{
     StreamExt,
     future::{AbortHandle, Abortable},
@@ -18,7 +18,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     calls,
-    requests::{Context, HostRequest, HostResult},
+    requests::{Context, HostRequest, HostResponse},
     streams::{Operation, Write},
 };
 use crate::env::{Fut, Mono};
@@ -30,7 +30,7 @@ const MAX_TIMERS: usize = 1_000;
 const FEW_CHUNKS: usize = 8;
 
 /// The id of a finished request, with its outcome or with a failure that the action cannot catch.
-type Completion = (u64, Result<HostResult, Failed>);
+type Completion = (u64, Result<HostResponse, Failed>);
 
 /// A request that the action waits for.
 struct PendingRequest {
@@ -82,7 +82,12 @@ impl Pending {
     }
 
     /// Starts new requests and cancels others.
-    pub fn update(&mut self, requests: Vec<Value>, cancelled: &[u64]) -> Result<(), Failed> {
+    pub fn update(
+        &mut self,
+        requests: Vec<Value>,
+        mut attachments: Attachments,
+        cancelled: &[u64],
+    ) -> Result<(), Failed> {
         let is_counted = |request: &&Value| {
             !matches!(request["op"].as_str(), Some("sleep" | "stream" | "write"))
         };
@@ -102,7 +107,7 @@ impl Pending {
             } else if request["op"] == "write" {
                 let write: Write =
                     serde_json::from_value(request).map_err(|why| self.broken(why.to_string()))?;
-                write.apply(&self.context);
+                write.apply(&self.context, &mut attachments);
                 self.chunks += 1;
             } else {
                 self.start(id, request)?;
@@ -218,7 +223,7 @@ impl Pending {
                 biased;
                 Some(completion) = self.running.next() => completion,
                 () = async { clock.sleep_until(due.unwrap_or_default()).await }, if due.is_some() => {
-                    Ok((self.timers.pop_first()?.1, Ok(Ok(Value::Null))))
+                    Ok((self.timers.pop_first()?.1, Ok(HostResponse::from(Ok(Value::Null)))))
                 }
                 else => return None,
             };
@@ -251,7 +256,7 @@ impl Pending {
         });
         let mut result = Ok(());
         while let Some(((_, outcome), what)) = self.next_described().await {
-            let why = match outcome {
+            let why = match outcome.map(|response| response.result) {
                 Ok(Ok(_)) => continue,
                 Ok(Err(exception)) => exception["message"].as_str().unwrap_or_default().to_owned(),
                 Err(failed) if failed.problem.code == DIFFERENT_ARGUMENTS => {

@@ -79,6 +79,21 @@ pub(super) enum HostRequest {
 /// A value for the action, or the object from which it builds an exception.
 pub(super) type HostResult = Result<Value, Value>;
 
+/// The outcome of a request, with the bytes that it has read from a stream.
+pub(super) struct HostResponse {
+    pub result: HostResult,
+    pub attachment: Option<Box<[u8]>>,
+}
+
+impl From<HostResult> for HostResponse {
+    fn from(result: HostResult) -> Self {
+        Self {
+            result,
+            attachment: None,
+        }
+    }
+}
+
 /// The exception for a problem.
 pub(super) fn exception(problem: &Problem) -> Value {
     json!({ "message": problem.detail, "code": problem.code, "status": problem.status, "data": problem.data })
@@ -232,7 +247,7 @@ impl Context {
         Ok(json!(user.claims))
     }
 
-    pub async fn perform(self: Arc<Self>, request: HostRequest) -> Result<HostResult, Failed> {
+    pub async fn perform(self: Arc<Self>, request: HostRequest) -> Result<HostResponse, Failed> {
         let actions = &self.actions;
         let result = match request {
             HostRequest::Query(query) => {
@@ -247,7 +262,7 @@ impl Context {
             }
             HostRequest::Fetch(request) => {
                 let _turn = self.fetches.acquire().await;
-                return Ok(fetch::fetch(&self, request).await);
+                return Ok(fetch::fetch(&self, request).await.into());
             }
             HostRequest::File(request) => super::files::perform(&self, request).await,
             HostRequest::Crypto(operation) => {
@@ -255,8 +270,8 @@ impl Context {
                 let work =
                     move |_: &mut Isolates, _, deadline: &Deadline| operation.run(seed, deadline);
                 return Ok(match on_thread(&self, Placement::Anywhere, work).await {
-                    Ok((outcome, _)) => outcome,
-                    Err(problem) => Err(exception(&problem)),
+                    Ok((outcome, _)) => outcome.into(),
+                    Err(problem) => HostResult::Err(exception(&problem)).into(),
                 });
             }
             HostRequest::Password(operation) => {
@@ -282,14 +297,18 @@ impl Context {
             HostRequest::RejectStep { why } => return Err(steps::rejection(&self, &why)),
             HostRequest::Stream(operation) => return Ok(operation.run(&self).await),
             HostRequest::Decompress { format, body } => {
-                return Ok(streams::decompress(&self, &format, body));
+                return Ok(streams::decompress(&self, &format, body).into());
             }
-            HostRequest::Respond(response) => return endpoint::respond(&self, response).await,
+            HostRequest::Respond(response) => {
+                return endpoint::respond(&self, response)
+                    .await
+                    .map(HostResponse::from);
+            }
             HostRequest::Disconnect => {
                 self.link.disconnected.cancelled().await;
                 Ok(Value::Null)
             }
         };
-        Ok(result.map_err(|problem| exception(&problem)))
+        Ok(result.map_err(|problem| exception(&problem)).into())
     }
 }

@@ -8,6 +8,7 @@ mod source;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use flower_engine::internal::Attachments;
 use futures::{FutureExt, StreamExt, TryStreamExt, future::OptionFuture, stream};
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -15,7 +16,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    requests::{Context, HostResult},
+    requests::{Context, HostResponse, HostResult},
     wire::WireBody,
 };
 use crate::env::ResponseBody;
@@ -30,7 +31,7 @@ const READ_BYTES: usize = 64 << 10;
 #[derive(Deserialize)]
 #[serde(tag = "method", rename_all = "camelCase")]
 pub(super) enum Operation {
-    /// Returns the next `chunk`, and whether the source is `done`.
+    /// Returns the next chunk as an attachment, and whether the source is `done`.
     Read {
         stream: u64,
     },
@@ -56,7 +57,7 @@ pub(super) enum Operation {
 #[derive(Deserialize)]
 pub(super) struct Write {
     pipe: u64,
-    body: Option<WireBody>,
+    attachment: Option<u64>,
     #[serde(default)]
     end: bool,
     error: Option<String>,
@@ -137,12 +138,16 @@ impl Streams {
 }
 
 impl Write {
-    pub fn apply(self, context: &Context) {
+    pub fn apply(self, context: &Context, attachments: &mut Attachments) {
         let Some(writer) = context.streams.writer(self.pipe) else {
             return;
         };
-        let bytes = self.body.and_then(WireBody::into_whole);
-        let written = bytes.map_or(Ok(()), |bytes| writer.write(bytes, &context.memory));
+        let written = self.attachment.map_or(Ok(()), |number| {
+            let bytes = attachments
+                .remove(&number)
+                .ok_or("a chunk of the body is missing")?;
+            writer.write(bytes, &context.memory)
+        });
         if self.end || written.is_err() {
             context.streams.0.lock().pipe(self.pipe).0 = None;
             writer.finish(written.and(self.error.map_or(Ok(()), Err)));
@@ -151,34 +156,38 @@ impl Write {
 }
 
 impl Operation {
-    pub async fn run(self, context: &Context) -> HostResult {
+    pub async fn run(self, context: &Context) -> HostResponse {
         let outcome = self.perform(context).await;
-        outcome.map_err(|why| json!({ "message": why }))
+        outcome.unwrap_or_else(|why| HostResponse::from(Err(json!({ "message": why }))))
     }
 
-    async fn perform(self, context: &Context) -> Result<Value, String> {
+    async fn perform(self, context: &Context) -> Result<HostResponse, String> {
         let streams = &context.streams;
-        match self {
+        let value = match self {
             Self::Read { stream } => return read(context, stream).await,
             Self::Collect { stream } => {
                 let source = streams.take(Some(WireBody::Stream(stream)))?;
-                return Ok(json!(WireBody::of(&collect(context, source).await?)));
+                json!(WireBody::of(&collect(context, source).await?))
             }
-            Self::Discard { stream } => streams.discard(stream),
+            Self::Discard { stream } => {
+                streams.discard(stream);
+                Value::Null
+            }
             Self::Writable { pipe } => {
                 let writable = streams.writer(pipe).map(|writer| writer.writable());
-                return Ok(OptionFuture::from(writable).await.unwrap_or(false).into());
+                OptionFuture::from(writable).await.unwrap_or(false).into()
             }
             Self::Closed { pipe } => {
                 let closed = streams.writer(pipe).map(|writer| writer.closed());
                 OptionFuture::from(closed).await;
+                Value::Null
             }
-        }
-        Ok(Value::Null)
+        };
+        Ok(HostResponse::from(Ok(value)))
     }
 }
 
-async fn read(context: &Context, number: u64) -> Result<Value, String> {
+async fn read(context: &Context, number: u64) -> Result<HostResponse, String> {
     let mut source = context.streams.take(Some(WireBody::Stream(number)))?;
     let (mut bytes, mut is_done) = (Vec::new(), false);
     while bytes.len() < READ_BYTES && !is_done {
@@ -204,7 +213,10 @@ async fn read(context: &Context, number: u64) -> Result<Value, String> {
         source.length = None;
         context.streams.0.lock().sources.insert(number, source);
     }
-    Ok(json!({ "chunk": WireBody::of(&bytes), "done": is_done }))
+    Ok(HostResponse {
+        result: Ok(json!({ "done": is_done })),
+        attachment: (!bytes.is_empty()).then(|| bytes.into()),
+    })
 }
 
 /// Receives a whole response body, which counts against the body limit and the memory of actions.

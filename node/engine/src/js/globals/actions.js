@@ -201,8 +201,9 @@
   actions.load = (loaded) => {
     bundle = loaded;
   };
-  actions.deliver = (text) => {
+  actions.deliver = (text, attachment) => {
     const event = JSON.parse(text);
+    if (attachment) event.value.attachment = attachment;
     if (event.name === undefined) return actions.settle(event.id, event.value, event.error);
     actions.open(fail);
     run(event).then((result) => {
@@ -214,6 +215,7 @@
   actions.effects = () => {
     const wellFormed = (/** @type {string} */ _, /** @type {unknown} */ value) =>
       typeof value === "string" ? value.toWellFormed() : value;
-    return JSON.stringify({ ...actions.take(), outcome }, wellFormed);
+    const { requests, cancelled, attachments } = actions.take();
+    return { json: JSON.stringify({ requests, cancelled, outcome }, wellFormed), attachments };
   };
 };

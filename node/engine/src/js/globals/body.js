@@ -17,7 +17,7 @@
   /** The standard keeps this flag from applications, and so does the package. */
   const isDisturbed = (/** @type {Unchecked} */ stream) => stream._disturbed === true;
 
-  /** @type {import("./tools").Bodies["bytesOf"]} */
+  /** @type {(wire: WireBody) => Uint8Array<ArrayBuffer>} */
   function bytesOf(wire) {
     if (wire === null) return new Uint8Array();
     return "text" in wire ? new TextEncoder().encode(wire.text) : /** @type {Unchecked} */ (Uint8Array).fromBase64(/** @type {Unchecked} */ (wire).base64);
@@ -142,5 +142,5 @@
     return { result: Promise.race([result, sent.then(() => result)]), sent };
   }
 
-  actions.bodies = { bytesOf, extract, read, send, of: (value) => new Content(value) };
+  actions.bodies = { extract, read, send, of: (value) => new Content(value) };
 };

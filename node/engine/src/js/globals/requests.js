@@ -4,10 +4,11 @@
   /** @type {Map<number, (value: unknown, error: unknown) => void>} */
   const waiting = new Map();
   /** @type {ReturnType<typeof actions.take>} */
-  let outbox = { requests: [], cancelled: [] };
+  let outbox = { requests: [], cancelled: [], attachments: [] };
   /** @type {((error: unknown) => void) | undefined} */
   let fail;
   let lastId = 0;
+  let lastAttachment = 0;
 
   /** @type {(what: object, done: (value: unknown, error: unknown) => void) => number} */
   function send(what, done) {
@@ -48,10 +49,14 @@
   const deferred = [];
   actions.defer = (run) => void deferred.push(run);
   actions.notify = (what) => void outbox.requests.push(what);
+  actions.attach = (buffer) => {
+    outbox.attachments.push([++lastAttachment, buffer]);
+    return lastAttachment;
+  };
   actions.take = () => {
     for (const run of deferred.splice(0)) run();
     const taken = outbox;
-    outbox = { requests: [], cancelled: [] };
+    outbox = { requests: [], cancelled: [], attachments: [] };
     return taken;
   };
   actions.request = (what, signal) => {

@@ -1,13 +1,16 @@
 // Installs the classes of web-streams-polyfill, and connects them to the bodies that the node reads
 // and writes.
 
-(/** @type {import("./tools").Tools} */ { hide, actions }) => {
+(/** @type {import("./tools").Tools} */ { cost, hide, actions }) => {
   /** @typedef {import("./tools").Unchecked} Unchecked */
 
   /** The most bytes in one write to the node, and in one chunk of a body that is in the heap. */
   const CHUNK_BYTES = 64 << 10;
   /** Counted for each chunk, so that a producer of tiny ones also waits now and then. */
   const CHUNK_OVERHEAD = 256;
+  /** The operations charged for a byte that passes to the node, and for one that comes from it. */
+  const WRITE_COST = 7 / 6;
+  const READ_COST = 2;
 
   for (const [name, type] of Object.entries(actions.streams)) {
     actions.interfaces.overridable(type);
@@ -36,8 +39,9 @@
     /** @param {object} [fields] */
     #flush(fields) {
       if (this.#chunks.length === 0 && !fields) return;
-      const base64 = /** @type {Unchecked} */ (actions.interfaces.concat(this.#chunks.splice(0))).toBase64();
-      actions.notify({ op: "write", pipe: this.number, body: base64 ? { base64 } : null, ...fields });
+      const { buffer, length } = actions.interfaces.concat(this.#chunks.splice(0));
+      cost(length * WRITE_COST);
+      actions.notify({ op: "write", pipe: this.number, attachment: length > 0 ? actions.attach(buffer) : null, ...fields });
     }
     /** @type {import("./tools").Pipe["write"]} */
     async write(bytes, signal) {
@@ -88,10 +92,13 @@
           signal?.addEventListener("abort", abort);
         },
         async pull(controller) {
-          const { chunk, done } = await call("read", { stream: await number }, cancelled.signal).catch((error) => {
+          const { attachment, done } = await call("read", { stream: await number }, cancelled.signal).catch((error) => {
             throw new TypeError(error.message);
           });
-          if (chunk) controller.enqueue(actions.bodies.bytesOf(chunk));
+          if (attachment) {
+            cost(attachment.byteLength * READ_COST);
+            controller.enqueue(new Uint8Array(attachment));
+          }
           if (done) close(controller);
         },
         async cancel() {

@@ -59,8 +59,6 @@ export interface Bodies {
   of(value: Origin | ReadableStream): Content;
   /** Converts whatever `fetch` accepts as a body. */
   extract(body: Unchecked): { content: Content | null; type?: string };
-  /** The bytes of a body that is whole. */
-  bytesOf(wire: WireBody): Uint8Array<ArrayBuffer>;
   read(content: Content | null): Promise<string | Uint8Array<ArrayBuffer>>;
   /** Makes a request that takes a body. `sent` resolves once a stream has been written or cancelled. */
   send(content: Content | null, request: (wire: WireBody) => Promise<Unchecked>): { result: Promise<Unchecked>; sent?: Promise<void> };
@@ -126,6 +124,9 @@ export interface Bundle {
   fault(code: string, options: object): Error;
 }
 
+/** Bytes that reach the node beside the JSON of the requests. */
+export type Attachment = [number: number, buffer: ArrayBuffer];
+
 export interface Actions {
   interfaces: Interfaces;
   // requests.js
@@ -137,13 +138,15 @@ export interface Actions {
   request(what: object, signal?: AbortSignal | null): Promise<Unchecked>;
   /** Sends a request that has no response. */
   notify(what: object): void;
+  /** Sends a buffer, which must not change any more. Returns the number by which a request refers to it. */
+  attach(buffer: ArrayBuffer): number;
   /** Runs a function once the action has nothing more to do about the current event. */
   defer(run: () => void): void;
   /** Starts accepting requests. `fail` receives the exceptions of timers and listeners. */
   open(fail: (error: unknown) => void): void;
   settle(id: number, value: unknown, error: WireError | undefined): void;
   /** Takes the requests and cancellations since the last time. */
-  take(): { requests: object[]; cancelled: number[] };
+  take(): { requests: object[]; cancelled: number[]; attachments: Attachment[] };
   // Only in isolates that have streams.
   /** The exports of web-streams-polyfill. */
   streams: Record<string, { prototype: object }>;
@@ -168,6 +171,6 @@ export interface Actions {
   /** Further methods of `ctx`, from the scripts that follow. */
   methods: Record<string, Method>;
   load(bundle: Bundle): void;
-  deliver(event: string): void;
-  effects(): string;
+  deliver(event: string, attachment?: ArrayBuffer): void;
+  effects(): { json: string; attachments: Attachment[] };
 }

@@ -15,6 +15,7 @@ use crate::{
         calls::{self, Failure},
         console,
         engine::{self, JsOutcome},
+        messages::Output,
     },
 };
 
@@ -32,6 +33,7 @@ impl Isolate {
     pub fn act(&mut self, run: &mut Run, resumes: bool, deadline: &Deadline) -> ActionStep {
         let mut step = ActionStep::default();
         run.identity = Arc::default();
+        run.attachments.clear();
         if let Err(failure) = self.advance(run, resumes, deadline, &mut step) {
             step.outcome = Some(Err(self.failed(failure)));
         }
@@ -70,10 +72,11 @@ impl Isolate {
             self.replay(run, deadline)?;
         }
         while run.delivered < run.forgotten + run.events.len() && step.outcome.is_none() {
-            let json = self.deliver(run, run.delivered)?;
-            run.effects = xxh3_64_with_seed(json.as_bytes(), run.effects);
+            let output = self.deliver(run, run.delivered)?;
+            run.effects = output.hash_after(run.effects);
+            run.attachments.extend(output.attachments);
             run.delivered += 1;
-            let effects: Effects = serde_json::from_str(&json)
+            let effects: Effects = serde_json::from_str(&output.json)
                 .map_err(|why| calls::broken(&run.name, why.to_string()))?;
             step.requests.extend(effects.requests);
             step.cancelled.extend(effects.cancelled);
@@ -100,7 +103,7 @@ impl Isolate {
         self.engine.seed_crypto(run.entropy);
         let mut effects = 0;
         for event in 0..run.delivered {
-            effects = xxh3_64_with_seed(self.deliver(run, event)?.as_bytes(), effects);
+            effects = self.deliver(run, event)?.hash_after(effects);
         }
         match effects == run.effects {
             true => Ok(()),
@@ -111,14 +114,14 @@ impl Isolate {
         }
     }
 
-    fn deliver(&mut self, run: &Run, number: usize) -> Result<String, Failure> {
-        let (now_ms, event) = &run.events[number - run.forgotten];
+    fn deliver(&mut self, run: &Run, number: usize) -> Result<Output, Failure> {
+        let event = &run.events[number - run.forgotten];
         // Hashed, so that `Math.random` reveals nothing of the key behind `crypto`.
         let seed = <sha2::Sha256 as sha2::Digest>::digest(
             [&run.entropy[..], &number.to_le_bytes()].concat(),
         );
         let stamp = Stamp {
-            now_ms: *now_ms,
+            now_ms: event.now_ms,
             revision: Revision(0),
             seed: xxh3_64_with_seed(&seed, 0),
         };
