@@ -11,7 +11,7 @@ mod collation;
 mod console;
 mod engine;
 mod globals;
-mod heap;
+pub(crate) mod heap;
 mod host;
 mod integers;
 mod interrupt;

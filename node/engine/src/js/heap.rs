@@ -22,6 +22,7 @@ use super::meter::Meter;
 
 #[cfg(test)]
 pub(super) use pages::UNTRACKED;
+pub use pages::tracks_heap_pages;
 pub(super) use size_classes::add_empty_slabs;
 pub(super) use snapshot::Suspended;
 

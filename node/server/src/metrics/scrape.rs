@@ -6,6 +6,7 @@ use flower_api::{
     capacity::StorageFormat,
     report::{Report, Role},
 };
+use flower_engine::internal::tracks_heap_pages;
 use prometheus::proto::{self, MetricFamily, MetricType};
 
 use super::{
@@ -228,6 +229,7 @@ fn capacity(scrape: &mut Scrape, report: &Report) {
         capacity.recommended_memory_bytes,
     );
     scrape.number("flower_workers", capacity.workers.into());
+    scrape.flag("flower_heap_page_tracking", tracks_heap_pages());
     scrape.number(
         "flower_snapshot_bandwidth_bytes",
         capacity.snapshot_bandwidth_bytes,

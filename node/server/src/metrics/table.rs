@@ -435,6 +435,11 @@ pub const METRICS: &[Metric] = &[
         "Revocations that this node forgot early, because its copy was full.",
     ),
     gauge("flower_workers", &[], "Number of JavaScript workers."),
+    gauge(
+        "flower_heap_page_tracking",
+        &[],
+        "1 if a JavaScript heap is reset by copying only its written pages, and 0 if every page is copied.",
+    ),
     counter(
         "flower_cache_sheds_total",
         &[],

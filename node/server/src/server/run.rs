@@ -4,6 +4,7 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use flower_api::sizing::MemoryPlan;
+use flower_engine::internal::tracks_heap_pages;
 
 use crate::{
     capacity::limits::{self, Policy},
@@ -95,6 +96,14 @@ impl Running {
         match &service {
             Some(service) => frontend.run(service.clone()),
             None => frontend.set_broken(node.identity()),
+        }
+        // Other systems never track pages, so their users could do nothing about it.
+        if cfg!(target_os = "linux") && !tracks_heap_pages() {
+            warn!(
+                "/proc/self/pagemap or memfd_create is unavailable, so the whole JavaScript heap \
+                 is copied whenever the caller changes, which makes calls several times slower; \
+                 run the node outside gVisor, from a readable binary without setcap or setuid"
+            );
         }
         info!(%client, %admin, name, "listening");
         Ok(Self {

@@ -63,6 +63,11 @@ fn tracking() -> Option<&'static PageTable> {
     TRACKING.as_ref()
 }
 
+/// Whether a reset copies only the written pages of a JavaScript heap on this system, rather than all.
+pub fn tracks_heap_pages() -> bool {
+    tracking().is_some()
+}
+
 /// Pages are numbered from the start of the heap's range.
 pub(super) struct SavedPages {
     heap: *mut u8,
