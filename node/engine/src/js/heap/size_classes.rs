@@ -39,7 +39,8 @@ pub(in crate::js) unsafe fn add_empty_slabs(runtime: *mut qjs::JSRuntime, meter:
         let Some(anchor) = gaps.pop().filter(|anchor| !anchor.is_null()) else {
             return;
         };
-        let rest = fill(size);
+        // The slot that is freed last is used first. It should share a page with the slab's header.
+        let rest = fill(size).into_iter().rev();
         // SAFETY: all slots came from this runtime, and each is freed once.
         unsafe {
             for slot in gaps.into_iter().chain(rest) {
