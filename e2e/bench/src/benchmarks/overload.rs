@@ -13,8 +13,8 @@ use crate::options::Options;
 use crate::report::{Measurement, Metric, Samples, Values, find, tables::Table, targets::Check};
 use crate::systems::{Group, System, notes::Notes};
 
-/// The default bound on the connections to each node, which is just below the node's own.
-pub const CONNECTIONS: u32 = 2_000;
+/// The default bound on the connections to each node, which is twice the node's own.
+pub const CONNECTIONS: u32 = 4_096;
 const LIMIT_MIB: u64 = 512;
 /// The calls in flight while the capacity is measured.
 pub const CLIENTS: usize = 192;
