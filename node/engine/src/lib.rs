@@ -40,7 +40,7 @@ pub mod internal {
         files::inventory::{FileInventory, FilePosition, ListedFile},
     };
     pub use crate::js::attachments::{Attachments, attach_to_outcome, take_attachments};
-    pub use crate::js::heap::tracks_heap_pages;
+    pub use crate::js::heap::{shared_heap_bytes, tracks_heap_pages};
     pub use crate::partition::restore::{rollbacks::is_table_import, swap::expiry_holds};
 }
 

@@ -5,6 +5,7 @@
 mod arena;
 mod mapping;
 mod pages;
+mod shared_memory;
 mod size_classes;
 mod snapshot;
 
@@ -23,6 +24,7 @@ use super::meter::Meter;
 #[cfg(test)]
 pub(super) use pages::UNTRACKED;
 pub use pages::tracks_heap_pages;
+pub use shared_memory::shared_heap_bytes;
 pub(super) use size_classes::add_empty_slabs;
 pub(super) use snapshot::Suspended;
 

@@ -1,6 +1,7 @@
 //! The process's memory use as the host reports it. Unavailable values are `None`, never 0.
 
 use flower_api::report::Footprint;
+use flower_engine::internal::shared_heap_bytes;
 
 use super::cgroup::Cgroup;
 
@@ -37,7 +38,18 @@ impl Meter {
     /// The process's resident set size, in bytes.
     pub fn resident_bytes(&self) -> Option<u64> {
         let kib = self.host.field("/proc/self/status", "VmRSS:")?;
-        Some(kib * 1024)
+        let repeated = self
+            .mapped_shared_bytes()
+            .saturating_sub(shared_heap_bytes());
+        Some((kib * 1024).saturating_sub(repeated))
+    }
+
+    /// The saved JavaScript heaps, with a page counted for each of its two mappings.
+    fn mapped_shared_bytes(&self) -> u64 {
+        self.host
+            .field("/proc/self/status", "RssShmem:")
+            .unwrap_or(0)
+            * 1024
     }
 
     /// The part of the resident set that maps files, which the kernel can reclaim.
@@ -48,9 +60,8 @@ impl Meter {
     /// The memory that counts towards `limit` and cannot be reclaimed. If `limit` is the cgroup's,
     /// that includes its other processes.
     pub(crate) fn unreclaimable_bytes(&self, limit: u64) -> Option<u64> {
-        let kib = |name| self.host.field("/proc/self/status", name);
-        // Saved JavaScript heaps are shared memory.
-        let own = (kib("RssAnon:")? + kib("RssShmem:").unwrap_or(0)) * 1024;
+        let anonymous = self.host.field("/proc/self/status", "RssAnon:")? * 1024;
+        let own = anonymous + self.mapped_shared_bytes().min(shared_heap_bytes());
         let cgroup = self
             .cgroup
             .as_ref()
@@ -116,5 +127,18 @@ mod tests {
         .unwrap();
         let meter = Meter::new(Host::below(dir.path()), None);
         assert_eq!(meter.resident_bytes(), Some(2 << 20));
+    }
+
+    #[test]
+    fn shared_memory_counts_only_as_far_as_saved_heaps_exist() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(dir.path().join("proc/self")).unwrap();
+        let status = "VmRSS: 9001024 kB\nRssAnon: 1024 kB\nRssShmem: 9000000 kB\n";
+        std::fs::write(dir.path().join("proc/self/status"), status).unwrap();
+        let meter = Meter::new(Host::below(dir.path()), None);
+        // Other tests of this process may have saved heaps.
+        for bytes in [meter.resident_bytes(), meter.unreclaimable_bytes(0)] {
+            assert!((1 << 20..1 << 30).contains(&bytes.unwrap()), "{bytes:?}");
+        }
     }
 }

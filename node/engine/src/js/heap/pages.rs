@@ -15,6 +15,7 @@ use std::{
 };
 
 use super::mapping::{Mapping, PAGE, PageTable, WRITABLE, advice, map, memory_file, thread_faults};
+use super::shared_memory::SharedMemory;
 
 /// Restores after which the written pages are shared again, so that the set follows the workload.
 /// If more than half of all pages are in it, as after a garbage collection, the second number.
@@ -72,6 +73,7 @@ pub fn tracks_heap_pages() -> bool {
 pub(super) struct SavedPages {
     heap: *mut u8,
     saved: Mapping,
+    _counted: Option<SharedMemory>,
     /// The pages that hold blocks, in order. No other page is ever accessed.
     used: Vec<usize>,
     /// Those that may differ from the saved ones, as of the last look.
@@ -172,6 +174,7 @@ impl SavedPages {
         Ok(Self {
             heap: heap.base,
             saved,
+            _counted: table.map(|_| SharedMemory::new(used.len() * *PAGE)),
             written: table.map_or_else(|| used.clone(), |_| Vec::new()),
             used,
             table,
