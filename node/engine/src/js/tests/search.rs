@@ -95,11 +95,11 @@ fn a_row_that_is_ruled_out_is_not_read_but_still_invalidates_the_result() {
 }
 
 #[test]
-fn lookups_that_rule_out_nothing_are_abandoned() {
+fn lookups_that_rule_out_nothing_are_not_charged() {
     let text = |n| ["ant cat", "cat dog"][usize::from(n % 20 > 0)].to_owned();
     let (mut db, _) = posts(&Vec::from_iter((0..4_000).map(text)));
     // The entries of both words, the block, and each row for its rank and for the result.
     let without_lookups = 13 + 63 + 13 + 2 * 200;
     let cost = first_page(&mut db, "ant cat ").cost;
-    assert!(cost.rows_read <= without_lookups + 200 / 8, "{cost:?}");
+    assert!(cost.rows_read <= without_lookups, "{cost:?}");
 }

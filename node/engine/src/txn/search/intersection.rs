@@ -20,8 +20,7 @@ use crate::{
 /// The first budget is one read for this many candidates, shared by the words.
 const CANDIDATES_PER_READ: usize = 8;
 
-/// Removes candidates that lack a word; some may remain. Returns the reads that seeking has saved,
-/// less those that it took.
+/// Removes candidates that lack a word; some may remain. Returns the reads that seeking has saved.
 pub(super) fn narrow(
     tx: &mut Transaction,
     query: &Query,
@@ -34,7 +33,8 @@ pub(super) fn narrow(
     for entries in complete {
         candidates.retain(|posting| entries.score(row_id(&posting.key)).is_some());
     }
-    let before = tx.cost.rows_read as i64 + candidates.len() as i64;
+    let bytes_before = tx.cost.bytes_read;
+    let without_seeking = tx.cost.rows_read + candidates.len() as u64;
     let words = partial.len();
     for entries in partial
         .into_iter()
@@ -48,7 +48,11 @@ pub(super) fn narrow(
         let absent = absent_within(tx, query, entries, &ids, budget)?;
         candidates.retain(|posting| absent.binary_search(&row_id(&posting.key)).is_err());
     }
-    Ok(before - tx.cost.rows_read as i64 - candidates.len() as i64)
+    // Seeking must not take a call over a limit that it would meet by reading the rows.
+    let most = without_seeking - candidates.len() as u64;
+    tx.cost.rows_read = tx.cost.rows_read.min(most);
+    tx.cost.bytes_read = bytes_before;
+    Ok((most - tx.cost.rows_read) as i64)
 }
 
 /// Looks up sorted ids in growing batches while that saves reads, and returns those without the word.
