@@ -17,7 +17,7 @@ pub(super) fn row_id(key: &[u8]) -> RowId {
 /// The entries of one word that have been read.
 pub(super) struct WordEntries {
     pub word: usize,
-    /// The key of the last one, without the query's scope; empty if there is none.
+    /// The key of the last entry read, without the query's scope; empty before the first read.
     pub last: Vec<u8>,
     /// False once looking up rows in the further entries has cost more than reading those rows.
     pub is_worth_seeking: bool,
