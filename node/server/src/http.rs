@@ -43,6 +43,7 @@ mod revocations;
 mod server;
 mod shedding;
 mod staging;
+mod table_import;
 mod traces;
 mod unread;
 mod watch;
@@ -78,6 +79,12 @@ use server::Connections;
 
 #[doc(hidden)]
 pub use Readiness as Verdict;
+
+/// Items that only Flower's own crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::table_import::{import_key, next_import_link};
+}
 
 /// The node's startup stage, which determines the requests that it can serve.
 pub enum Stage {
@@ -116,6 +123,7 @@ struct Inner {
     ids: parking_lot::Mutex<StdRng>,
     connections: Connections,
     bodies: body::Budget,
+    imports: table_import::Pipelines,
 }
 
 impl Frontend {
@@ -146,6 +154,7 @@ impl Frontend {
             ids: parking_lot::Mutex::new(env.seeds.child("request ids").rng()),
             connections,
             bodies,
+            imports: table_import::Pipelines::default(),
         }));
         let tracked = frontend.clone();
         env.tasks
