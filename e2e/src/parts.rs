@@ -160,6 +160,7 @@ pub const ALL: &[Part] = &[
             Check::command("workflows", "e2e/with-tool actionlint"),
             Check::command("kstatus", "e2e/kstatus/run"),
             Check::rust_tests("traces", Selection::Ignored("project::traces")),
+            Check::rust_tests("bulk-data", Selection::Ignored("project::bulk_")),
             Check::rust_tests(
                 "better-auth",
                 Selection::Ignored("project::every_better_auth"),

@@ -1,5 +1,6 @@
 //! CLI commands against a `flower dev` node, as a developer runs them.
 
+mod dataset;
 mod readers;
 mod tables;
 

@@ -103,6 +103,23 @@ fn a_missing_variable_fails_only_its_readers() {
 }
 
 #[test]
+fn tables_of_all_partitions_are_exported() {
+    node_test("analytics.mjs");
+}
+
+#[test]
+#[ignore = "needs DuckDB and PostgreSQL; runs with --all"]
+fn bulk_exports_load_into_duckdb_and_postgresql() {
+    node_test("analytics-sql.mjs");
+}
+
+#[test]
+#[ignore = "imports large files on six nodes; runs with --all"]
+fn bulk_imports_outlast_kills_moves_and_restores() {
+    node_test("import-faults.mjs");
+}
+
+#[test]
 fn imported_references_are_translated() {
     node_test("references.mjs");
 }

@@ -7,6 +7,7 @@ use std::{
     io::{BufWriter, Write},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use clap::Args;
@@ -23,11 +24,30 @@ use check::{Check, VerifiedExport};
 
 #[derive(Debug, Args)]
 pub(super) struct ExportArgs {
-    /// The file to write; `-` for standard output.
+    /// The file to write; `-` for standard output. With --tables, the directory to create.
     file: PathBuf,
     /// Export only the rows of this table, as CSV.
     #[arg(long, value_name = "NAME", conflicts_with = "cells")]
     table: Option<String>,
+    /// Export only the rows of these tables, as one JSON Lines file each, for DuckDB or PostgreSQL.
+    #[arg(
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        conflicts_with_all = ["table", "bom", "cells", "salvage"]
+    )]
+    tables: Vec<String>,
+    /// Export the --tables of every partition.
+    #[arg(long, requires = "tables", conflicts_with_all = ["table", "bom", "cells", "salvage"])]
+    all_partitions: bool,
+    /// With --tables, how long to retry a partition or group that is unavailable.
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value_t = 60,
+        requires = "tables"
+    )]
+    timeout: u64,
     /// Start the CSV with a byte order mark, which Excel needs to recognize UTF-8.
     #[arg(long, requires = "table")]
     bom: bool,
@@ -95,6 +115,16 @@ impl<'a> Summary<'a> {
 }
 
 pub(super) async fn export(args: ExportArgs, output: Output) -> Result<(), Failure> {
+    if !args.tables.is_empty() {
+        let export = table::dataset::Export {
+            tables: (args.tables.iter().map(|name| name.trim().to_owned())).collect(),
+            directory: &args.file,
+            all_partitions: args.all_partitions,
+            read: args.read,
+            timeout: Duration::from_secs(args.timeout),
+        };
+        return export.run(&args.at, output).await;
+    }
     if let Some(table) = &args.table {
         let export = table::export::Export {
             table,

@@ -133,7 +133,7 @@ enum Command {
     Data(table::data::DataArgs),
     /// Print an OpenAPI 3.1 document for the deployed functions.
     Openapi(openapi::OpenApiArgs),
-    /// Export the application, rows and receipts at a single revision, or one table as CSV.
+    /// Export the application, rows and receipts at a single revision, or chosen tables.
     Export(export::ExportArgs),
     /// Import an export into an empty database, or a CSV or JSON file into a table.
     ///

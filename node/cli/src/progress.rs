@@ -25,6 +25,13 @@ pub(super) fn rows(what: &'static str, total: u64) -> ProgressBar {
     ProgressBar::new(total).with_style(style).with_message(what)
 }
 
+/// A progress bar that counts partitions, and starts without any.
+pub(super) fn partitions() -> ProgressBar {
+    let template = "{bar:30} {human_pos}/{human_len} partitions  {wide_msg}";
+    let style = indicatif::ProgressStyle::with_template(template).expect("a valid template");
+    ProgressBar::new(0).with_style(style)
+}
+
 /// A progress bar for a transfer, cleared when it is dropped.
 pub(super) fn bytes(what: &'static str, total: u64) -> ProgressBar {
     let template = "{msg} {wide_bar} {bytes}/{total_bytes}, {eta} left";

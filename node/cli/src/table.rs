@@ -1,7 +1,8 @@
-//! The rows of one table: `flower data`, `flower import --table` and `flower export --table`.
+//! The rows of tables: `flower data`, `flower import --table`, `flower export --table` and `--tables`.
 
 mod cell;
 pub(super) mod data;
+pub mod dataset;
 pub(super) mod export;
 mod id_file;
 pub(super) mod import;

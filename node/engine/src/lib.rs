@@ -37,6 +37,7 @@ pub mod internal {
             ExpiryPage, ExpiryPosition, ExpiryRule, ExpiryRules, count_newly_expired,
             expired_after_restore, expired_in_group,
         },
+        export::table::TableScan,
         files::inventory::{FileInventory, FilePosition, ListedFile},
     };
     pub use crate::js::attachments::{Attachments, attach_to_outcome, take_attachments};

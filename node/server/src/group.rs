@@ -11,6 +11,12 @@ mod salvage;
 mod tenant;
 pub(crate) mod variables;
 
+/// Items that only Flower's own crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::export::tables::{TableLine, TableSnapshot};
+}
+
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{

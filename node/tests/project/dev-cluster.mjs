@@ -89,6 +89,7 @@ export async function startDev(t, source, { replicas = 1, groups = 1, data, port
     client,
     nodes,
     start,
+    stop: dev.stop,
     write: files.write,
     /** Ends a single node without waiting for its calls. */
     kill: () => dev.child.kill("SIGKILL") && dev.closed,

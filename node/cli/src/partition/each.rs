@@ -1,7 +1,7 @@
 //! Runs a request in every partition of a cluster.
 
 use flower_api::{
-    admin::Endpoint,
+    admin::{AdminError, Endpoint},
     partitions::{PartitionList, path},
     transport::{AdminRequest, AdminTransport, TimeoutClass},
     wire::code,
@@ -13,19 +13,32 @@ use crate::{Failure, admin_client::AdminClient, progress};
 
 const CONCURRENCY: usize = 8;
 
-/// `_` and all named partitions. A list that lacks a group is an error.
-pub(crate) async fn all(client: &AdminClient, at: &Endpoint) -> Result<Vec<Partition>, Failure> {
+/// The partitions by name. One that is moving has an entry for each of its two groups.
+pub(crate) async fn list(client: &AdminClient, at: &Endpoint) -> Result<PartitionList, AdminError> {
     let client = client.clone().in_partition(None);
     let request = AdminRequest {
         patience: TimeoutClass::Long,
         ..AdminRequest::get(path::PARTITIONS)
     };
-    let list: PartitionList = client.exchange(at, request).await?.decoded(at)?;
+    client.exchange(at, request).await?.decoded(at)
+}
+
+/// Fails if the list lacks a group.
+pub(crate) fn check_complete(list: &PartitionList) -> Result<(), Failure> {
     if let Some(group) = list.unavailable.first() {
         return Err(Failure::refused(format!(
             "group {group} does not respond, so its partitions would be left out; check `flower status`"
         )));
     }
+    Ok(())
+}
+
+/// `_` and all named partitions. A list that lacks a group is an error.
+pub(crate) async fn all(client: &AdminClient, at: &Endpoint) -> Result<Vec<Partition>, Failure> {
+    let mut list = list(client, at).await?;
+    check_complete(&list)?;
+    list.partitions
+        .dedup_by(|next, last| next.name == last.name);
     let named = list
         .partitions
         .iter()

@@ -215,7 +215,7 @@ fn check_id(id: Option<String>, row: &Row, seen: &mut HashMap<String, u64>) -> R
 }
 
 /// Completes on SIGINT or SIGTERM.
-async fn interrupt() {
+pub(super) async fn interrupt() {
     let signals = (
         signal(SignalKind::interrupt()),
         signal(SignalKind::terminate()),

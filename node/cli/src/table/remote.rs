@@ -83,6 +83,23 @@ pub(super) fn insertion<'a>(table: &str, rows: impl Iterator<Item = &'a str>) ->
     (text + "]}").into()
 }
 
+/// Finds one of the application's tables.
+pub(super) fn declared<'a>(
+    deployment: &'a ActiveDeployment,
+    name: &str,
+) -> Result<&'a Table, Failure> {
+    let tables = &deployment.manifest.tables;
+    let is_visible = |name: &&str| !name.starts_with("__");
+    let found = tables.get(name).filter(|_| is_visible(&name));
+    found.ok_or_else(|| {
+        let names = Vec::from_iter(tables.keys().map(String::as_str).filter(is_visible));
+        Failure::refused(match names.is_empty() {
+            true => "the application declares no tables".to_owned(),
+            false => format!("unknown table '{name}'; use one of {}", names.join(", ")),
+        })
+    })
+}
+
 impl Remote {
     pub fn new(target: &PartitionTarget) -> Result<Self, Failure> {
         let (client, at) = target.client()?;
@@ -114,15 +131,7 @@ impl Remote {
 
     /// The declaration of one of the application's tables.
     pub(super) async fn table(&self, name: &str) -> Result<Table, Failure> {
-        let mut tables = self.deployment().await?.manifest.tables;
-        tables.retain(|name, _| !name.starts_with("__"));
-        tables.remove(name).ok_or_else(|| {
-            let names: Vec<String> = tables.into_keys().collect();
-            Failure::refused(match names.is_empty() {
-                true => "the application declares no tables".to_owned(),
-                false => format!("unknown table '{name}'; use one of {}", names.join(", ")),
-            })
-        })
+        declared(&self.deployment().await?, name).cloned()
     }
 
     /// Reads a page, and lowers `request.size` until it fits the node's limits.

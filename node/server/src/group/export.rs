@@ -1,7 +1,9 @@
 //! Streams an export. A task encodes one view in pages on the snapshot thread, at the pace of the
 //! client. The engine defines the lines.
 
-use std::{io, sync::Arc, time::Duration};
+pub(super) mod tables;
+
+use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use flower_api::{
@@ -9,7 +11,7 @@ use flower_api::{
     wire::{Problem, ReadClass, code},
 };
 use flower_engine::{
-    ViewError,
+    View, ViewError,
     export::{Exporter, Source},
 };
 use tokio::sync::mpsc;
@@ -20,6 +22,7 @@ use crate::{
     env::{Env, Mono, ThreadId},
     partition::read::shared::evaluation::unreadable,
 };
+use tables::TableExporter;
 
 /// The approximate size of a page.
 const PAGE_BYTES: usize = 64 << 10;
@@ -41,10 +44,14 @@ pub(crate) struct Contents {
     pub cells: bool,
     /// Whether unreadable records are skipped instead of failing the export.
     pub salvage: bool,
+    /// Only the rows of these tables.
+    pub tables: Option<BTreeSet<String>>,
 }
 
+/// Returns the next page, or `None` after the last.
+type NextPage = Box<dyn FnMut() -> Result<Option<Bytes>, ViewError> + Send>;
 /// An exporter, and its view if that skips unreadable records.
-type Reading = (Exporter, Option<Arc<Salvage>>);
+type Reading = (NextPage, Option<Arc<Salvage>>);
 
 impl Tenant<'_> {
     /// Exports a view that satisfies `class`. The view is held until the last page is read, unless
@@ -59,6 +66,7 @@ impl Tenant<'_> {
             Contents {
                 cells,
                 salvage: false,
+                tables: None,
             },
             class,
             deadline,
@@ -69,7 +77,11 @@ impl Tenant<'_> {
     /// Like [`Self::export`], with further choices.
     pub async fn export_with(
         &self,
-        Contents { cells, salvage }: Contents,
+        Contents {
+            cells,
+            salvage,
+            tables,
+        }: Contents,
         class: ReadClass,
         deadline: Mono,
     ) -> Result<Pages, Box<Problem>> {
@@ -87,9 +99,9 @@ impl Tenant<'_> {
         }
         let revision = group.revision();
         let salvage = salvage.then(|| Arc::new(Salvage::new(group.clone())));
-        let view = match &salvage {
-            Some(salvage) => self.partition.view(salvage.clone()),
-            None => self.partition.view(group),
+        let view: Arc<dyn View> = match &salvage {
+            Some(salvage) => salvage.clone(),
+            None => group,
         };
         let identity = self.group.identity();
         let source = Source {
@@ -100,12 +112,18 @@ impl Tenant<'_> {
             cells,
         };
         info!(revision = %source.revision, cells, "export started");
-        let exporter = (Exporter::new(view, source), salvage);
+        let next_page: NextPage = match tables {
+            Some(tables) => {
+                let mut exporter = TableExporter::new(view, self.partition.clone(), source, tables);
+                Box::new(move || exporter.page(PAGE_BYTES))
+            }
+            None => whole(self.partition.view(view), source),
+        };
         let (sender, pages) = mpsc::channel(AHEAD);
         let stall = Duration::from_millis(self.group.settings.watches.stall_ms);
         let streaming = stream(
             self.group.env.clone(),
-            exporter,
+            (next_page, salvage),
             sender,
             stall,
             hold.ended(),
@@ -116,6 +134,11 @@ impl Tenant<'_> {
         });
         Ok(ReceiverStream::new(pages))
     }
+}
+
+fn whole(view: Arc<dyn View>, source: Source) -> NextPage {
+    let mut exporter = Exporter::new(view, source);
+    Box::new(move || exporter.page(PAGE_BYTES))
 }
 
 /// Sends the pages. If the view must be released early, as when `low_space` resolves, sends a final
@@ -145,17 +168,17 @@ async fn stream(
 
 async fn send_pages(
     env: &Env,
-    (mut exporter, salvage): Reading,
+    (mut next_page, salvage): Reading,
     sender: mpsc::Sender<io::Result<Bytes>>,
     stall: Duration,
 ) -> Result<(), String> {
     loop {
         let work = move || {
-            let page = exporter.page(PAGE_BYTES);
-            (exporter, page)
+            let page = next_page();
+            (next_page, page)
         };
         let page: Result<Option<Bytes>, ViewError>;
-        (exporter, page) = env
+        (next_page, page) = env
             .run_on(ThreadId::Image, work)
             .await
             .map_err(|gone| gone.to_string())?;
@@ -248,7 +271,7 @@ mod tests {
                 revision: flower_api::Revision(0),
                 cells: false,
             };
-            let exporter = Exporter::new(Arc::new(MemoryView::default()), source);
+            let exporter = whole(Arc::new(MemoryView::default()), source);
             let low_space = async move {
                 match full {
                     true => "no room".to_owned(),

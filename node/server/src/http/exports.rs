@@ -1,5 +1,7 @@
 //! `GET /v1/admin/export` and `POST /v1/admin/import`, which stream JSON Lines.
 
+use std::collections::BTreeSet;
+
 use axum::{
     body::Body,
     extract::{Query, Request, State},
@@ -33,6 +35,30 @@ struct ExportOptions {
     read: Option<String>,
     #[serde(default)]
     salvage: bool,
+    #[serde(default)]
+    tables: Option<String>,
+}
+
+impl ExportOptions {
+    fn tables(&self) -> Result<Option<BTreeSet<String>>, Box<Problem>> {
+        let Some(list) = &self.tables else {
+            return Ok(None);
+        };
+        if self.cells || self.salvage {
+            return Err(malformed(
+                "'tables' cannot be combined with 'cells' or 'salvage'",
+            ));
+        }
+        let names = BTreeSet::from_iter(list.split(',').map(str::to_owned));
+        let is_invalid = |name: &String| name.is_empty() || name.starts_with("__");
+        if names.len() > limits::TABLES || names.iter().any(is_invalid) {
+            return Err(malformed(format!(
+                "'tables' must list 1 to {} of the application's tables, separated by commas",
+                limits::TABLES
+            )));
+        }
+        Ok(Some(names))
+    }
 }
 
 pub(super) async fn export(State(frontend): State<Frontend>, request: Request) -> Response {
@@ -49,6 +75,7 @@ pub(super) async fn export(State(frontend): State<Frontend>, request: Request) -
         let contents = Contents {
             cells: wanted.cells,
             salvage: wanted.salvage,
+            tables: wanted.tables()?,
         };
         partitions::tenant(&node, &parts.uri)?
             .export_with(contents, class, deadline)
