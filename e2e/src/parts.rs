@@ -382,6 +382,16 @@ pub const ALL: &[Part] = &[
         ..EMPTY
     },
     Part {
+        name: "recipes",
+        build: Some(INTEGRATION_TESTS),
+        checks: &[
+            Check::command("recipe-staging", "e2e/docs/recipes/run tests/staging.mjs"),
+            Check::command("recipe-vite", "e2e/docs/recipes/run tests/vite.mjs"),
+            Check::command("recipe-python", "e2e/docs/recipes/run tests/python.mjs"),
+        ],
+        ..EMPTY
+    },
+    Part {
         name: "packaging",
         checks: &[
             Check::command("npm-pack", "node/tests/types/packed"),
