@@ -127,6 +127,11 @@ fn end_users_are_authenticated_and_isolated() {
 }
 
 #[test]
+fn named_tokens_have_roles_and_are_audited() {
+    cluster_script("roles.mjs");
+}
+
+#[test]
 fn writes_keep_their_user_and_stale_tokens_are_renewed() {
     cluster_script("user-changes.mjs");
 }

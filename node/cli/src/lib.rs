@@ -31,6 +31,7 @@ mod failure;
 mod files;
 mod footprint;
 mod fork;
+mod grant;
 mod import;
 mod init;
 mod jobs;
@@ -120,6 +121,10 @@ enum Command {
     Watch(watch::WatchArgs),
     /// Print a test token for an end user. Only `flower dev` accepts it.
     Token(token::TokenArgs),
+    /// Print a new named token, and the line that enables it in the file `grants`.
+    ///
+    /// It contacts no node. To revoke the token, remove its line.
+    Grant(grant::GrantArgs),
     /// Show the dependencies of a derived value, or the reads and resource use of a query.
     #[command(subcommand)]
     Explain(explain::Explain),
@@ -247,6 +252,7 @@ pub fn run() -> ExitCode {
         Command::Migrations(args) => block_on(migrations::migrations(args, output)),
         Command::Watch(args) => block_on(watch::watch(args, output)),
         Command::Token(args) => token::token(args, output),
+        Command::Grant(args) => grant::grant(args, output),
         Command::Bench(args) => bench::bench(args, output),
         Command::Explain(what) => block_on(explain::explain(what, output)),
         Command::Timers(args) => block_on(jobs::jobs(Kind::Timer, args, output)),

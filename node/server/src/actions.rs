@@ -24,7 +24,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use axum::{body::Body, response::Response};
 use flower_api::{
-    access::Caller,
+    access::{Caller, forbidden},
     actions::TIMED_OUT,
     limits::MIB,
     logs::Kind,
@@ -91,6 +91,8 @@ pub(crate) struct Invocation {
     pub name: String,
     pub endpoint: bool,
     pub caller: Caller,
+    /// Whether the caller has a named token that is limited to some partitions.
+    pub is_confined: bool,
     /// The issue time of the caller's token.
     pub issued_ms: Option<u64>,
     /// Separates the idempotency keys of different callers.
@@ -100,6 +102,27 @@ pub(crate) struct Invocation {
     /// Present if it was scheduled.
     pub job: Option<Attempt>,
     pub scope: LogScope,
+}
+
+impl Invocation {
+    /// The action's declaration, unless it reaches beyond the caller's partitions.
+    fn declaration(
+        &self,
+        deployment: &Deployment,
+    ) -> Result<flower_api::actions::Action, Box<Problem>> {
+        let name = &self.name;
+        let declared = deployment
+            .manifest
+            .actions
+            .get(name)
+            .cloned()
+            .unwrap_or_default();
+        if self.is_confined && declared.manages_partitions {
+            let why = format!("'{name}' manages partitions, so it needs a token for all of them");
+            return Err(forbidden(why).into());
+        }
+        Ok(declared)
+    }
 }
 
 /// The actions of a node.
@@ -289,11 +312,7 @@ impl Actions {
     ) -> Result<String, Failed> {
         let (group, deployment) = (&self.node.group, self.deployment(&call.partition)?);
         let manifest = &deployment.manifest;
-        let declared = manifest
-            .actions
-            .get(&call.name)
-            .cloned()
-            .unwrap_or_default();
+        let declared = call.declaration(&deployment)?;
         let variables = group.variables(&variables::declarations(manifest)).await;
         let start = Start {
             name: &call.name,

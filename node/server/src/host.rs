@@ -48,6 +48,13 @@ impl Host {
         text::decode(&std::fs::read(self.at(path.as_ref()))?)
     }
 
+    /// Like [`Self::read`], but replaces invalid bytes.
+    pub(crate) fn read_lossy(&self, path: &Path) -> io::Result<String> {
+        let bytes = std::fs::read(self.at(path))?;
+        let (encoding, _) = text::detect(&bytes);
+        Ok(encoding.decode_with_bom_removal(&bytes).0.into_owned())
+    }
+
     /// A file with one number; `None` when it is missing or holds something else.
     pub fn number(&self, path: impl AsRef<Path>) -> Option<u64> {
         self.read(path).ok()?.trim().parse().ok()

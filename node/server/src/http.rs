@@ -6,6 +6,7 @@ mod access;
 mod actions;
 mod admin;
 mod args;
+mod audit;
 mod backup;
 mod batch;
 mod body;
@@ -22,6 +23,7 @@ mod explain;
 mod exports;
 mod files;
 mod fork;
+mod guard;
 mod head_timer;
 mod health;
 mod hop;
@@ -34,6 +36,7 @@ mod names;
 mod pages;
 mod partitions;
 mod plaintext;
+mod policy;
 mod problem;
 mod proxy;
 mod query;
@@ -71,7 +74,7 @@ use crate::{
     metrics::Metrics,
     net::otlp::Tracer,
     service::{Components, Service},
-    users::tokens::{Api, Subject, Tokens},
+    users::tokens::{Api, Tokens},
 };
 
 pub use health::{Lag, Readiness};
@@ -107,6 +110,7 @@ struct Inner {
     env: Env,
     tokens: Arc<Tokens>,
     callers: callers::Callers,
+    audit_throttle: parking_lot::Mutex<audit::Throttle>,
     revocations: revocations::RevocationFeed,
     metrics: Arc<Metrics>,
     settings: ServeSettings,
@@ -139,6 +143,7 @@ impl Frontend {
         let frontend = Self(Arc::new(Inner {
             env: env.clone(),
             callers: callers::Callers::start(env, &settings.users, &tokens),
+            audit_throttle: parking_lot::Mutex::new(audit::Throttle::new()),
             revocations: revocations::RevocationFeed::new(env, &metrics.revocations),
             tokens,
             metrics,
@@ -179,6 +184,7 @@ impl Frontend {
             Api::Client => (calls::router(self.clone()), "FLOWER_CLIENT_PORT"),
             Api::Admin => (admin::router(self.clone()), "FLOWER_ADMIN_PORT"),
         };
+        policy::log_paths(api, &router);
         let opened = self.0.env.net.listen(at).await;
         let listener = opened
             .map_err(|e| Fatal::new(format!("cannot listen on {at}: {e} [setting: {setting}]")))?;
@@ -214,18 +220,30 @@ impl Frontend {
                 let id = frontend.request_id(&request.into_parts().0);
                 return Box::pin(std::future::ready(problem::respond(*problem, &id)));
             }
+            let serve = |request| calls::dispatch(plain.then_some(&frontend), &router, request);
             match &admin_calls {
                 Some(routes) if callers::rewrite_admin_call(&mut request) => {
-                    return calls::dispatch(None, routes, request);
+                    let serve = |request| calls::dispatch(None, routes, request);
+                    frontend.guard(Api::Client, request, peer, serve)
                 }
-                Some(_) => {}
+                Some(_) => frontend.guard(api, request, peer, serve),
                 // Never on the admin port, which is the console's origin.
                 None if let Some(route) = endpoints::route(&frontend, request.uri().path()) => {
-                    return Box::pin(endpoints::serve(frontend.clone(), route, request, peer));
+                    Box::pin(endpoints::serve(frontend.clone(), route, request, peer))
                 }
-                None => frontend.note_source(&mut request, peer),
+                None => {
+                    let header = request.headers().get(http::header::AUTHORIZATION);
+                    let header = header.map_or(&[][..], http::HeaderValue::as_bytes);
+                    if frontend.needs_guard(header) {
+                        return frontend.guard(api, request, peer, serve);
+                    }
+                    // Only anonymous callers are limited by address. Others skip the allocation.
+                    if frontend.is_anonymous(header) {
+                        request.extensions_mut().insert(peer);
+                    }
+                    serve(request)
+                }
             }
-            calls::dispatch(plain.then_some(&frontend), &router, request)
         })
     }
 
@@ -327,17 +345,11 @@ impl Frontend {
         }
     }
 
-    fn authenticate(&self, api: Api, headers: &HeaderMap) -> Result<Subject, Box<Problem>> {
+    /// Requires a valid token. [`Self::guard`] has checked its role, or else removed it.
+    fn authenticate(&self, api: Api, headers: &HeaderMap) -> Result<(), Box<Problem>> {
         let given = problem::only(headers, &http::header::AUTHORIZATION)?;
         let given = given.map(http::HeaderValue::as_bytes);
-        self.0.tokens.authenticate(api, given).map_err(|why| {
-            Box::new(Problem::new(
-                401,
-                flower_api::wire::code::UNAUTHENTICATED,
-                "Unauthenticated",
-                why.to_string(),
-            ))
-        })
+        guard::find_grant(&self.0.tokens, api, given).map(drop)
     }
 
     /// The request's own id if it is valid, and otherwise a new one.

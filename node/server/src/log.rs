@@ -1,6 +1,9 @@
 //! Log macros for the server and the CLI. Use them instead of those of `tracing`: users filter and
 //! search logs by targets below `flower_node`, whichever crate holds the module.
 
+/// The target of the audit log, which `FLOWER_LOG` does not turn off.
+pub(crate) const AUDIT: &str = "flower_node::audit";
+
 /// A module path with its crate name replaced by the public prefix.
 pub struct Target {
     bytes: [u8; 96],

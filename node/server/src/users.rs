@@ -3,6 +3,7 @@
 mod claims;
 mod crypto;
 pub mod dev;
+pub(crate) mod grants;
 mod keys;
 pub(crate) mod quota;
 pub(crate) mod revocations;
@@ -13,3 +14,8 @@ mod verify;
 pub(crate) use claims::ClaimRules;
 pub(crate) use source::Issuer;
 pub(crate) use verify::{User, outdated};
+
+#[doc(hidden)]
+pub mod internal {
+    pub use super::grants::issue_token;
+}

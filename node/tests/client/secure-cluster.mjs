@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, openSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
 import { reservePorts } from "../ports.mjs";
 import { binary, data, until } from "./dev-cluster.mjs";
@@ -24,9 +24,11 @@ class Node {
   start() {
     const { port, group, env } = this;
     const args = `--listen=127.0.0.1 --advertise=${this.address} --group=${group} --join-cluster=${group > 0}
-      --client-port=${port} --peer-port=${port + 1} --admin-port=${port + 2} --log=error,openraft=off
+      --client-port=${port} --peer-port=${port + 1} --admin-port=${port + 2} --log=${env.FLOWER_LOG ?? "error,openraft=off"}
       --limit-wall-ms=60000 --watch-heartbeat-ms=200 --memory-limit-bytes=536870912`.split(/\s+/);
-    this.child = spawn(binary, ["serve", `--data=${data}/${port}`, `--auth-dir=${auth}`, ...args], { env, stdio: "inherit" });
+    // A test that sets a filter reads the log from this file.
+    const log = env.FLOWER_LOG ? openSync(`${data}/${port}.log`, "a") : "inherit";
+    this.child = spawn(binary, ["serve", `--data=${data}/${port}`, `--auth-dir=${auth}`, ...args], { env, stdio: ["inherit", "inherit", log] });
     this.child.unref();
   }
 

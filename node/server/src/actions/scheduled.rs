@@ -214,6 +214,7 @@ impl Actions {
             name: name.to_owned(),
             endpoint: false,
             caller: Caller::Admin,
+            is_confined: false,
             issued_ms: None,
             subject: String::new(),
             input: message.body.get().to_owned(),

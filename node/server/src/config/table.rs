@@ -98,8 +98,9 @@ pub const SETTINGS: &[Setting] = &[
         "auth-dir",
         "DIR",
         "",
-        "Directory with the token files client, admin and peer (one token per line), which are \
-         reloaded on change. Required unless the node listens on loopback",
+        "Directory with the token files client, admin and peer (one token per line) and \
+         optionally grants (named tokens), which are reloaded on change. Required unless the node \
+         listens on loopback",
     ),
     setting(
         "tls-dir",

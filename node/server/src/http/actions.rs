@@ -75,6 +75,10 @@ async fn run_action(call: Call, body: Body) -> HandlerResult {
         name,
         endpoint,
         caller,
+        is_confined: call
+            .identity
+            .authorized()
+            .is_some_and(|token| token.grant.is_confined()),
         issued_ms: call.identity.issued_ms(),
         subject: call.identity.subject().to_owned(),
         input,

@@ -32,7 +32,9 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{
     Frontend, Stage,
     body::{self, Bound},
-    capacity, explain, exports, fork, jobs, logs, migrations, partitions,
+    capacity, explain, exports, fork,
+    guard::Authorized,
+    jobs, logs, migrations, partitions,
     problem::{method_not_allowed, not_found, respond, set},
 };
 use crate::{
@@ -151,6 +153,9 @@ pub(super) async fn handle<T: Serialize, R: Future<Output = Result<T, Box<Proble
     let result = async {
         frontend.authenticate(Api::Admin, &parts.headers)?;
         let body = body::read(&frontend.0.env, body, bound, deadline).await?;
+        if let Some(token) = Authorized::of(&parts.extensions) {
+            token.audit_body(parts.uri.path(), &body);
+        }
         run(frontend.clone(), body, deadline).await
     }
     .await;

@@ -21,16 +21,25 @@ pub(super) async fn read(call: &Call, body: Body) -> Result<(String, MemoryPermi
         true => Default::default(),
         false => call.body(body).await?,
     };
-    let in_body = body::arguments(&bytes)?;
+    let args = choose(call, body::arguments(&bytes)?)?;
+    if let Some(token) = call.identity.authorized()
+        && !call.frontend.0.tokens.are_off()
+    {
+        token.details.lock().add_call(&call.function()?, &args);
+    }
+    Ok((args, permit))
+}
+
+fn choose(call: &Call, in_body: String) -> Result<String, Box<Problem>> {
     let Some(in_url) = parameter(call)? else {
-        return Ok((in_body, permit));
+        return Ok(in_body);
     };
     let in_url = body::arguments(in_url.as_bytes())?;
     if in_body.trim() == NO_ARGUMENTS {
-        return Ok((in_url, permit));
+        return Ok(in_url);
     }
     if in_url.trim() == NO_ARGUMENTS || same_json(&in_url, &in_body) {
-        return Ok((in_body, permit));
+        return Ok(in_body);
     }
     Err(malformed(
         "the 'args' parameter and the request body contain different arguments; send only one",

@@ -15,6 +15,7 @@ use flower_api::{
     wire::{Problem, header},
 };
 use flower_engine::receipt::IdempotencyKey;
+use futures::FutureExt;
 use http::{HeaderValue, StatusCode, header as standard, request::Parts};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -26,7 +27,7 @@ use super::{
     mutation, names,
     problem::{malformed, respond, set_text},
 };
-use crate::partition::write::prepare::cancel::CANCELLED;
+use crate::{partition::write::prepare::cancel::CANCELLED, users::tokens::Api};
 
 const MAX_CALLS: usize = 100;
 /// No further call starts after this time, or once the responses have this size.
@@ -63,7 +64,7 @@ pub(super) async fn mutations(State(frontend): State<Frontend>, request: Request
 
 /// An error means that no call has run.
 async fn run(frontend: &Frontend, mut parts: Parts, body: Body) -> HandlerResult {
-    frontend.identify(&parts).await?;
+    let identity = frontend.identify(&parts).await?;
     let inner = &frontend.0;
     let bound = Bound {
         what: "the calls of a batch",
@@ -87,8 +88,13 @@ async fn run(frontend: &Frontend, mut parts: Parts, body: Body) -> HandlerResult
     let until = inner.env.clock.mono() + TIME_BUDGET;
     let (mut results, mut size, mut group) = (Vec::new(), 0, None);
     for call in &calls {
-        let response = mutation::mutation(State(frontend.clone()), request(&parts, call));
-        let response = Box::pin(response).await;
+        let serve = |request| mutation::mutation(State(frontend.clone()), request).boxed();
+        let request = request(&parts, call);
+        let response = match identity.authorized() {
+            Some(token) => frontend.guard(Api::Client, request, token.peer, serve),
+            None => serve(request),
+        };
+        let response = response.await;
         group = response.headers().get(GROUP_HEADER).cloned();
         let (result, has_receipt) = result(response).await;
         size += result.len();

@@ -1,9 +1,6 @@
 //! Identifies and admits the caller of a query, mutation or watch.
 
-use std::{
-    net::IpAddr,
-    sync::{Arc, OnceLock},
-};
+use std::sync::{Arc, OnceLock};
 
 use axum::{
     extract::{Request, State},
@@ -22,6 +19,7 @@ use super::{
     Frontend,
     access::RuleCache,
     admin, body,
+    guard::Authorized,
     hop::{self, Credentials},
     problem::{malformed, only},
 };
@@ -44,7 +42,7 @@ const ANONYMOUS: &str = "Anonymous";
 const ACTION: &str = "Action";
 /// Marks the claims, in base64, of the user as whom an action calls. None stand for an anonymous caller.
 const ACTION_AS: &str = "Action-As:";
-/// With the admin token, the percent-encoded JSON claims of the user to act as.
+/// On the admin port, the percent-encoded JSON claims of the user to act as.
 const AS_USER: HeaderName = HeaderName::from_static("flower-as-user");
 /// Marks those claims where wrapped credentials otherwise have the client's address.
 const CLAIMS: &str = "claims:";
@@ -76,12 +74,13 @@ impl Callers {
 
 #[derive(Clone)]
 enum Role {
-    Admin,
+    /// The admin token or a named token.
+    Token(Arc<Authorized>),
     Anonymous,
     /// An action, and the caller that its function sees.
     Action(Caller),
-    /// An administrator who acts as the user with these claims.
-    AsUser(Arc<str>),
+    /// An administrator or a reader who acts as the user with these claims.
+    AsUser(Arc<Authorized>, Arc<str>),
     User(Arc<Issuer>, Arc<User>),
 }
 
@@ -93,11 +92,27 @@ impl Identity {
     pub fn caller(&self) -> Caller {
         match self.0.as_deref() {
             None => Caller::Service,
-            Some((Role::Admin, _)) => Caller::Admin,
+            Some((Role::Token(token), _)) => token.caller(),
             Some((Role::Action(caller), _)) => caller.clone(),
-            Some((Role::AsUser(claims), _)) => Caller::User(claims.clone()),
+            Some((Role::AsUser(_, claims), _)) => Caller::User(claims.clone()),
             Some((Role::Anonymous, _)) => Caller::Anonymous,
             Some((Role::User(_, user), _)) => Caller::User(user.claims.clone()),
+        }
+    }
+
+    /// The caller as whom a query runs. `args` must be the text that it will be given.
+    pub fn query_caller(&self, name: &str, args: &str) -> Result<Caller> {
+        match self.0.as_deref() {
+            Some((Role::Token(token), _)) => token.query_caller(name, args),
+            _ => Ok(self.caller()),
+        }
+    }
+
+    /// The authorization of the admin token or a named token.
+    pub fn authorized(&self) -> Option<&Authorized> {
+        match self.0.as_deref()? {
+            (Role::Token(token) | Role::AsUser(token, _), _) => Some(token),
+            _ => None,
         }
     }
 
@@ -121,7 +136,8 @@ impl Identity {
     pub fn subject(&self) -> &str {
         match self.0.as_deref() {
             None => "client",
-            Some((Role::Admin | Role::AsUser(_), _)) => "admin",
+            Some((Role::Token(token), _)) if token.port == Api::Client => "client",
+            Some((Role::Token(_) | Role::AsUser(..), _)) => "admin",
             Some((Role::Action(_), _)) => "action",
             Some((Role::Anonymous, _)) => "anonymous",
             Some(_) if is_injected(FeatureBug::ReceiptsShared) => "user",
@@ -132,7 +148,7 @@ impl Identity {
     /// The name under which an end user or an anonymous address is limited.
     pub fn quota(&self) -> Option<&str> {
         match self.0.as_deref()? {
-            (Role::Admin | Role::AsUser(_) | Role::Action(_), _) => None,
+            (Role::Token(_) | Role::AsUser(..) | Role::Action(_), _) => None,
             (Role::Anonymous, credentials) => Some(&credentials.source),
             (Role::User(_, user), _) => Some(&user.subject),
         }
@@ -168,6 +184,9 @@ impl Identity {
     pub fn forwarded(&self, frontend: &Frontend, parts: &Parts) -> Option<HeaderValue> {
         match self.0.as_deref() {
             None => parts.headers.get(AUTHORIZATION).cloned(),
+            Some((Role::Token(token), _)) if token.port == Api::Client => {
+                parts.headers.get(AUTHORIZATION).cloned()
+            }
             Some((_, credentials)) => credentials.wrap(&frontend.0.tokens),
         }
     }
@@ -190,8 +209,8 @@ impl Identity {
                 None => {
                     frontend.check_token(Api::Client, header.as_ref().map(HeaderValue::as_bytes))
                 }
-                Some((Role::Admin | Role::AsUser(_), given)) => {
-                    frontend.check_token(Api::Admin, Some(given.header.as_bytes()))
+                Some((Role::Token(token) | Role::AsUser(token, _), given)) => {
+                    token.check_current(&frontend.0.tokens, given.header.as_bytes())
                 }
                 Some((Role::Anonymous | Role::Action(_), _)) => Ok(()),
                 Some((Role::User(issuer, user), _)) => {
@@ -267,7 +286,7 @@ impl Frontend {
         });
         let role = match action_caller(&credentials).filter(|_| counted) {
             Some(caller) => Role::Action(caller),
-            None => self.role(&credentials).await?,
+            None => self.role(&credentials, parts).await?,
         };
         let identity = Identity(Some(Box::new((role, credentials))));
         if let Some(caller) = identity.quota().filter(|_| !counted) {
@@ -284,11 +303,16 @@ impl Frontend {
             header,
             source,
         }: &Credentials,
+        parts: &Parts,
     ) -> Result<Role> {
         let header = header.as_bytes();
         if *api == Api::Admin {
-            self.check_token(Api::Admin, Some(header))?;
-            return source.strip_prefix(CLAIMS).map_or(Ok(Role::Admin), as_user);
+            let token = Authorized::of(&parts.extensions)
+                .ok_or_else(|| unauthenticated("this route accepts no admin token"))?;
+            return match source.strip_prefix(CLAIMS) {
+                Some(claims) => as_user(token, claims),
+                None => Ok(Role::Token(token)),
+            };
         }
         if self.is_anonymous(header) {
             return Ok(Role::Anonymous);
@@ -298,6 +322,9 @@ impl Frontend {
                 issuer.clone(),
                 self.verify(issuer, token).await?,
             ));
+        }
+        if let Some(token) = Authorized::of(&parts.extensions) {
+            return Ok(Role::Token(token));
         }
         if bearer(header).is_some_and(is_jwt) {
             let problem = unauthenticated(match self.0.tokens.are_off() {
@@ -373,7 +400,7 @@ impl Frontend {
         granted.is_ok_and(|names| names.iter().any(|name| name == partition.name()))
     }
 
-    fn is_anonymous(&self, header: &[u8]) -> bool {
+    pub(super) fn is_anonymous(&self, header: &[u8]) -> bool {
         let explicit = header.eq_ignore_ascii_case(ANONYMOUS.as_bytes());
         match self.0.tokens.are_off() {
             true => explicit,
@@ -409,18 +436,6 @@ impl Frontend {
             .quotas
             .get_or_init(|| Quotas::new(&self.0.settings.users))
     }
-
-    /// Attaches the peer's address to an anonymous request. Other requests skip the allocation.
-    pub(super) fn note_source(&self, request: &mut Request, peer: IpAddr) {
-        if self.is_anonymous(
-            request
-                .headers()
-                .get(AUTHORIZATION)
-                .map_or(&[], HeaderValue::as_bytes),
-        ) {
-            request.extensions_mut().insert(peer);
-        }
-    }
 }
 
 /// The caller that the credentials of an action name; `None` for any other credentials.
@@ -438,15 +453,14 @@ fn action_caller(Credentials { header, source, .. }: &Credentials) -> Option<Cal
     })
 }
 
-fn as_user(encoded: &str) -> Result<Role> {
+fn as_user(token: Arc<Authorized>, encoded: &str) -> Result<Role> {
     let parse = || {
         let text = super::calls::decode(&String::from_utf8(hex::decode(encoded).ok()?).ok()?)?;
         let claims = flower_api::plain::value(&text)
             .ok()
             .filter(|_| encoded.len() <= 8 << 10)?;
-        claims["sub"]
-            .is_string()
-            .then(|| Role::AsUser(claims.to_string().into()))
+        token.details.lock().user.add([claims["sub"].as_str()?]);
+        Some(Role::AsUser(token, claims.to_string().into()))
     };
     let why = "Flower-As-User must be a percent-encoded JSON object with a string 'sub', of at most 4 KiB";
     parse().ok_or_else(|| malformed(why))

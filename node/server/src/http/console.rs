@@ -14,11 +14,12 @@ use flower_api::{GroupId, MemberId, admin, backup, report::Report};
 use futures::future::join_all;
 use http::{HeaderName, Method, header};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{
     Frontend,
     admin::{BODY, handle, internal},
+    guard::Authorized,
     problem::malformed,
     relay::Relay,
 };
@@ -113,11 +114,15 @@ struct Reports {
     /// The report of the node that responds.
     local: Report,
     nodes: Vec<Node>,
+    /// The name and the role of the caller's token.
+    token: Option<Value>,
 }
 
 /// `GET /v1/admin/reports`. It needs no leader, so it also works during an outage.
 async fn reports(State(frontend): State<Frontend>, request: Request) -> Response {
     let authorization = request.headers().get(header::AUTHORIZATION).cloned();
+    let token = Authorized::of(request.extensions())
+        .map(|token| json!({ "name": token.grant.name, "role": token.grant.role.name() }));
     handle(frontend, request, BODY, |frontend, _, _| async move {
         let node = frontend.node()?;
         let local = node
@@ -150,7 +155,11 @@ async fn reports(State(frontend): State<Frontend>, request: Request) -> Response
             }
         });
         let nodes = join_all(nodes).await;
-        Ok(Reports { local, nodes })
+        Ok(Reports {
+            local,
+            nodes,
+            token,
+        })
     })
     .await
 }

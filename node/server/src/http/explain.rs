@@ -4,11 +4,13 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
+use flower_api::{access::Caller, explain::AskQuery};
 
 use super::{
     Frontend,
     admin::{BODY, handle},
     body::{self, Bound},
+    guard::Authorized,
     partitions::tenant,
 };
 
@@ -34,15 +36,22 @@ pub(super) async fn query(State(frontend): State<Frontend>, request: Request) ->
         bytes: frontend.0.settings.limits.args_bytes + BODY.bytes,
         setting: "FLOWER_LIMIT_ARGS",
     };
+    let token = Authorized::of(request.extensions());
     let uri = request.uri().clone();
     handle(
         frontend,
         request,
         bound,
         |frontend, bytes, deadline| async move {
-            let ask = body::json(&bytes)?;
+            let ask: AskQuery = body::json(&bytes)?;
+            // The size of a result would tell a reader about rows that it may not see.
+            let caller = token.map_or(Ok(Caller::Service), |token| {
+                let args = ask.args.to_string();
+                token.details.lock().add_call(&ask.name, &args);
+                token.query_caller(&ask.name, &args)
+            })?;
             tenant(&*frontend.node()?, &uri)?
-                .explain_query(ask, deadline)
+                .explain_query_as(caller, ask, deadline)
                 .await
         },
     )

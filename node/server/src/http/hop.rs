@@ -8,6 +8,7 @@ use sha2::Sha256;
 use crate::users::tokens::{Api, Tokens};
 
 pub(super) const SCHEME: &str = "Flower-Hop ";
+const SIGNATURE_DIGITS: usize = 64;
 
 /// A request's credentials as they reached the first node.
 #[derive(Clone)]
@@ -34,6 +35,13 @@ impl Credentials {
             HeaderValue::try_from(format!("{SCHEME}{},{body}", hex::encode(signature))).ok()?;
         value.set_sensitive(true);
         Some(value)
+    }
+
+    /// Whether a header claims to wrap credentials from the admin port. It verifies nothing.
+    pub fn is_from_admin_port(header: &[u8]) -> bool {
+        let signed = header.strip_prefix(SCHEME.as_bytes());
+        let body = signed.and_then(|signed| signed.get(SIGNATURE_DIGITS..));
+        body.is_some_and(|body| body.starts_with(b",admin,"))
     }
 
     /// `None` unless a node of this cluster wrapped the header.

@@ -15,7 +15,6 @@ use flower_api::{
     watch::{Change, Open, Patched, Query, WatchId},
     wire::{Problem, ReadClass, code, header},
 };
-use flower_engine::partition::Partition;
 use http::{HeaderValue, Method, StatusCode, header as standard};
 
 use super::{
@@ -74,7 +73,7 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
     if let Err(wait) = node.watches.admit_caller(&caller) {
         return Ok(too_many(wait, &call.id));
     }
-    let asks = asks(&call.partition, &caller, &wanted.queries, true)?;
+    let asks = asks(&call, &caller, &wanted.queries, true)?;
     // A client never sees an earlier revision than before, on any node.
     let class = ReadClass::Session { min: from };
     let view = node
@@ -127,7 +126,7 @@ async fn run_change(call: Call, body: Body) -> HandlerResult {
         .filter(|opener| *opener == caller);
     // The opener's copy of the claims is shared by all queries of the watch.
     let add = asks(
-        &call.partition,
+        &call,
         opener.as_ref().unwrap_or(&caller),
         &change.add,
         false,
@@ -216,7 +215,7 @@ fn last_event(call: &Call) -> Result<Revision, Box<Problem>> {
 
 /// Validates the queries. If `placed`, a query without an id uses its position.
 fn asks(
-    partition: &Partition,
+    call: &Call,
     caller: &Caller,
     queries: &[Query],
     placed: bool,
@@ -235,10 +234,17 @@ fn asks(
         // An invalid name or arguments become that query's error, like any other failure, so the
         // watch's other queries continue.
         let args = canonical(args).unwrap_or_else(|_| args.to_owned());
+        let caller = match call.identity.authorized() {
+            Some(token) => {
+                token.details.lock().add_call(&query.name, &args);
+                call.identity.query_caller(&query.name, &args)?
+            }
+            None => caller.clone(),
+        };
         let has = query.etag.as_ref().filter(|tag| tag.len() <= ETAG_CHARS);
         Ok(WatchedQuery {
             id: id.into(),
-            key: Key::new(partition, &query.name, args).for_caller(caller.clone()),
+            key: Key::new(&call.partition, &query.name, args).for_caller(caller),
             // An ETag in a foreign format means that the client lacks the result.
             has: has.and_then(|tag| tag.parse().ok()),
         })

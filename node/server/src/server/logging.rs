@@ -11,7 +11,7 @@ use tracing_subscriber::{
     EnvFilter, filter::Targets, fmt, layer::SubscriberExt, util::SubscriberInitExt,
 };
 
-use crate::config::LogFormat;
+use crate::{config::LogFormat, log::AUDIT};
 
 /// An invalid log filter.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -29,10 +29,14 @@ pub struct BadFilter {
 /// # Errors
 /// `BadFilter`.
 pub fn start(format: LogFormat, filter: &str) -> Result<(), BadFilter> {
-    let filter = EnvFilter::builder().parse(filter).map_err(|e| BadFilter {
-        filter: filter.to_owned(),
-        why: e.to_string(),
-    })?;
+    // The last directive for a target replaces earlier ones.
+    let directives = format!("{filter},{AUDIT}=info");
+    let filter = EnvFilter::builder()
+        .parse(directives)
+        .map_err(|e| BadFilter {
+            filter: filter.to_owned(),
+            why: e.to_string(),
+        })?;
     let lines = fmt::layer()
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal());

@@ -1,6 +1,6 @@
 //! Tokens for the client and admin APIs, and the peer secrets. They are read from the files
-//! `client`, `admin` and `peer`, one token per line, and reloaded when those change. End-user
-//! tokens are verified by the sibling modules.
+//! `client`, `admin` and `peer`, one token per line, and reloaded when those change. Named
+//! and end-user tokens are verified by the sibling modules.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -10,6 +10,7 @@ use subtle::{Choice, ConstantTimeEq};
 
 pub use flower_api::tokens::parse as tokens;
 
+use super::grants::{Grant, Grants, PREFIX};
 use crate::config::ProviderOptions;
 use crate::host::Host;
 
@@ -79,6 +80,7 @@ pub struct Tokens {
     host: Host,
     dir: Option<PathBuf>,
     sets: ArcSwap<Sets>,
+    grants: Grants,
     provider: ArcSwap<ProviderOptions>,
 }
 
@@ -93,6 +95,7 @@ impl Tokens {
         Self {
             host: Host::default(),
             dir: None,
+            grants: Grants::default(),
             sets,
             provider: ArcSwap::default(),
         }
@@ -105,9 +108,12 @@ impl Tokens {
     pub fn open(host: Host, dir: impl Into<PathBuf>) -> Result<Self, BadTokens> {
         let dir = dir.into();
         let sets = ArcSwap::from_pointee(read(&host, &dir)?);
+        let grants = Grants::default();
+        grants.reload(&host, &dir);
         Ok(Self {
             host,
             dir: Some(dir),
+            grants,
             sets,
             provider: ArcSwap::default(),
         })
@@ -127,15 +133,16 @@ impl Tokens {
         self.dir.is_none()
     }
 
-    /// Rereads the files, and returns whether the tokens changed. Poll this every second: a mounted
-    /// Secret is updated by swapping a symbolic link, which most file watchers miss.
+    /// Rereads the files, and returns whether the shared tokens changed. Poll this every second: a
+    /// mounted Secret is updated by swapping a symbolic link, which most file watchers miss.
     ///
     /// # Errors
-    /// `BadTokens`. The previous tokens stay valid.
+    /// `BadTokens`. The previous shared tokens stay valid, and named ones are reloaded regardless.
     pub fn reload(&self) -> Result<bool, BadTokens> {
         let Some(dir) = &self.dir else {
             return Ok(false);
         };
+        self.grants.reload(&self.host, dir);
         let sets = read(&self.host, dir)?;
         let changed = sets != **self.sets.load();
         if changed {
@@ -178,6 +185,22 @@ impl Tokens {
         }
     }
 
+    /// The grant of a named token, or that of the shared admin token on its own port.
+    pub(crate) fn grant(
+        &self,
+        port: Api,
+        header: Option<&[u8]>,
+    ) -> Result<Arc<Grant>, Unauthenticated> {
+        if port == Api::Admin && self.authenticate(port, header).is_ok() {
+            return Ok(Arc::new(Grant::shared()));
+        }
+        header.and_then(bearer).ok_or(Unauthenticated::Missing)?;
+        let grant = header
+            .and_then(named)
+            .and_then(|token| self.grants.find(token));
+        grant.ok_or(Unauthenticated::Wrong)
+    }
+
     /// One of the admin tokens; `index` wraps around.
     pub(crate) fn admin_token(&self, index: usize) -> Option<String> {
         self.sets.load().own.iter().cycle().nth(index).cloned()
@@ -201,6 +224,11 @@ pub(crate) fn bearer(header: &[u8]) -> Option<&[u8]> {
     scheme
         .eq_ignore_ascii_case(b"bearer ")
         .then(|| token.trim_ascii())
+}
+
+/// The token of a `Bearer` header, if it has the form of a named token.
+pub(crate) fn named(header: &[u8]) -> Option<&[u8]> {
+    bearer(header).filter(|token| token.starts_with(PREFIX.as_bytes()))
 }
 
 fn hash(token: &[u8]) -> Hash {
