@@ -359,6 +359,7 @@ pub const ALL: &[Part] = &[
             &[t::tls::ROTATION],
             &[t::tracker::TEST],
             &[t::end_users::TEST],
+            &[t::readers::TEST],
             &[t::expose::TEST],
         ],
         exclusive: &[t::network_policy::TEST, t::secrets::TEST],

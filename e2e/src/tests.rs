@@ -60,6 +60,7 @@ pub mod ownership;
 pub mod plugin;
 pub mod quarter_hour;
 pub mod rbac;
+pub mod readers;
 pub mod rebalancing;
 pub mod recover;
 pub mod refusals;

@@ -17,7 +17,7 @@ export function callerInputs() {
     });
     return h("div", { class: "field" }, h("div", {}, h("label", { for: id }, label), muted(h("small", {}, hint))), input);
   };
-  const fields = [field("id", "User id", "empty for the administrator"), field("claims", "Other claims", 'such as {"role": "editor"}')];
+  const fields = [field("id", "User id", "empty for your own token"), field("claims", "Other claims", 'such as {"role": "editor"}')];
   return {
     element: h("details", { open: Boolean(last.id || last.claims) }, h("summary", {}, "Run as a user"), h("div", { class: "editor" }, fields)),
     /** @returns {Claims | undefined} `undefined` for the administrator. */

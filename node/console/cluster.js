@@ -12,17 +12,20 @@ export const samples = [];
 
 export const latest = () => samples[samples.length - 1];
 
+/** Whether to offer changes. The node enforces the role regardless. */
+export const isAdmin = () => latest().token?.role !== "reader";
+
 /** Takes a sample now. */
 export async function poll() {
   /** @type {Omit<Sample, "at">} */
-  const { local, nodes } = await admin("reports");
+  const { local, nodes, token } = await admin("reports");
   const at = Date.now();
   // A node that has not joined a group knows no members, not even itself.
   if (!nodes.some((node) => node.report?.identity.member === local.identity.member)) {
     nodes.push({ group: local.identity.group, address: location.host, report: local });
   }
   nodes.sort((a, b) => a.address.localeCompare(b.address, "en", { numeric: true }));
-  samples.push({ at, local, nodes });
+  samples.push({ at, local, nodes, token });
   while (samples[0].at < at - HISTORY_MS) samples.shift();
   updates.dispatchEvent(new Event("sample"));
 }

@@ -30,7 +30,7 @@ const VIEWS = [
 const brand = () => h("div", { class: "brand" }, h("img", { src: "icon.svg", alt: "" }), "Flower");
 
 /** @param {unknown} error */
-const isUnauthenticated = (error) => error instanceof ApiError && error.problem.status === 401;
+const isRefused = (error) => error instanceof ApiError && [401, 403].includes(error.problem.status ?? 0);
 
 /** Moves a token out of the address, so that it is neither shown nor bookmarked. */
 function takeToken() {
@@ -147,11 +147,12 @@ function openConsole() {
   show(document.body, sidebar, h("div", { class: "page" }, banner, main));
   onSample(signal, () => {
     const { name, version } = latest().local.identity;
-    patch(node, h("div", {}, "Connected to ", h("b", {}, name)), muted(`Flower ${version}`));
+    const own = token.get() && latest().token;
+    patch(node, own && h("div", {}, "Signed in as ", h("b", {}, own.name), ` (${own.role})`), h("div", {}, "Connected to ", h("b", {}, name)), muted(`Flower ${version}`));
   });
   keepPolling(signal, (error) => {
     if (signal.aborted) return;
-    if (isUnauthenticated(error)) leave(error);
+    if (isRefused(error)) leave(error);
     else patch(banner, error ? failure(error) : null);
   });
   addEventListener("hashchange", navigate, { signal });
@@ -174,7 +175,7 @@ function signIn(error) {
     "form",
     { class: "sign-in card", onsubmit },
     brand(),
-    h("label", { for: "token" }, "Admin token"),
+    h("label", { for: "token" }, "Token"),
     input,
     refused ? failure(error) : null,
     h("button", { class: "primary" }, "Sign in"),
@@ -188,7 +189,7 @@ async function start() {
   try {
     await poll();
   } catch (error) {
-    if (isUnauthenticated(error) || error instanceof TypeError) return signIn(error);
+    if (isRefused(error) || error instanceof TypeError) return signIn(error);
     show(document.body, h("div", { class: "sign-in card" }, brand(), failure(error), muted("Retrying…")));
     setTimeout(start, 2000);
     return;

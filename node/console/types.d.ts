@@ -168,6 +168,8 @@ export interface Sample {
   at: number;
   local: Report;
   nodes: Member[];
+  /** Absent if an older node responds. */
+  token?: { name: string; role: string };
 }
 
 export interface CellName {

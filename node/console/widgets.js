@@ -117,8 +117,8 @@ export function failure(error, changes = false) {
 }
 
 /**
- * Opens a modal form. It closes when `submit` succeeds, and shows the error if it fails.
- * @param {{ title: string, action: string, danger?: boolean, submit: () => Promise<unknown> }} options
+ * Opens a modal form. It closes when `submit` succeeds, and shows the error if it fails. Without `submit`, it only shows `body`.
+ * @param {{ title: string, action: string, danger?: boolean, submit?: () => Promise<unknown> }} options
  * @param {Child[]} body
  */
 export function dialog({ title, action, danger, submit }, ...body) {
@@ -130,7 +130,7 @@ export function dialog({ title, action, danger, submit }, ...body) {
     if (confirm.disabled) return;
     confirm.disabled = true;
     try {
-      await submit();
+      await submit?.();
       element.close();
     } catch (error) {
       show(outcome, failure(error, true));
@@ -138,7 +138,7 @@ export function dialog({ title, action, danger, submit }, ...body) {
     confirm.disabled = false;
   }
   const cancel = h("button", { type: "button", onclick: () => element.close() }, "Cancel");
-  const form = h("form", { onsubmit }, h("h2", {}, title), h("div", { class: "body" }, ...body), outcome, h("footer", {}, cancel, confirm));
+  const form = h("form", { onsubmit }, h("h2", {}, title), h("div", { class: "body" }, ...body), outcome, h("footer", {}, submit && cancel, confirm));
   const element = h("dialog", { "aria-label": title, onclose: () => element.remove() }, form);
   document.body.append(element);
   element.showModal();

@@ -518,11 +518,11 @@ test("a node with tokens", async (t) => {
     assert.equal((await fetch(`${adminUrl}/v1/admin/reports`)).status, 401);
     assert.equal((await fetch(`${adminUrl}/v1/admin/groups/0/backup`, { method: "POST" })).status, 401);
     await page.goto(`${adminUrl}/console/`);
-    await field(page, "Admin token").fill(secret("client"));
+    await field(page, "Token").fill(secret("client"));
     await button(page, "Sign in").click();
     await expectText(page.getByRole("alert"), /unauthenticated/);
     await screenshot(page, "sign-in");
-    await field(page, "Admin token").fill(secret("admin"));
+    await field(page, "Token").fill(secret("admin"));
     await button(page, "Sign in").click();
     await expectText(page.getByRole("main"), /has not joined a cluster.*No leader.*Not ready/s);
   });
@@ -545,7 +545,7 @@ test("a node with tokens", async (t) => {
   await t.test("a token in the address signs in and is removed from it", async () => {
     await button(page, "Sign out").click();
     await page.reload();
-    await field(page, "Admin token").waitFor();
+    await field(page, "Token").waitFor();
     await page.goto(`${adminUrl}/console/#token=${encodeURIComponent(secret("admin"))}`);
     await expectText(region(page, "Group 0"), /Healthy/);
     assert.equal(page.url(), `${adminUrl}/console/#/overview`);
@@ -555,7 +555,25 @@ test("a node with tokens", async (t) => {
 
   await t.test("a revoked token returns to the sign-in form", async () => {
     writeFileSync(join(auth, "admin"), secret("rotated"));
-    await field(page, "Admin token").waitFor();
+    await field(page, "Token").waitFor();
+  });
+
+  await t.test("a reader sees rows and queries, and nothing that changes them", async () => {
+    const { token, line } = JSON.parse(execFileSync(process.env.FLOWER, ["grant", "ann", "--role=reader", "--output=json"]));
+    writeFileSync(join(auth, "grants"), line);
+    await eventually(() => client(adminUrl, { authorization: `Bearer ${token}` }).admin("report"));
+    await field(page, "Token").fill(token);
+    await button(page, "Sign in").click();
+    await expectText(page.locator("aside"), /Signed in as ann \(reader\)/);
+    await visit(page, "Tables", "customers");
+    await row(page, "Ada").waitFor();
+    await counts(page.getByRole("button", { name: /^(New row|Edit|Delete)/ }), 0);
+    await page.getByRole("button", { name: /^View/ }).click();
+    await expectText(page.getByRole("dialog"), /Ada/);
+    await screenshot(page, "reader");
+    await confirm(page, "Close");
+    await visit(page, "Functions", "broken");
+    await counts(page.getByRole("link", { name: "addCustomer" }), 0);
   });
   assert.deepEqual(errors, []);
 });

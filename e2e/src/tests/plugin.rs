@@ -43,7 +43,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         (0..3).all(|ordinal| status.contains(&flower.pod(ordinal))),
         "{status}"
     );
-    step("console", console(&fixture)).await?;
+    step("console", console(&fixture, &[])).await?;
     step("plan", plan(&flower, folder.path())).await?;
 
     plugin("promote db db-g0-2").await?;
@@ -129,9 +129,10 @@ async fn plan(flower: &Flower, folder: &Path) -> Result<()> {
 }
 
 /// Checks that the printed address serves the console, and that its token opens the admin API.
-async fn console(fixture: &Fixture) -> Result<()> {
+pub async fn console(fixture: &Fixture, flags: &[&str]) -> Result<()> {
     let mut child = tokio::process::Command::new(target().join("debug/kubectl-flower"))
         .args(["-n", &fixture.namespace, "console", "db", "--no-open"])
+        .args(flags)
         .env("PATH", programs::path("kubectl")?.with_file_name(""))
         .env("KUBECONFIG", fixture.cluster.paths.kubeconfig("admin"))
         .stdout(Stdio::piped())

@@ -2,7 +2,7 @@
 /** @import { Group } from "../cluster.js" */
 /** @import { BackupJob, BackupStatus, Context } from "../types.js" */
 import { ApiError, admin, pause } from "../api.js";
-import { groups, latest, onSample } from "../cluster.js";
+import { groups, isAdmin, latest, onSample } from "../cluster.js";
 import { h, patch } from "../dom.js";
 import { bytes, duration, number, relative, time } from "../format.js";
 import { badge, card, code, empty, failure, heading, stat } from "../widgets.js";
@@ -69,8 +69,8 @@ function groupCard({ id, leader }, render) {
   const disabled = !status.enabled || isRunning(task);
   const actions = [
     status.error ? badge("Failing", "bad") : status.enabled ? badge("Archiving", "good") : badge("Off", "warn"),
-    h("button", { disabled, "data-group": id, onclick: () => start(id, true, render) }, "Run restore drill"),
-    h("button", { class: "primary", disabled, "data-group": id, onclick: () => start(id, false, render) }, "Take snapshot"),
+    isAdmin() && h("button", { disabled, "data-group": id, onclick: () => start(id, true, render) }, "Run restore drill"),
+    isAdmin() && h("button", { class: "primary", disabled, "data-group": id, onclick: () => start(id, false, render) }, "Take snapshot"),
   ];
   const errors = [status.error, status.lastDrill?.error].map((error) => error && h("div", { class: "notice bad" }, error));
   return card(title, actions, h("div", { class: "padded stack" }, errors, task && progress(task), figures(status)));

@@ -3,7 +3,7 @@
 /** @import { Context, Deployments, Partitions } from "../types.js" */
 import { admin } from "../api.js";
 import { meter } from "../chart.js";
-import { follow, groups } from "../cluster.js";
+import { follow, groups, isAdmin } from "../cluster.js";
 import { h, patch, show } from "../dom.js";
 import { number, shortHash } from "../format.js";
 import { badge, card, code, dialog, empty, failure, heading, muted, table } from "../widgets.js";
@@ -54,7 +54,7 @@ function bundleCard({ revision, active, previous, pending }, reload) {
     const submit = () => admin("deployments/activate", { hash, revision }).then(reload);
     const onclick = () => dialog({ title: `${label}?`, action: label, submit }, h("p", {}, consequence));
     // The attributes make `patch` replace the button when its target changes.
-    return h("button", { onclick, disabled: Boolean(manager()), "data-target": `${hash}@${revision}` }, label);
+    return isAdmin() && h("button", { onclick, disabled: Boolean(manager()), "data-target": `${hash}@${revision}` }, label);
   }
   /**
    * @param {HTMLElement} state

@@ -3,6 +3,7 @@
 import { admin, call, pause, scoped, watch } from "../api.js";
 import { callerInputs } from "../caller.js";
 import { meter } from "../chart.js";
+import { isAdmin } from "../cluster.js";
 import { h, patch, show } from "../dom.js";
 import { editor } from "../form.js";
 import { bytes, clip, duration, number } from "../format.js";
@@ -22,11 +23,12 @@ const userBadge = (user) => user && badge(`as ${clip(user.sub, 40)}`, "accent");
 
 /** @param {Context} context */
 export function functions(context) {
-  const all = declared(context.manifest.functions);
+  const all = declared(context.manifest.functions).filter(([, { kind, internal }]) => isAdmin() || (kind === "query" && !internal));
   const [queries, mutations] = ["query", "mutation"].map((kind) => all.filter(([, one]) => one.kind === kind));
   /** @type {[string, Callable][]} */
-  const actions = declared(context.manifest.actions).flatMap(([name, one]) => (one.endpoint ? [] : [[name, { ...one, kind: "action" }]]));
+  const actions = declared(context.manifest.actions).flatMap(([name, one]) => (one.endpoint || !isAdmin() ? [] : [[name, { ...one, kind: "action" }]]));
   const chosen = choose([...queries, ...mutations, ...actions], context.item);
+  if (!chosen && !isAdmin()) return empty("This application has no queries that a reader can run");
   if (!chosen) return empty("This application has no functions", "Export a ", code("query()"), " or a ", code("mutation()"), ".");
   /** @param {[string, Callable][]} entries */
   const items = (entries) => entries.map(([name]) => ({ name, href: context.link("functions", name) }));

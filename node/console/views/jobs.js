@@ -1,7 +1,7 @@
 // Timers, cron schedules and queues, and the jobs of one of them.
 /** @import { Context, Job, JobSummary } from "../types.js" */
 import { admin, scoped } from "../api.js";
-import { follow, latest } from "../cluster.js";
+import { follow, isAdmin, latest } from "../cluster.js";
 import { h, patch, show } from "../dom.js";
 import { clip, count, number, relative, time } from "../format.js";
 import { badge, card, code, dialog, empty, failure, heading, inline, muted, pager, table } from "../widgets.js";
@@ -36,7 +36,7 @@ export function jobs(context) {
     }
     const subject = typeof which === "object" ? `${name} ${which.id}` : name;
     const onclick = () => dialog({ title: `${label}: ${subject}`, action: label, danger: verb === "cancel", submit }, h("p", {}, consequence));
-    return h("button", { class: which !== "failed" && "link", "aria-label": `${label} ${subject}`, onclick }, label);
+    return isAdmin() && h("button", { class: which !== "failed" && "link", "aria-label": `${label} ${subject}`, onclick }, label);
   }
 
   /**

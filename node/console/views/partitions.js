@@ -2,7 +2,7 @@
 /** @import { Context, Partitions, Quota, Tenant } from "../types.js" */
 import { admin } from "../api.js";
 import { meter } from "../chart.js";
-import { follow } from "../cluster.js";
+import { follow, isAdmin } from "../cluster.js";
 import { h, patch } from "../dom.js";
 import { bytes, number } from "../format.js";
 import { badge, card, dialog, failure, heading, muted, table } from "../widgets.js";
@@ -60,7 +60,7 @@ function row({ name, group, state, usage, quota = {} }, edit) {
   if (!usage) return [h("b", {}, name), place, muted("Needs a newer release"), "", "", "", ""];
   /** @param {number | undefined} limit */
   const perNode = (limit) => limit !== undefined && muted(` of ${number(limit)} per node`);
-  const editable = name !== "_" && state !== "removing";
+  const editable = isAdmin() && name !== "_" && state !== "removing";
   return [
     h("b", {}, name),
     place,

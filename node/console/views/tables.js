@@ -1,18 +1,20 @@
 // The table browser: live pages of filtered rows, with insert, edit and delete.
 /** @import { Context, FieldType, Row, Table, Values } from "../types.js" */
 import { call, watch } from "../api.js";
+import { isAdmin } from "../cluster.js";
 import { h, patch, show } from "../dom.js";
 import { rowFilters } from "../filters.js";
 import { editor } from "../form.js";
 import { clip, count, iso, time } from "../format.js";
 import { choose, declared, derivedFrom, describe, describeIndex, unwrap } from "../schema.js";
-import { badge, code, dialog, empty, failure, heading, inline, muted, pager, picker, table } from "../widgets.js";
+import { badge, code, dialog, empty, failure, heading, inline, json, muted, pager, picker, table } from "../widgets.js";
 
 const PAGE_SIZE = 50;
+const LOGIN_TABLE = /^auth[^a-z]/;
 
 /** @param {Context} context */
 export function tables(context) {
-  const all = declared(context.manifest.tables);
+  const all = declared(context.manifest.tables).filter(([name]) => isAdmin() || !LOGIN_TABLE.test(name));
   const chosen = choose(all, context.item);
   if (!chosen) return empty("This application has no tables", "Declare one with ", code("table()"), ".");
   const items = all.map(([name]) => ({ name, href: context.link("tables", name) }));
@@ -78,6 +80,11 @@ function browser(context, name, schema) {
   }
 
   /** @param {string} id */
+  function view(id) {
+    dialog({ title: `Row ${id}`, action: "Close" }, json(fieldsOf(rows.find((row) => row.id === id))));
+  }
+
+  /** @param {string} id */
   function remove(id) {
     const warning = h("p", {}, "This cannot be undone. Rows that refer to it are kept, unless their field has an onDelete rule.");
     dialog({ title: `Delete row ${id}?`, action: "Delete", danger: true, submit: () => write({ op: "delete", id }) }, warning);
@@ -97,8 +104,9 @@ function browser(context, name, schema) {
       h(
         "div",
         { class: "row-actions" },
-        h("button", { class: "link", "aria-label": `Edit ${row.id}`, onclick: () => edit(row.id) }, "Edit"),
-        h("button", { class: "link", "aria-label": `Delete ${row.id}`, onclick: () => remove(row.id) }, "Delete"),
+        !isAdmin() && h("button", { class: "link", "aria-label": `View ${row.id}`, onclick: () => view(row.id) }, "View"),
+        isAdmin() && h("button", { class: "link", "aria-label": `Edit ${row.id}`, onclick: () => edit(row.id) }, "Edit"),
+        isAdmin() && h("button", { class: "link", "aria-label": `Delete ${row.id}`, onclick: () => remove(row.id) }, "Delete"),
       ),
     ];
   }
@@ -108,7 +116,7 @@ function browser(context, name, schema) {
   return h(
     "div",
     { class: "content" },
-    heading(name, indexes.length > 0 ? ["Indexes ", ...indexes] : "No indexes", order, h("button", { class: "primary", onclick: insert }, "New row")),
+    heading(name, indexes.length > 0 ? ["Indexes ", ...indexes] : "No indexes", order, isAdmin() && h("button", { class: "primary", onclick: insert }, "New row")),
     filters.element,
     problem,
     h("section", { class: "card grid", "aria-label": "Rows" }, grid, h("footer", {}, status, pages.element)),

@@ -174,7 +174,14 @@ pub enum Output {
 
 /// Moves the plugin's own flags before the command, so that they are not passed on to `flower`.
 pub fn hoist(mut words: impl Iterator<Item = OsString>) -> Vec<OsString> {
-    const FLAGS: [&str; 5] = ["-n", "--namespace", "--context", "--kubeconfig", "--pod"];
+    const FLAGS: [&str; 6] = [
+        "-n",
+        "--namespace",
+        "--context",
+        "--kubeconfig",
+        "--pod",
+        "--token-secret",
+    ];
     let (mut own, mut rest) = (Vec::from_iter(words.next()), Vec::new());
     while let Some(word) = words.next() {
         let text = word.to_str().unwrap_or_default();
@@ -212,6 +219,7 @@ mod tests {
             "call db --key k bump {} -n shop",
             "call db --key k --namespace=shop bump {}",
             "call db --key k bump -nshop {}",
+            "call db --key k bump --token-secret ann {} -n shop",
         ] {
             let cli = parse(line).unwrap();
             assert_eq!(cli.kubectl.namespace.as_deref(), Some("shop"), "{line}");

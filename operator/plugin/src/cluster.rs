@@ -161,13 +161,19 @@ impl Cluster {
         (tls["mode"].as_str()? != "Off").then(|| (text(&tls["caBundle"]), text(&tls["serverName"])))
     }
 
-    /// Reads the token Secret.
+    /// Reads the cluster's token Secret, or the one that `--token-secret` names.
     pub async fn tokens(&self) -> Result<Tokens> {
         let generated = format!("{}-auth", self.name);
         let name = self.object["spec"]["auth"]["secretName"]
             .as_str()
             .unwrap_or(&generated);
-        let secret = self.kubectl.get(&["secret", name]).await?;
+        let own = self.kubectl.token_secret.as_deref();
+        let name = own.unwrap_or(name);
+        let secret = self.kubectl.get(&["secret", name]).await;
+        let secret = secret.context(match own {
+            Some(_) => "cannot read the Secret that --token-secret names",
+            None => "cannot read the shared tokens (for a named token, pass --token-secret)",
+        })?;
         let lines = |key: &str| {
             let contents = String::from_utf8(BASE64_STANDARD.decode(text(&secret["data"][key]))?)?;
             let tokens: Vec<_> = contents.split_whitespace().map(String::from).collect();
@@ -177,7 +183,16 @@ impl Cluster {
             );
             Ok(tokens)
         };
-        let (client, admin) = (lines("client")?, lines("admin")?);
+        if own.is_some() {
+            let all = lines("token")?;
+            return Ok(Tokens {
+                client: all[0].clone(),
+                admin: all[0].clone(),
+                all,
+            });
+        }
+        let client = lines("client")?;
+        let admin = lines("admin")?;
         // A rotation appends the new token, so the first is the one that every pod has loaded.
         Ok(Tokens {
             client: client[0].clone(),

@@ -46,7 +46,7 @@ pub async fn run(cluster: Cluster, pod: Option<String>, args: &Console) -> Resul
     );
     writeln!(std::io::stdout(), "{url}")?;
     eprintln!(
-        "Connected to {}. The address contains the admin token. Press Ctrl-C to stop.",
+        "Connected to {}. The address contains your token. Press Ctrl-C to stop.",
         upstream.pod
     );
     let _redirect = (!args.no_open).then(|| {

@@ -10,7 +10,7 @@ use crate::{cluster::Cluster, tunnel::Tunnel};
 /// Commands that change the node they reach, so the plugin must not choose it.
 const NEED_POD: [&str; 4] = ["recover", "fork", "compact", "prepare-stop"];
 /// Commands that use no cluster.
-const LOCAL: [&str; 5] = ["serve", "dev", "restore", "bench", "completions"];
+const LOCAL: [&str; 6] = ["serve", "dev", "restore", "bench", "completions", "grant"];
 
 /// Returns the command's exit code. Tokens are passed in its environment, never as arguments.
 pub async fn run(

@@ -20,6 +20,9 @@ pub struct Kubectl {
     /// The kubeconfig file.
     #[arg(long, global = true, value_name = "PATH")]
     kubeconfig: Option<String>,
+    /// A Secret whose key `token` holds a named token, to use instead of the cluster's shared tokens.
+    #[arg(long, global = true, value_name = "NAME")]
+    pub token_secret: Option<String>,
 }
 
 impl Kubectl {
