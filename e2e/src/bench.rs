@@ -90,10 +90,6 @@ pub async fn execute(options: &Options) -> Result<()> {
 }
 
 async fn prepare(options: &Options) -> Result<Command> {
-    // Published figures describe a release, which has a profile.
-    if options.publish && crate::pgo::optimized().is_empty() {
-        crate::pgo::record().await?;
-    }
     let mut flower = target().join("release/flower");
     let mut command = Command::new(driver());
     command.args(&options.name);
@@ -110,22 +106,21 @@ async fn prepare(options: &Options) -> Result<Command> {
     if options.wants("density") && !on_path("redis-server") && on_path("apt-get") {
         programs::install_packages(vec!["redis-server"]).await?;
     }
-    // Published results are recorded under the release binary, so that they join the others.
-    let needs_release = options.publish || options.name.as_deref() != Some("allocator");
     if options.wants("allocator") {
         let system = build_plain("flower-system", "--no-default-features").await?;
         let mimalloc = build_plain("flower-mimalloc", "--features flower-node/mimalloc").await?;
         command.arg("--flower-system-allocator").arg(system);
-        command.arg("--flower-mimalloc").arg(&mimalloc);
-        if !needs_release {
-            flower = mimalloc;
-        }
+        command.arg("--flower-mimalloc").arg(mimalloc);
     }
-    if needs_release {
-        let mut cargo = release_build(NODE);
+    let mut cargo = release_build(NODE);
+    // The profile is trained on these benchmarks, and the other systems are built without one.
+    if options.publish || options.name.as_deref() == Some("allocator") {
+        cargo.arg("--target-dir").arg(plain());
+        flower = plain().join("release/flower");
+    } else {
         cargo.args(crate::pgo::optimized());
-        show(cargo).await?;
     }
+    show(cargo).await?;
     show(driver_build()).await?;
     command.arg("--flower").arg(flower);
     Ok(command)
