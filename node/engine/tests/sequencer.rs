@@ -469,6 +469,24 @@ fn timeouts_report_whether_the_outcome_is_known() {
 }
 
 #[test]
+fn a_call_whose_turn_comes_just_before_its_deadline_is_refused() {
+    let mut bench = Bench::leading();
+    let (slow, ..) = preparing(&bench.call(1, "slow", "{}"));
+    bench.call(2, "late", "{}");
+    bench.now.mono_ms += 1;
+    bench.call(3, "in-time", "{}");
+    bench.now.mono_ms += 9_000;
+    let effects = bench.prepared(slow, 4);
+    assert_eq!(responses(&effects), [(2, "overloaded NotApplied".into())]);
+    let (next, stamp, _) = preparing(&effects);
+    assert_eq!(bench.sequencer.first_caller(next), Some(Ticket(3)));
+    assert_eq!(stamp.revision, Revision(12));
+    // Its key is free for a retry.
+    assert!(bench.call(4, "late", "{}").is_empty());
+    assert_eq!(bench.sequencer.queued(), 1);
+}
+
+#[test]
 fn a_full_queue_refuses_calls_but_not_admin_commands() {
     let mut bench = Bench::new(SequencerSettings {
         queue: 2,

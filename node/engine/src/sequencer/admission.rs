@@ -6,10 +6,14 @@ use flower_api::Revision;
 
 use super::{
     Command, CommandStamp, Effect, JobId, Now, Refusal, Sequencer, Ticket,
-    batch::{Batch, mix, overloaded, timed_out},
+    batch::{Batch, mix, overloaded, queued_too_long, timed_out},
     preparing::is_mutation,
 };
 use crate::txn::receipt::key_reused;
+
+/// A mutation starts only while it has this part of its time left. Otherwise, under overload, each
+/// would start just before its deadline, and commit after its caller has timed out.
+const RESERVE_PART: u64 = 10;
 
 impl Sequencer {
     pub(super) fn arrived(
@@ -52,13 +56,17 @@ impl Sequencer {
             out.push(refuse(Refusal::Problem(Box::new(overloaded(queued)))));
             return;
         }
+        let start_by_ms = match key {
+            Some(_) => deadline_ms - (deadline_ms - now.mono_ms) / RESERVE_PART,
+            None => u64::MAX,
+        };
         let job = JobId(self.number());
         if let Some((key, fingerprint)) = key {
             self.key_of.insert(job, key.clone());
             self.keys.insert(key, (job, fingerprint));
         }
         self.waiting.join(job, ticket, deadline_ms);
-        self.queue.push(job, Arc::new(command));
+        self.queue.push(job, Arc::new(command), start_by_ms);
     }
 
     pub(super) fn admit(&mut self, now: Now, out: &mut Vec<Effect>) {
@@ -67,7 +75,7 @@ impl Sequencer {
         if self.filling.len() > 1 || self.filling.iter().any(full) {
             return;
         }
-        while let Some((job, command, assigned)) = self.next_command(now) {
+        while let Some((job, command, assigned)) = self.next_command(now, out) {
             let overlay = self.overlay();
             self.preparing.begin(job, command.clone(), assigned);
             out.push(Effect::Prepare {
@@ -80,11 +88,21 @@ impl Sequencer {
     }
 
     /// Takes the next command that may start, and assigns its revision, timestamp and seed.
-    fn next_command(&mut self, now: Now) -> Option<(JobId, Arc<Command>, CommandStamp)> {
+    fn next_command(
+        &mut self,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) -> Option<(JobId, Arc<Command>, CommandStamp)> {
+        if !self.preparing.has_capacity() {
+            return None;
+        }
+        while let Some(job) = self.queue.pop_late(now.mono_ms) {
+            self.refuse(job, &Refusal::Problem(Box::new(queued_too_long())), out);
+        }
         let leading = self.leading.as_mut()?;
         let trim = leading.trim_at_ms <= now.mono_ms;
         let alone = trim || self.queue.front().is_some_and(|w| !is_mutation(w));
-        if !self.preparing.has_capacity() || (alone && !self.preparing.is_empty()) {
+        if alone && !self.preparing.is_empty() {
             return None;
         }
         let (job, command) = if trim {

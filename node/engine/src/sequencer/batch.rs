@@ -136,3 +136,9 @@ pub(super) fn overloaded(waiting: usize) -> Problem {
     .retryable()
     .setting("FLOWER_LIMIT_QUEUE")
 }
+
+/// The error for a call that is still queued shortly before its deadline.
+pub(super) fn queued_too_long() -> Problem {
+    let detail = "the mutation waited too long behind others and was not applied; retry shortly";
+    Problem::new(429, code::OVERLOADED, "Overloaded", detail).retryable()
+}

@@ -112,7 +112,7 @@ impl Sequencer {
         }
     }
 
-    fn refuse(&mut self, job: JobId, refusal: &Refusal, out: &mut Vec<Effect>) {
+    pub(super) fn refuse(&mut self, job: JobId, refusal: &Refusal, out: &mut Vec<Effect>) {
         self.forget_key(job);
         for ticket in self.waiting.take(job) {
             out.push(Effect::Refuse {

@@ -245,7 +245,8 @@ pub fn unknown() -> Problem {
         504,
         code::TIMEOUT,
         "Outcome unknown",
-        "the leader changed during the call; retry with the same key to get its outcome",
+        "the leader changed during the call, or did not respond in time; retry with the same key \
+         to get its outcome",
     )
     .unknown()
 }
