@@ -39,7 +39,7 @@ async fn calls_before_a_refusal(at: SocketAddr) -> io::Result<Option<usize>> {
 }
 
 #[tokio::test]
-async fn a_full_port_refuses_calls_beyond_a_partitions_share() {
+async fn a_full_port_refuses_calls_beyond_a_callers_share() {
     let settings = ServeSettings {
         connections: CONNECTIONS,
         ..quick()
@@ -47,10 +47,33 @@ async fn a_full_port_refuses_calls_beyond_a_partitions_share() {
     let node = TestNode::serving(APP, settings).await;
     // A pause of the machine can get a connection evicted, which spoils that attempt.
     let attempts = async {
-        while !matches!(calls_before_a_refusal(node.http.calls).await, Ok(Some(32))) {
+        while !matches!(calls_before_a_refusal(node.http.calls).await, Ok(Some(22))) {
             tokio::time::sleep(Duration::from_secs(2)).await;
         }
     };
     let refused = tokio::time::timeout(PATIENCE, attempts).await;
-    assert!(refused.is_ok(), "the 33rd call was never the first refusal");
+    assert!(refused.is_ok(), "the 23rd call was never the first refusal");
+}
+
+#[tokio::test]
+async fn a_full_queue_starts_shedding_before_the_port_is_full() {
+    let node = TestNode::fresh(ServeSettings {
+        queue: 0,
+        ..quick()
+    })
+    .await;
+    node.bootstrap(1).await.ok();
+    let mut held = Vec::new();
+    loop {
+        let refused = node.http.mutate("add", "key", json!({})).await;
+        assert_eq!(refused.problem(), (429, "overloaded".into()));
+        let mut stream = TcpStream::connect(node.http.calls).await.unwrap();
+        if !is_admitted(&mut stream, HEAD).await.unwrap() {
+            break;
+        }
+        held.push(stream);
+        assert!(held.len() < 200, "no query was refused");
+    }
+    // A call that arrives after a pause of the machine takes no slot.
+    assert!(held.len() >= 86, "{} calls were admitted", held.len());
 }

@@ -66,7 +66,7 @@ pub struct RealNet;
 impl Net for RealNet {
     fn listen(&self, at: SocketAddr) -> Fut<'_, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
-            let listener = bind::bind(at).await?;
+            let listener = bind::bind(at)?;
             Ok(Box::new(RealListener(listener)) as Box<dyn Listener>)
         })
     }

@@ -16,6 +16,11 @@ pub(super) fn respond(mut problem: Problem, request_id: &str) -> Response {
     let body = serde_json::to_vec(&problem).unwrap_or_default();
     let mut response = Response::new(Body::from(body));
     *response.status_mut() = status;
+    if problem.code == code::OVERLOADED {
+        response
+            .extensions_mut()
+            .insert(super::shedding::Overloaded);
+    }
     let headers = response.headers_mut();
     headers.insert(
         standard::CONTENT_TYPE,

@@ -16,7 +16,7 @@ use std::{
 
 use axum::{body::Body, response::Response};
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
-use http::{Request, Version};
+use http::{HeaderValue, Request, Version, header::AUTHORIZATION};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -34,7 +34,7 @@ use super::{
     connection_table::{ConnectionSlot, ConnectionTable},
     head_timer::{HEADER_LIMIT, HeadTimer},
     plaintext::Plaintext,
-    shedding::{Shedder, Slot},
+    shedding::{Overloaded, Shedder, Slot},
     unread::{Reader, Unread},
 };
 use crate::{
@@ -247,11 +247,13 @@ impl Connection {
                 (true, _) => self.permit.clone(),
                 (false, _) => None,
             };
-            let admission = admit(&self.shedder, &*clock, &mut request);
+            let admission = Admission::of(&self.shedder, &clock, &mut request);
             let reply = (self.handler)(request.map(Body::new), self.peer);
             async move {
                 let response = watches::exempt(reply.await, permit);
-                drop(admission);
+                if let Some(admission) = admission {
+                    admission.finish(&response);
+                }
                 Ok::<_, Infallible>(call.until_taken(responses.hold(response)))
             }
         });
@@ -267,23 +269,49 @@ impl Connection {
     }
 }
 
-/// Applies load shedding to a query or mutation that occupies a whole connection.
-fn admit(
-    shedder: &Arc<Shedder>,
-    clock: &dyn Clock,
-    request: &mut Request<Incoming>,
-) -> Option<Slot> {
-    let path = request.uri().path();
-    let applies = shedder.is_active()
-        && request.version() < Version::HTTP_2
-        && matches!(kind_of_call(path), Some("q" | "m"));
-    if !applies {
-        return None;
+/// A query or mutation that load shedding has let through.
+struct Admission {
+    shedder: Arc<Shedder>,
+    clock: Arc<dyn Clock>,
+    _slot: Option<Slot>,
+}
+
+impl Admission {
+    /// Applies load shedding to a query or mutation that occupies a whole connection.
+    fn of(
+        shedder: &Arc<Shedder>,
+        clock: &Arc<dyn Clock>,
+        request: &mut Request<Incoming>,
+    ) -> Option<Self> {
+        let path = request.uri().path();
+        if request.version() >= Version::HTTP_2 || !matches!(kind_of_call(path), Some("q" | "m")) {
+            return None;
+        }
+        let mut slot = None;
+        if shedder.is_active() {
+            let header = request.headers().get(AUTHORIZATION);
+            let credentials = header.map_or(&[][..], HeaderValue::as_bytes);
+            match shedder.admit(path, credentials, clock.mono()) {
+                Ok(admitted) => slot = admitted,
+                Err(refusal) => {
+                    request.extensions_mut().insert(refusal);
+                    return None;
+                }
+            }
+        }
+        Some(Self {
+            shedder: shedder.clone(),
+            clock: clock.clone(),
+            _slot: slot,
+        })
     }
-    shedder.admit(path, clock.mono()).unwrap_or_else(|refusal| {
-        request.extensions_mut().insert(refusal);
-        None
-    })
+
+    /// Starts shedding if a queue has refused the call.
+    fn finish(self, response: &Response) {
+        if response.extensions().get::<Overloaded>().is_some() {
+            self.shedder.start(self.clock.mono());
+        }
+    }
 }
 
 /// Accepts the next connection. If the table is full, it evicts an idle one, or else sheds load.
