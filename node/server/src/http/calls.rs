@@ -207,7 +207,7 @@ impl Call {
 
     /// The response of another group, or `None` if the call must run here with `body`.
     async fn proxy(&mut self, body: &mut Body) -> Result<Option<Response>, Box<Problem>> {
-        if let Some(credentials) = self.identity.forwarded(&self.frontend, &self.parts) {
+        if let Some(credentials) = self.signed_credentials() {
             Arc::make_mut(&mut self.parts)
                 .headers
                 .insert(standard::AUTHORIZATION, credentials);
@@ -313,10 +313,22 @@ impl Call {
         LogScope::of_traced_request(id.clone(), self.trace, state, move || span(&id, &parts.uri))
     }
 
+    /// The `Authorization` header for another node.
+    pub(super) fn signed_credentials(&self) -> Option<HeaderValue> {
+        self.identity.forwarded(&self.frontend, &self.parts)
+    }
+
     pub(super) fn origin(&self) -> Origin {
         Origin {
+            authorization: self.signed_credentials(),
+            ..self.unsigned_origin()
+        }
+    }
+
+    pub(super) fn unsigned_origin(&self) -> Origin {
+        Origin {
             request_id: String::from(&*self.id),
-            authorization: self.identity.forwarded(&self.frontend, &self.parts),
+            authorization: None,
             forwarded: self.parts.headers.contains_key(names::FORWARDED_BY),
             deadline: self.deadline,
         }

@@ -89,7 +89,7 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
         && let Some(full) = node.group.storage_full()
     {
         // A retry still gets the first call's outcome, since replaying writes nothing.
-        let deadline = call.origin().deadline;
+        let deadline = call.deadline;
         if minted || node.group.receipt(&scope, &key, deadline).await? == KeyLookup::Nothing {
             return Err(Box::new(full));
         }
@@ -103,8 +103,13 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
         fingerprint,
         caller,
     };
-    let origin = call.origin();
-    let routed = pin!(node.group.router.mutate(wanted, &permit, &origin));
+    let origin = call.unsigned_origin();
+    let sign = || call.signed_credentials();
+    let routed = pin!(
+        node.group
+            .router
+            .mutate_with(wanted, &permit, &origin, &sign)
+    );
     let mut response = match scoped(call.log_scope(), routed).await? {
         Routed::There(result) => match refusal(&result) {
             Some(problem) => Err(problem),

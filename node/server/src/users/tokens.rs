@@ -58,6 +58,8 @@ type Hash = [u8; 32];
 struct Sets {
     client: Vec<Hash>,
     admin: Vec<Hash>,
+    /// No client or admin token is longer. It is rounded up, so that timing does not reveal a length.
+    max_bytes: usize,
     /// The admin tokens themselves, for requests to other nodes.
     own: Vec<String>,
     peer: Vec<Arc<str>>,
@@ -168,8 +170,12 @@ impl Tokens {
             return Ok(subject);
         }
         let token = header.and_then(bearer).ok_or(Unauthenticated::Missing)?;
-        let presented = hash(token);
         let sets = self.sets.load();
+        // End users' tokens are long, and come here on every call.
+        if token.len() > sets.max_bytes {
+            return Err(Unauthenticated::Wrong);
+        }
+        let presented = hash(token);
         let known = match api {
             Api::Client => &sets.client,
             Api::Admin => &sets.admin,
@@ -246,11 +252,15 @@ fn read(host: &Host, dir: &std::path::Path) -> Result<Sets, BadTokens> {
             .map_err(|e| bad(format!("cannot be read: {e}")))?;
         tokens(&text).map_err(bad)
     };
-    let hashes = |lines: Vec<String>| lines.iter().map(|line| hash(line.as_bytes())).collect();
+    let hashes = |lines: &[String]| lines.iter().map(|line| hash(line.as_bytes())).collect();
+    let client = lines("client")?;
+    let admin = lines("admin")?;
+    let longest = client.iter().chain(&admin).map(String::len).max();
     Ok(Sets {
-        client: hashes(lines("client")?),
-        admin: hashes(lines("admin")?),
-        own: lines("admin")?,
+        client: hashes(&client),
+        admin: hashes(&admin),
+        max_bytes: longest.unwrap_or(0).next_multiple_of(128),
+        own: admin,
         peer: lines("peer")?.into_iter().map(Into::into).collect(),
     })
 }

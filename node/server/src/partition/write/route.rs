@@ -64,6 +64,9 @@ pub struct Origin {
     pub deadline: Mono,
 }
 
+/// Makes the `Authorization` header for another node.
+type Signer<'a> = &'a (dyn Fn() -> Option<HeaderValue> + Sync);
+
 /// The response to a routed call.
 #[derive(Debug)]
 pub enum Routed {
@@ -113,6 +116,18 @@ impl Router {
         permit: &MemoryPermit,
         origin: &Origin,
     ) -> Result<Routed, Box<Problem>> {
+        let sign = || origin.authorization.clone();
+        self.mutate_with(call, permit, origin, &sign).await
+    }
+
+    /// Like [`Self::mutate`], but it asks for the credentials only if it forwards over HTTP.
+    pub(crate) async fn mutate_with(
+        &self,
+        call: Mutation,
+        permit: &MemoryPermit,
+        origin: &Origin,
+        sign: Signer<'_>,
+    ) -> Result<Routed, Box<Problem>> {
         let mut maybe = false;
         loop {
             match self.next() {
@@ -129,7 +144,7 @@ impl Router {
                     }
                 }
                 Next::To(leader) if !origin.forwarded => {
-                    match Box::pin(self.mutate_on(&leader, &call, origin, maybe)).await {
+                    match Box::pin(self.mutate_on(&leader, &call, origin, sign, maybe)).await {
                         Ok(result) => return result,
                         Err(outcome) => maybe |= outcome == Outcome::Unknown,
                     }
@@ -148,6 +163,7 @@ impl Router {
         leader: &LeaderInfo,
         call: &Mutation,
         origin: &Origin,
+        sign: Signer<'_>,
         maybe: bool,
     ) -> Result<Result<Routed, Box<Problem>>, Outcome> {
         let maybe = maybe && !is_reverted(Fix::OutcomeStaysUnknown);
@@ -162,6 +178,10 @@ impl Router {
             Relayed::Response(Err(problem)) => Ok(Err(mark_uncertain(problem, maybe))),
             Relayed::Lost => Err(Outcome::Unknown),
             Relayed::Declined => {
+                let origin = &Origin {
+                    authorization: sign(),
+                    ..origin.clone()
+                };
                 let request = forwarded_mutation(call, origin, leader, self.left(origin));
                 let response = Box::pin(self.forward(request, origin)).await?;
                 Ok(Ok(Routed::There(if maybe {
