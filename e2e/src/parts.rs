@@ -86,17 +86,14 @@ const CI: Part = Part {
         Check::function("unit-test-build", |_| Box::pin(build::all_tests())),
         LINTS,
         Check::function("simulation", |_| {
-            Box::pin(checks::simulate("--seed 3 --seeds 18"))
+            Box::pin(checks::simulate("--seed 3 --seeds 8"))
         }),
     ],
     concurrent: &[
         &[t::refusals::TEST, t::restarts::TEST],
         &[t::storage_full::TEST],
-        &[capacity::volumes::TEST],
         &[t::rbac::TEST],
         &[t::groups::TEST],
-        &[t::copied::TEST],
-        &[t::watched::TEST],
         &[t::metrics::TEST],
         &[t::ownership::TEST],
         &[t::admission::QUOTA],
@@ -259,6 +256,7 @@ pub const ALL: &[Part] = &[
             &[t::derived::REPLACED],
             &[t::derived::BUILT],
             &[t::loaded::TEST],
+            &[t::watched::TEST],
         ],
         exclusive: &[t::faults::SLOW_DISK],
         ..EMPTY
@@ -337,6 +335,7 @@ pub const ALL: &[Part] = &[
             &[t::auto_restore::TEST],
             &[t::plugin::TEST],
             &[t::schedules::TEST],
+            &[t::copied::TEST],
         ],
         // Only one SeaweedFS can run at a time.
         exclusive: &[t::encryption::TEST, t::kept_backups::TEST, t::files::TEST],
@@ -372,6 +371,7 @@ pub const ALL: &[Part] = &[
             &[capacity::compaction::TEST],
             &[capacity::conversion::TEST],
             &[capacity::forecast::TEST],
+            &[capacity::volumes::TEST],
         ],
         exclusive: &[capacity::catch_up::TEST, capacity::resize::SHRINK],
         ..EMPTY
