@@ -46,7 +46,6 @@ mod revocations;
 mod server;
 mod shedding;
 mod staging;
-mod table_import;
 mod traces;
 mod unread;
 mod watch;
@@ -82,12 +81,6 @@ use server::Connections;
 
 #[doc(hidden)]
 pub use Readiness as Verdict;
-
-/// Items that only Flower's own crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::table_import::{import_key, next_import_link};
-}
 
 /// The node's startup stage, which determines the requests that it can serve.
 pub enum Stage {
@@ -127,7 +120,6 @@ struct Inner {
     ids: parking_lot::Mutex<StdRng>,
     connections: Connections,
     bodies: body::Budget,
-    imports: table_import::Pipelines,
 }
 
 impl Frontend {
@@ -159,7 +151,6 @@ impl Frontend {
             ids: parking_lot::Mutex::new(env.seeds.child("request ids").rng()),
             connections,
             bodies,
-            imports: table_import::Pipelines::default(),
         }));
         let tracked = frontend.clone();
         env.tasks

@@ -5,10 +5,8 @@ use std::{
     process::{Output, Stdio},
 };
 
-use flower_api::wire::header;
 use flower_cli::client::Api;
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
 use super::{
@@ -188,60 +186,6 @@ fn a_conflict_stops_at_its_line_and_the_corrected_file_resumes() {
     );
     expected[1_234]["email"] = json!("q1234@example.com");
     assert_eq!(node.rows("people")[1..], expected);
-}
-
-#[test]
-fn the_batches_in_flight_behind_a_rejected_one_are_not_written() {
-    let node = Session::fixture();
-    let (file, mut expected) = people(6_500);
-    node.write("people.csv", &file);
-    node.text(r#"call add {"email":"p3234@example.com"}"#);
-    let stop = ["stopped at line 3236, after 3234 rows", "--skip-line 3236"];
-    node.fails("import --table people people.csv", 3, &stop);
-    assert_eq!(node.rows("people")[1..], expected[..3_234]);
-    let done = node.json("import --table people people.csv --skip-line 3236");
-    assert_eq!(done["alreadyImported"], 3_234);
-    expected.remove(3_234);
-    assert_eq!(node.rows("people")[1..], expected);
-}
-
-#[tokio::test]
-async fn batches_that_are_sent_ahead_run_in_order_under_the_released_keys() {
-    let node = Session::fixture();
-    let admin = Api::new(&node.dev.admin, None).unwrap();
-    let send = async |function: &str, key: &str, email: &str| {
-        let path = format!("/v1/admin/call/v1/p/_/m/__tables.{function}");
-        let writes = json!([{ "op": "insert", "row": { "email": email, "age": 30 } }]);
-        let body = json!({ "table": "people", "writes": writes }).to_string();
-        let headers = [("idempotency-key", key.to_owned())];
-        let limit = super::common::PATIENCE;
-        let sent = admin.send(http::Method::POST, &path, &headers, body.into(), limit);
-        sent.await.unwrap()
-    };
-    let append = async |number: u64, email: &str| {
-        let key = format!("import-first-0.name.{number}");
-        send("append", &key, email).await.status.as_u16()
-    };
-    assert_eq!(append(0, "a").await, 200);
-    let reversed = tokio::join!(
-        append(4, "d"),
-        append(3, "a"),
-        append(2, "c"),
-        append(1, "b")
-    );
-    assert_eq!(reversed, (409, 422, 200, 200));
-    assert_eq!(send("append", "import-first-0", "e").await.status, 400);
-
-    let mut key = "import-first-0".to_owned();
-    for email in ["a", "b", "c"] {
-        let replay = send("write", &key, email).await;
-        assert_eq!(replay.header(header::REPLAYED), Some("true"));
-        let revision = replay.header(header::REVISION).unwrap();
-        let link = Sha256::digest(format!("{key}\n{revision}"));
-        key = format!("import-{}-0", hex::encode(&link[..16]));
-    }
-    let expected = ["a", "b", "c"].map(|email| json!({ "email": email, "age": 30 }));
-    assert_eq!(node.rows("people"), expected);
 }
 
 #[test]

@@ -158,33 +158,10 @@ impl Remote {
 
     /// Sends an [`insertion`] as one mutation.
     pub(super) async fn insert(&self, insertion: Bytes, key: &str) -> Result<Inserted, AdminError> {
-        self.mutate("m/__tables.write", insertion, key.to_owned(), self.timeout)
-            .await
-    }
-
-    /// Sends an [`insertion`] that runs only once the pipeline's previous one has succeeded. It is
-    /// not retried.
-    pub(super) async fn append(
-        &self,
-        insertion: Bytes,
-        pipeline: &str,
-        number: u64,
-    ) -> Result<Inserted, AdminError> {
-        let key = format!("{pipeline}.{number}");
-        self.mutate("m/__tables.append", insertion, key, Duration::ZERO)
-            .await
-    }
-
-    async fn mutate(
-        &self,
-        route: &str,
-        body: Bytes,
-        key: String,
-        timeout: Duration,
-    ) -> Result<Inserted, AdminError> {
-        let path = self.call_path(route);
-        let headers = [(header::IDEMPOTENCY_KEY, key)];
-        let response = self.send(&path, &headers, Some(body), timeout).await?;
+        let body = Some(insertion);
+        let path = self.call_path("m/__tables.write");
+        let headers = [(header::IDEMPOTENCY_KEY, key.to_owned())];
+        let response = self.send(&path, &headers, body, self.timeout).await?;
         let revision = response
             .header(header::REVISION)
             .and_then(|r| r.parse().ok());

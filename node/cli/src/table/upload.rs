@@ -12,17 +12,13 @@
 //! A changed flag or an edit near the start of the file starts a new chain. To notice that, an
 //! import also leaves the receipt of an empty write under a key that derives from the file's path.
 
-mod pipeline;
-
 use std::{cell::Cell, cmp::Reverse, collections::VecDeque, path::Path, time::Duration};
 
 use bytes::Bytes;
 use flower_api::{
-    Revision,
     admin::AdminError,
     wire::{Outcome, ReadClass, code},
 };
-use flower_server::http::internal::{import_key, next_import_link};
 use indicatif::ProgressBar;
 use sha2::{Digest, Sha256};
 
@@ -39,7 +35,7 @@ const BATCH_ROWS: usize = 1_000;
 /// No more rows are added to a batch of this size.
 const BATCH_BYTES: usize = 256 << 10;
 const MIN_BATCH_BYTES: usize = 16 << 10;
-/// How long an interrupted import waits for the outcome of its last batches.
+/// How long an interrupted import waits for the outcome of its last batch.
 const GRACE: Duration = Duration::from_secs(3);
 const INVALID_ROW: &str = "fault:invalid-row";
 /// Errors that depend on the rows of a batch. Halving it avoids them or finds the row.
@@ -80,16 +76,11 @@ pub(super) struct Upload<'a> {
     pending: VecDeque<Pending>,
     /// The current link of the chain of keys.
     link: String,
-    /// The key of the last batch that is known to be written.
-    last_key: String,
     batch_rows: usize,
     /// Lowered when the node finds a batch too large.
     batch_bytes: usize,
     /// Whether the outcome of the last batch is unknown.
     in_doubt: bool,
-    /// The number of pending rows that a pipeline has sent, and may have written.
-    sent_ahead: usize,
-    backoff: pipeline::Backoff,
     report: Report,
     id_writer: Option<IdWriter>,
 }
@@ -111,12 +102,9 @@ impl<'a> Upload<'a> {
             file_key: None,
             pending: VecDeque::new(),
             link: String::new(),
-            last_key: String::new(),
             batch_rows: BATCH_ROWS,
             batch_bytes: BATCH_BYTES,
             in_doubt: false,
-            sent_ahead: 0,
-            backoff: pipeline::Backoff::default(),
             report: Report::default(),
             id_writer: None,
         }
@@ -133,7 +121,7 @@ impl<'a> Upload<'a> {
         self.id_writer = Some(writer);
     }
 
-    /// Writes all rows, or stops after the batches in flight once `interrupt` completes.
+    /// Writes all rows, or stops after the current batch once `interrupt` completes.
     pub async fn run(&mut self, interrupt: impl Future<Output = ()>) -> Result<Report, Failure> {
         let stop = Cell::new(false);
         let deadline = async {
@@ -163,9 +151,6 @@ impl<'a> Upload<'a> {
             }
             free_attempt = match free_attempt {
                 None => self.resume().await?,
-                Some(0) if self.can_pipeline() => {
-                    self.write_pipelined(stop).await.map(|()| Some(0))?
-                }
                 Some(attempt) => self.write(attempt).await?.then_some(0),
             };
             if self.done() == 0 {
@@ -216,10 +201,7 @@ impl<'a> Upload<'a> {
             true => "run the command without --again",
             false => "run the same command",
         };
-        let advice = if self.sent_ahead > self.batch_at(0).0 {
-            let rows = counted(self.sent_ahead as u64, "row");
-            format!("Up to {rows} from there on may have been written. ")
-        } else if self.in_doubt || self.sent_ahead > 0 {
+        let advice = if self.in_doubt {
             "The batch that starts there may have been written. ".to_owned()
         } else if !BATCH_ERRORS.iter().any(|code| failure.is(code)) {
             String::new()
@@ -310,8 +292,7 @@ impl<'a> Upload<'a> {
     /// Writes the next batch. Returns false if it must be tried again with fewer rows.
     async fn write(&mut self, attempt: usize) -> Result<bool, Failure> {
         let key = self.key(attempt);
-        let (count, bytes) = self.batch_at(0);
-        self.backoff.count_batch();
+        let (count, bytes) = self.next_batch();
         self.in_doubt = true;
         let sending = self.remote.insert(self.insertion(count), &key);
         let (sent, read) = tokio::join!(sending, async {
@@ -335,9 +316,6 @@ impl<'a> Upload<'a> {
             }
             Err(error) => error,
         };
-        if !self.in_doubt {
-            self.sent_ahead = 0;
-        }
         if error_code(&error) == code::TOO_LARGE {
             self.batch_bytes = (bytes / 8 * 7).clamp(MIN_BATCH_BYTES, self.batch_bytes);
         }
@@ -354,11 +332,11 @@ impl<'a> Upload<'a> {
         read.map(|()| false)
     }
 
-    /// The number of rows in the batch that follows `start` pending rows, and their size.
-    fn batch_at(&self, start: usize) -> (usize, usize) {
+    /// The number of rows in the next batch, and their size.
+    fn next_batch(&self) -> (usize, usize) {
         let (mut count, mut bytes) = (0, 0);
-        while count < self.batch_rows.min(self.pending.len() - start) && bytes < self.batch_bytes {
-            bytes += self.pending[start + count].json.len();
+        while count < self.batch_rows.min(self.pending.len()) && bytes < self.batch_bytes {
+            bytes += self.pending[count].json.len();
             count += 1;
         }
         (count, bytes)
@@ -371,9 +349,7 @@ impl<'a> Upload<'a> {
 
     fn advance(&mut self, key: &str, inserted: &Inserted, count: usize) -> Result<(), Failure> {
         let rows = Vec::from_iter(self.pending.drain(..count.min(self.pending.len())));
-        self.link = next_import_link(key, Revision(inserted.revision));
-        key.clone_into(&mut self.last_key);
-        self.sent_ahead = self.sent_ahead.saturating_sub(count);
+        self.link = digest(key, &inserted.revision.to_string());
         self.bar.set_position(self.done());
         let pairs = rows
             .iter()
@@ -385,7 +361,7 @@ impl<'a> Upload<'a> {
     }
 
     fn key(&self, attempt: usize) -> String {
-        import_key(&self.link, attempt)
+        format!("import-{}-{attempt}", self.link)
     }
 }
 

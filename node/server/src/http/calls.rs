@@ -39,7 +39,7 @@ use super::{
     query,
     reuse::ReuseCheck,
     shedding::Refusal,
-    table_import, watch,
+    watch,
 };
 use crate::{
     env::{Fut, Mono},
@@ -107,9 +107,7 @@ pub(super) fn dispatch(
             let response = query::query(State(frontend.clone()), request);
             Box::pin(response.map(move |response| close_if_last(&frontend, version, response)))
         }
-        (Some(frontend), Some("m"), &Method::POST)
-            if !request.uri().path().ends_with(table_import::APPEND) =>
-        {
+        (Some(frontend), Some("m"), &Method::POST) => {
             let response = mutation::mutation(State(frontend.clone()), request);
             Box::pin(response.map(move |response| close_if_last(&frontend, version, response)))
         }
@@ -143,10 +141,6 @@ pub(super) fn routes(frontend: Frontend) -> Router {
             get(query::query).post(query::query),
         )
         .route("/v1/p/{partition}/m/{name}", post(mutation::mutation))
-        .route(
-            "/v1/p/{partition}/m/__tables.append",
-            post(table_import::append),
-        )
         .route("/v1/p/{partition}/a/{name}", post(actions::action))
         .route("/v1/queues/{name}/due", get(jobs::due))
         .route("/v1/p/{partition}/mutations", post(batch::mutations))
