@@ -1,4 +1,4 @@
-// `flower import --table` stores each row once and in order, whatever interrupts its batches in flight.
+// `flower import --table` stores each row once and in order, whatever interrupts it.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -54,13 +54,16 @@ test("signals, failovers and a move", async (t) => {
 test("a restore that rolls back part of a running import", async (t) => {
   const dev = await startWithBackups(t, APP);
   const { progress, check } = await prepare(dev, 0);
-  const { closed, errors } = dev.start(IMPORT);
-  await progress();
-  const time = await dev.moment();
-  await progress();
-  await dev.restore("acme", time);
+  const { child, closed, errors } = dev.start(IMPORT);
+  async function whilePaused(act) {
+    await progress();
+    child.kill("SIGSTOP");
+    return act().finally(() => child.kill("SIGCONT"));
+  }
+  const time = await whilePaused(() => dev.moment());
+  await whilePaused(() => dev.restore("acme", time));
   await closed;
-  t.diagnostic(errors.join("\n"));
+  assert.match(errors.join("\n"), /a restore of the partition has rolled back some of these rows/);
   await dev.flower(IMPORT);
   await check();
 });

@@ -61,7 +61,7 @@ pub(super) struct Inserted {
 #[derive(Deserialize)]
 pub(super) struct Receipt {
     pub revision: u64,
-    /// The ids of the written rows; absent if the write was rejected.
+    /// The ids of the written rows; absent if the write was rejected or rolled back.
     pub result: Option<Vec<String>>,
 }
 
@@ -169,6 +169,21 @@ impl Remote {
             revision: revision.ok_or_else(|| self.garbled("the revision header is missing"))?,
             ids: self.decode(&response)?,
         })
+    }
+
+    /// Deletes rows in one mutation.
+    pub(super) async fn delete(
+        &self,
+        table: &str,
+        ids: &[String],
+        key: &str,
+    ) -> Result<(), AdminError> {
+        let writes = Vec::from_iter(ids.iter().map(|id| json!({ "op": "delete", "id": id })));
+        let body = json!({ "table": table, "writes": writes }).to_string();
+        let path = self.call_path("m/__tables.write");
+        let headers = [(header::IDEMPOTENCY_KEY, key.to_owned())];
+        let sending = self.send(&path, &headers, Some(body.into()), self.timeout);
+        sending.await.map(drop)
     }
 
     /// Looks up a receipt, waiting for a write that is still running.

@@ -76,6 +76,8 @@ pub(super) struct Upload<'a> {
     pending: VecDeque<Pending>,
     /// The current link of the chain of keys.
     link: String,
+    /// The key and revision of the last batch that was written.
+    previous: Option<(String, u64)>,
     batch_rows: usize,
     /// Lowered when the node finds a batch too large.
     batch_bytes: usize,
@@ -102,6 +104,7 @@ impl<'a> Upload<'a> {
             file_key: None,
             pending: VecDeque::new(),
             link: String::new(),
+            previous: None,
             batch_rows: BATCH_ROWS,
             batch_bytes: BATCH_BYTES,
             in_doubt: false,
@@ -309,6 +312,7 @@ impl<'a> Upload<'a> {
         };
         let error = match sent {
             Ok(inserted) => {
+                self.check_no_gap(&key, &inserted).await?;
                 self.report.inserted += count as u64;
                 self.advance(&key, &inserted, count)?;
                 self.batch_rows = BATCH_ROWS.min(self.batch_rows + self.batch_rows.div_ceil(8));
@@ -332,6 +336,40 @@ impl<'a> Upload<'a> {
         read.map(|()| false)
     }
 
+    /// Fails if a restore has rolled back the previous batch. The new batch is then deleted, because
+    /// a rerun would write it again under another key.
+    async fn check_no_gap(&self, key: &str, inserted: &Inserted) -> Result<(), Failure> {
+        const WHY: &str = "a restore of the partition has rolled back some of these rows";
+        let is_rolled_back = async |key: &str| {
+            let receipt = self.remote.receipt(key).await?;
+            Ok::<_, AdminError>(receipt.is_some_and(|receipt| receipt.result.is_none()))
+        };
+        let Some((previous, revision)) = &self.previous else {
+            return Ok(());
+        };
+        if inserted.revision == revision + 1 || !is_rolled_back(previous).await? {
+            return Ok(());
+        }
+        let undo = async {
+            match is_rolled_back(key).await? {
+                true => Ok(()),
+                false => {
+                    (self.remote)
+                        .delete(self.table, &inserted.ids, &format!("{key}-undo"))
+                        .await
+                }
+            }
+        };
+        Err(
+            match (undo.await, inserted.ids.first(), inserted.ids.last()) {
+                (Err(error), Some(first), Some(last)) => Failure::from(error).reworded(|error| {
+                    format!("{WHY}. Delete the rows {first} to {last} first, which failed: {error}")
+                }),
+                _ => Failure::refused(WHY),
+            },
+        )
+    }
+
     /// The number of rows in the next batch, and their size.
     fn next_batch(&self) -> (usize, usize) {
         let (mut count, mut bytes) = (0, 0);
@@ -350,6 +388,7 @@ impl<'a> Upload<'a> {
     fn advance(&mut self, key: &str, inserted: &Inserted, count: usize) -> Result<(), Failure> {
         let rows = Vec::from_iter(self.pending.drain(..count.min(self.pending.len())));
         self.link = digest(key, &inserted.revision.to_string());
+        self.previous = Some((key.to_owned(), inserted.revision));
         self.bar.set_position(self.done());
         let pairs = rows
             .iter()
