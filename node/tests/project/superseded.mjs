@@ -64,6 +64,8 @@ await test("a source", { concurrency: true }, async (t) => {
     assert.equal(charges(), 1);
     assert.equal(await shop.client.query("count", {}, { read: "local" }), 0);
     await shop.flower("export rest.ndjson");
+    await assert.rejects(shop.flower("export --tables notes stale"), /was promoted in place of this one/);
+    await shop.flower("export --tables notes --read local stale");
     await shop.flower("backup cancel-promotion");
     for (const route of CALLS) assert.equal((await post(shop, route)).status, 200);
   });

@@ -13,6 +13,7 @@ use flower_api::{
 use flower_engine::{
     View, ViewError,
     export::{Exporter, Source},
+    partition::Successor,
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -96,6 +97,13 @@ impl Tenant<'_> {
         {
             let detail = format!("the state file is damaged: {why}. {DAMAGE_ADVICE}");
             return Err(Problem::new(409, code::STORAGE_DAMAGED, "Storage damaged", detail).into());
+        }
+        // A scheduled export would otherwise repeat the same stale rows.
+        if tables.is_some()
+            && class != ReadClass::Local
+            && let Some(successor) = self.group.stored(Successor::of(&*group))?
+        {
+            return Err(successor.refusal().into());
         }
         let revision = group.revision();
         let salvage = salvage.then(|| Arc::new(Salvage::new(group.clone())));
