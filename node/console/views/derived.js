@@ -1,7 +1,7 @@
 // One cell of a derived value, between what it reads and the cells that read it.
 /** @import { CellExplained, Context, Derived, Row, Values } from "../types.js" */
 import { admin, call, scoped } from "../api.js";
-import { follow } from "../cluster.js";
+import { follow, isAdmin } from "../cluster.js";
 import { h, patch, show } from "../dom.js";
 import { editor } from "../form.js";
 import { number } from "../format.js";
@@ -14,6 +14,7 @@ const LISTED = 200;
 
 /** @param {Context} context */
 export function derived(context) {
+  if (!isAdmin()) return empty("Only an administrator can inspect derived values");
   const all = declared(context.manifest.derived);
   const chosen = choose(all, context.item);
   if (!chosen) return empty("This application has no derived values", "Declare one with ", code("derived()"), ".");

@@ -146,7 +146,7 @@ function costMeter(context, query, signal, target) {
   let [stale, running] = [false, false];
   return async () => {
     stale = true;
-    if (running) return;
+    if (running || !isAdmin()) return;
     running = true;
     while (stale && !signal.aborted) {
       stale = false;

@@ -103,7 +103,7 @@ const BETWEEN_NODES = ["POST internal/1", "POST standby/inspect"];
 const FOR_READERS = [
   ..."identity report reports logs groups partitions deployments backup/kept".split(" ").map((path) => `GET ${path}`),
   ..."deployment derived-inputs migrations migrations/gaps jobs export q/{name} files/{kind}/{id}".split(" ").map((path) => `GET ${path}`),
-  ..."canaries/inspect jobs/list explain/cell explain/query q/{name} watch".split(" ").map((path) => `POST ${path}`),
+  ..."canaries/inspect jobs/list q/{name} watch".split(" ").map((path) => `POST ${path}`),
   "PATCH watch/{id}",
 ];
 
@@ -206,7 +206,6 @@ test("a reader sees ordinary tables, but no login table and no internal function
     await expect(403, "ann", adminCall(node, `watch/${id}`), { method: "PATCH", body: { add: [{ id: "more", ...page("authSession") }] } });
 
     await expect(403, "ann", `${scoped}/explain/query`, { body: page("authSession") });
-    assert.match((await expect(200, "ann", `${scoped}/explain/query`, { body: { name: "sessions", args: {} } })).text, /forbidden/);
     for (const query of ["", "tables=", "tables=authors%2CauthSession", "tables=authors&%74ables=authSession", "tables=authors&cells=true"]) {
       await expect(403, "ann", `${scoped}/export?${query}`);
     }
@@ -267,6 +266,15 @@ test("the log says who did what and where, without values", async () => {
     assert.deepEqual(auditOf((await expect(200, "shop", `${node.url}/v1/p/acme/q/list`)).id), []);
   }
   assert.doesNotMatch(JSON.stringify(nodes.map(logOf)), /private-|flwr_|0123456789abcdef/);
+});
+
+test("the operator's polls of a standby are logged only if they request a promotion", async () => {
+  const follow = { cluster: "west", group: 0, store: { url: `file://${data}/archive` }, followers: [] };
+  for (const [promotion, operations] of [[null, []], ["planned", ["promote"]]]) {
+    const response = await send("admin", `${first.adminUrl}/v1/admin/standby/follow`, { body: { ...follow, promotion } });
+    const lines = auditOf(response.headers.get("flower-request-id"));
+    assert.deepEqual(lines.map((line) => line.operations), operations, await response.text());
+  }
 });
 
 test("a request is logged although its client has left", async () => {

@@ -55,15 +55,6 @@ impl Tenant<'_> {
         ask: AskQuery,
         deadline: Mono,
     ) -> Result<QueryExplained, Box<Problem>> {
-        self.explain_query_as(Caller::Admin, ask, deadline).await
-    }
-
-    pub(crate) async fn explain_query_as(
-        &self,
-        caller: Caller,
-        ask: AskQuery,
-        deadline: Mono,
-    ) -> Result<QueryExplained, Box<Problem>> {
         let (view, revision) = self.explained_view(ask.read.as_deref(), deadline).await?;
         let found = deploy::current(&*view).map_err(|e| unreadable(&self.group.env.tasks, &e))?;
         let deployment = found.ok_or_else(|| Box::new(no_application()))?;
@@ -82,7 +73,7 @@ impl Tenant<'_> {
                 view: view.clone(),
                 stamp,
             };
-            let ended = isolates.evaluate_as(caller, call, deadline);
+            let ended = isolates.evaluate_as(Caller::Admin, call, deadline);
             let micros = (clock.mono() - begun).as_micros() as u64;
             let ended = match ended {
                 Ok(done) => Ok((done.result.len() as u64, done.cost, done.reads)),

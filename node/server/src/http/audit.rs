@@ -3,7 +3,11 @@
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
 use axum::response::Response;
-use flower_api::{partitions::path::PARTITIONS, plain};
+use flower_api::{
+    backup::{path::FOLLOW, standby::Follow},
+    partitions::path::PARTITIONS,
+    plain,
+};
 use http::{Method, StatusCode, Uri};
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -109,6 +113,11 @@ impl Details {
             false => self.names.add(name),
         }
         self.rows.add(request["filter"]["id"].as_str());
+        if path == FOLLOW
+            && serde_json::from_value(body).is_ok_and(|call: Follow| call.promotion.is_some())
+        {
+            self.operations.add(["promote"]);
+        }
     }
 }
 
@@ -154,7 +163,10 @@ impl Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        if !self.is_logged {
+        let details = self.details.lock();
+        // The route that the operator polls also requests a promotion, which stops the source.
+        let is_promotion = self.uri.path() == FOLLOW && !details.operations.listed.is_empty();
+        if !(self.is_logged || is_promotion && self.grant.is_some()) {
             return;
         }
         let status = self.status.map(|status| status.as_u16());
@@ -164,7 +176,6 @@ impl Drop for Entry {
             Some(400..500) => "failed",
             Some(_) | None => "unknown",
         };
-        let details = self.details.lock();
         tracing::info!(
             target: AUDIT,
             token = self.grant.as_ref().map(|grant| grant.name.as_str()),

@@ -4,7 +4,7 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
-use flower_api::{access::Caller, explain::AskQuery};
+use flower_api::explain::AskQuery;
 
 use super::{
     Frontend,
@@ -44,14 +44,12 @@ pub(super) async fn query(State(frontend): State<Frontend>, request: Request) ->
         bound,
         |frontend, bytes, deadline| async move {
             let ask: AskQuery = body::json(&bytes)?;
-            // The size of a result would tell a reader about rows that it may not see.
-            let caller = token.map_or(Ok(Caller::Service), |token| {
+            if let Some(token) = token {
                 let args = ask.args.to_string();
                 token.details.lock().add_call(&ask.name, &args);
-                token.query_caller(&ask.name, &args)
-            })?;
+            }
             tenant(&*frontend.node()?, &uri)?
-                .explain_query_as(caller, ask, deadline)
+                .explain_query(ask, deadline)
                 .await
         },
     )

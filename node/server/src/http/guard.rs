@@ -9,6 +9,7 @@ use axum::{
 };
 use flower_api::{
     access::{Caller, unauthenticated},
+    backup::path::FOLLOW,
     plain,
     wire::Problem,
 };
@@ -68,7 +69,7 @@ impl Authorized {
     }
 
     pub fn audit_body(&self, path: &str, body: &[u8]) {
-        if self.route.is_logged(&self.grant) {
+        if self.route.is_logged(&self.grant) || path == FOLLOW {
             self.details.lock().add_body(path, body);
         }
     }

@@ -71,10 +71,11 @@ const ROUTES: &[(&str, &str, Allowed, Logged)] = &[
     ("GET",   "/v1/admin/~/migrations/gaps",          Readers,  IfDenied),
     ("GET",   "/v1/admin/~/jobs",                     Readers,  IfDenied),
     ("POST",  "/v1/admin/~/jobs/list",                Readers,  Always),
-    ("POST",  "/v1/admin/~/explain/cell",             Readers,  Always),
-    ("POST",  "/v1/admin/~/explain/query",            Readers,  Always),
     ("GET",   EXPORT,                                 Readers,  Always),
 
+    // The bounds of the listed reads can be values from login tables.
+    ("POST",  "/v1/admin/~/explain/cell",             Admins,   Always),
+    ("POST",  "/v1/admin/~/explain/query",            Admins,   Always),
     // A bundle may contain credentials.
     ("GET",   "/v1/admin/~/source",                   Admins,   Always),
     // It writes nothing, but runs the caller's code on any table.
