@@ -470,7 +470,11 @@ fn timeouts_report_whether_the_outcome_is_known() {
 
 #[test]
 fn a_call_whose_turn_comes_just_before_its_deadline_is_refused() {
-    let mut bench = Bench::leading();
+    let mut bench = Bench::new(SequencerSettings {
+        trim_every_ms: (60_000, 60_000),
+        ..SequencerSettings::default()
+    });
+    bench.lead(1);
     let (slow, ..) = preparing(&bench.call(1, "slow", "{}"));
     bench.call(2, "late", "{}");
     bench.now.mono_ms += 1;
