@@ -70,7 +70,8 @@ fn commands() {
     let mut page = "# The `flower` command\n\n\
         The same executable is the server and the client. Every command that prints a result \
         accepts `--output json`. In that mode, a failure is printed to standard output as a JSON \
-        object with an `error` key; exit codes are the same.\n"
+        object with an `error` key; exit codes are the same. \
+        [Common options](#common-options) are described once, at the end.\n"
         .to_owned();
     writeln!(
         page,
@@ -81,7 +82,42 @@ fn commands() {
     for command in subcommands(&mut root) {
         describe(command, "flower", 2, &mut page);
     }
-    check("cli.md", &page);
+    check("cli.md", &share_options(&page));
+}
+
+/// Describes the options that many commands share once, in a last section. Each command still
+/// names those that it takes.
+fn share_options(page: &str) -> String {
+    const MIN_USES: usize = 10;
+    // An option with its indented description, or any other line.
+    let mut items: Vec<String> = Vec::new();
+    for line in page.split_inclusive('\n') {
+        let continues = line == "\n" || line.starts_with("          ");
+        match items.last_mut() {
+            Some(item) if continues => item.push_str(line),
+            _ => items.push(line.to_owned()),
+        }
+    }
+    let mut shared = std::collections::BTreeSet::new();
+    let mut flags = Vec::new();
+    let mut result = String::new();
+    for item in &items {
+        let text = item.trim_end();
+        let uses = items.iter().filter(|other| other.trim_end() == text);
+        if text.trim_start().starts_with('-') && uses.count() >= MIN_USES {
+            shared.insert(text);
+            flags.extend(text.split_whitespace().find(|word| word.starts_with("--")));
+            continue;
+        }
+        if !text.starts_with(' ') && !flags.is_empty() {
+            let gap = if text == "```" { "" } else { "\n" };
+            writeln!(result, "      {}{gap}", flags.join(", ")).unwrap();
+            flags.clear();
+        }
+        result.push_str(item);
+    }
+    let shared = Vec::from_iter(shared).join("\n\n");
+    format!("{result}\n## Common options\n\n```text\n{shared}\n```\n")
 }
 
 /// The subcommands that are meant for users.

@@ -614,7 +614,7 @@ pub const SETTINGS: &[Setting] = &[
         "limit-queue",
         "NUMBER",
         "1024",
-        "Maximum mutations queued at the sequencer; further ones get status 429",
+        "Maximum queued mutations, and maximum queued queries; further ones get status 429",
     ),
     setting(
         "limit-connections",
