@@ -12,9 +12,10 @@ use std::{
 
 use axum::{body::Body, response::Response};
 use bytes::Bytes;
+use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http_body::{Frame, SizeHint};
 use parking_lot::Mutex;
-use tokio_util::sync::CancellationToken;
+use tokio::sync::Notify;
 
 use crate::env::{Clock, Mono};
 
@@ -40,7 +41,9 @@ struct ConnectionState {
     calls: usize,
     /// When the connection became idle.
     idle: Mono,
-    end: CancellationToken,
+    /// Whether it was chosen for eviction and has started no request since.
+    is_evicted: bool,
+    eviction: Arc<Notify>,
 }
 
 impl ConnectionTable {
@@ -51,11 +54,12 @@ impl ConnectionTable {
 
     /// Registers a new connection.
     pub(super) fn enter(self: &Arc<Self>) -> Arc<ConnectionSlot> {
-        let (idle, end) = (self.clock.mono(), CancellationToken::new());
+        let (idle, eviction) = (self.clock.mono(), Arc::new(Notify::new()));
         let connection = ConnectionState {
             calls: 0,
             idle,
-            end: end.clone(),
+            is_evicted: false,
+            eviction: eviction.clone(),
         };
         let mut all = self.all.lock();
         all.last += 1;
@@ -64,23 +68,24 @@ impl ConnectionTable {
         Arc::new(ConnectionSlot {
             connection_table: Arc::clone(self),
             id,
-            end,
+            eviction,
         })
     }
 
     /// Evicts the connection that has been idle longest, and returns whether there was one. Spares
     /// new connections, whose first request may be in transit.
     pub(super) fn evict(&self) -> bool {
-        let (all, now) = (self.all.lock(), self.clock.mono());
-        let idle = all.connection_table.iter().filter(|(_, connection)| {
-            connection.calls == 0
-                && !connection.end.is_cancelled()
-                && now - connection.idle >= ARRIVAL
+        let (mut all, now) = (self.all.lock(), self.clock.mono());
+        let idle = all.connection_table.iter_mut().filter(|(_, connection)| {
+            connection.calls == 0 && !connection.is_evicted && now - connection.idle >= ARRIVAL
         });
         let longest = idle.min_by_key(|(id, connection)| (connection.idle, **id));
-        longest
-            .inspect(|(_, connection)| connection.end.cancel())
-            .is_some()
+        let Some((_, connection)) = longest else {
+            return false;
+        };
+        connection.is_evicted = true;
+        connection.eviction.notify_one();
+        true
     }
 
     fn change(&self, id: u64, change: impl FnOnce(&mut ConnectionState)) {
@@ -94,7 +99,7 @@ impl ConnectionTable {
 pub(super) struct ConnectionSlot {
     connection_table: Arc<ConnectionTable>,
     id: u64,
-    end: CancellationToken,
+    eviction: Arc<Notify>,
 }
 
 impl Drop for ConnectionSlot {
@@ -108,15 +113,38 @@ impl Drop for ConnectionSlot {
 }
 
 impl ConnectionSlot {
-    /// Resolves when the connection is evicted.
-    pub(super) async fn needed(&self) {
-        self.end.cancelled().await;
+    /// Runs a connection until it ends, is evicted, or `closed` resolves. On a busy node, one that
+    /// appears idle may hold an unread request, so it gets a turn to read first.
+    pub(super) async fn run<T>(
+        &self,
+        connection: impl Future<Output = T>,
+        closed: impl Future<Output = ()>,
+    ) -> Option<T> {
+        // Unlike `select!`, the set polls these only after they have been woken.
+        let mut ends =
+            FuturesUnordered::from_iter([closed.left_future(), self.evicted().right_future()]);
+        tokio::select! {
+            biased;
+            result = connection => Some(result),
+            _ = ends.next() => None,
+        }
     }
 
-    /// Registers the start of a request.
+    async fn evicted(&self) {
+        let mut is_evicted = false;
+        while !is_evicted {
+            self.eviction.notified().await;
+            self.connection_table
+                .change(self.id, |connection| is_evicted = connection.is_evicted);
+        }
+    }
+
+    /// Registers the start of a request, which cancels an eviction.
     pub(super) fn call(self: &Arc<Self>) -> Call {
-        self.connection_table
-            .change(self.id, |connection| connection.calls += 1);
+        self.connection_table.change(self.id, |connection| {
+            connection.calls += 1;
+            connection.is_evicted = false;
+        });
         Call(Arc::clone(self))
     }
 }
@@ -168,5 +196,39 @@ impl http_body::Body for CallBody {
 
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{future::pending, pin::pin};
+
+    use futures::poll;
+
+    use super::*;
+    use crate::http::unread::tests::ManualClock;
+
+    #[tokio::test]
+    async fn an_unread_request_cancels_an_eviction() {
+        let clock = Arc::new(ManualClock::default());
+        let table = ConnectionTable::new(clock.clone());
+        let (slot, request) = (table.enter(), Notify::new());
+        let connection = async {
+            request.notified().await;
+            drop(slot.call());
+            pending::<()>().await;
+        };
+        let mut running = pin!(slot.run(connection, pending()));
+        assert!(poll!(&mut running).is_pending());
+
+        request.notify_one();
+        clock.pass(ARRIVAL);
+        assert!(table.evict());
+        assert!(poll!(&mut running).is_pending());
+        assert!(!table.evict());
+
+        clock.pass(ARRIVAL);
+        assert!(table.evict());
+        assert_eq!(poll!(&mut running), Poll::Ready(None));
     }
 }

@@ -15,7 +15,7 @@ use std::{
 };
 
 use axum::{body::Body, response::Response};
-use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
+use futures::FutureExt;
 use http::{HeaderValue, Request, Version, header::AUTHORIZATION};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
@@ -144,17 +144,7 @@ impl Connections {
                 };
                 let connection = connection.accept(stream, api, from);
                 task_env.tasks.spawn_brief("connection", async move {
-                    // Unlike `select!`, the set polls these only after they have been woken.
-                    let mut evicted = FuturesUnordered::from_iter([
-                        reader.refused().left_future(),
-                        slot.needed().right_future(),
-                    ]);
-                    let ended = tokio::select! {
-                        biased;
-                        _ = evicted.next() => Ok(()),
-                        ended = connection => ended,
-                    };
-                    if let Err(error) = ended {
+                    if let Some(Err(error)) = slot.run(connection, reader.refused()).await {
                         debug!(%error, "connection closed with an error");
                     }
                     permit.lock().take();
@@ -331,6 +321,8 @@ async fn next(
             if let Some(Ok(permit)) = env.within(POLL_INTERVAL, free).await {
                 break permit;
             }
+            // The chosen connection, if any, was not idle after all.
+            shedder.start(env.clock.mono());
         };
         match listener.accept().await {
             Ok((stream, from)) => return (stream, from, permit),

@@ -353,4 +353,4 @@ impl http_body::Body for SlicedBody {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -7,10 +7,10 @@ use crate::env::Fut;
 
 /// A clock that moves only when the test advances it.
 #[derive(Default)]
-struct ManualClock(Mutex<Mono>);
+pub(in crate::http) struct ManualClock(Mutex<Mono>);
 
 impl ManualClock {
-    fn pass(&self, time: Duration) {
+    pub(in crate::http) fn pass(&self, time: Duration) {
         let mut now = self.0.lock();
         *now = *now + time;
     }
