@@ -28,7 +28,7 @@ pub(crate) enum Event {
 pub(crate) struct BackupPlan {
     interval_ms: u64,
     snapshot_every_s: u64,
-    retention_ms: u64,
+    pub retention_ms: u64,
     drills: bool,
     encrypted: bool,
 }

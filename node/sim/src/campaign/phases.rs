@@ -1,6 +1,6 @@
 //! The phases of a run that concern end users, clocks and backups.
 
-use std::time::Duration;
+use std::{cell::Cell, time::Duration};
 
 use flower_api::{
     Revision,
@@ -130,9 +130,9 @@ impl Driver {
 
     /// Checks that backups resume and get past the clock jumps, and copies the archive.
     pub(super) fn await_archive(&mut self) -> Result<(), String> {
-        if self.features.backup.is_none() {
+        let Some(plan) = self.features.backup else {
             return Ok(());
-        }
+        };
         let healthy = |driver: &Self, after_ms: u64| {
             let statuses = driver.statuses.borrow();
             statuses.last().is_some_and(|status| {
@@ -152,11 +152,16 @@ impl Driver {
             let window = window.filter(|w| w.earliest_ms < w.latest_ms);
             window.is_some_and(|w| (healed_ms..=true_ms()).contains(&w.latest_ms))
         })?;
-        let target_ms = true_ms() + 200;
+        let target_ms = Cell::new(true_ms() + 200);
         self.until("the archive covers a new time", HEALS, |driver| {
-            healthy(driver, target_ms)
+            let is_covered = healthy(driver, target_ms.get());
+            // The time can expire unobserved while the only member restarts.
+            if !is_covered && true_ms() > target_ms.get() + plan.retention_ms {
+                target_ms.set(true_ms() + 200);
+            }
+            is_covered
         })?;
-        self.copy_archive(Some(target_ms));
+        self.copy_archive(Some(target_ms.get()));
         Ok(())
     }
 
