@@ -190,7 +190,11 @@ impl Faults {
             Undo::Loss => self.network.end_loss(sim),
             Undo::Slow(name) => sim.places[&name].controls.set_slow(0),
             Undo::SlowLog(name) => sim.places[&name].controls.set_slow_log(0),
-            Undo::Capacity(name) => sim.places[&name].disk.set_capacity(self.disk_bytes),
+            Undo::Capacity(name) => {
+                sim.places[&name].disk.set_capacity(self.disk_bytes);
+                // A write may have failed already, even if the node has restarted since the fault.
+                self.bad_disks.insert(name);
+            }
         }
     }
 
