@@ -76,9 +76,21 @@ fn the_previous_release_works_until_the_first_timer() {
     };
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = start(dir.path());
-    switch(&mut nodes[2], &old);
+    // A cluster that this version creates has page checksums, which the old release cannot read.
+    for node in &mut nodes {
+        switch(node, &old);
+    }
     form(&nodes, COUNTER);
-    expect(nodes[0].deploy(APP), 3, "runs an older release");
+    for node in &mut nodes[..2] {
+        switch(node, &None);
+        node.report("it has rejoined", |r| r.ready);
+    }
+    // Only an upgraded leader knows timers.
+    assert_eq!(nodes[2].stop(), Some(0));
+    let lead = leader(&nodes, &[0, 1]);
+    nodes[2].restart(&[]);
+    nodes[2].report("it has rejoined", |r| r.ready);
+    expect(nodes[lead].deploy(APP), 3, "runs an older release");
     for program in [&old, &None] {
         for node in &mut nodes {
             switch(node, program);
