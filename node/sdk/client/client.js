@@ -56,6 +56,8 @@ const TOKEN_REJECTED = ["token-expired", "unauthenticated"];
 const PARTITION_CLAIM = "FLOWER_JWT_PARTITION_CLAIM";
 /** How many failed mutations keep their user, for a retry with their key. */
 const FAILED_KEYS = 1_000;
+/** A token that arrives within this many microtasks is immediate. A timer would let other events run first. */
+const IMMEDIATE_MICROTASKS = 200;
 
 /** A clock that is behind the leader's by more is wrong. */
 const CLOCK_BEHIND_MS = 60_000;
@@ -506,9 +508,13 @@ class Users {
       const decide = (isSlow) => {
         if (owner.deciding) this.#isSlow = isSlow;
         owner.deciding = undefined;
-        resolve(clearTimeout(timer));
+        resolve();
       };
-      const timer = setTimeout(decide, 0, true);
+      const countDown = (left) => {
+        if (owner.deciding && left > 0) Promise.resolve(left - 1).then(countDown);
+        else decide(true);
+      };
+      Promise.resolve(IMMEDIATE_MICROTASKS).then(countDown);
       const received = (value) => {
         if (owner.deciding) owner.user = { id: userOf(value) };
         decide(false);

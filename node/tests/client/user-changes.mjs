@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { sessionToken } from "../../sdk/auth/client.js";
 import { connect } from "../../sdk/client/client.js";
 import { data, until } from "./dev-cluster.mjs";
@@ -57,6 +57,15 @@ await test("pending writes never run as another user, or anonymously", async (t)
     assert.equal((await db.mutate("stamp")).id, next);
   }
   await Promise.all(providers.flatMap((provider) => [false, true].flatMap((ordered) => ["bob", null].map((next) => check(provider, ordered, next)))));
+});
+
+await test("a token that arrives before the next timer does not change a write's user", async (t) => {
+  const page = open(t, (current) => ({ userToken: () => nextTurn().then(current) }));
+  await page.db.query("me");
+  await sleep(1);
+  const ended = codes([page.db.mutate("stamp")]);
+  page.user = "bob";
+  assert.deepEqual(await ended, ["user-changed"]);
 });
 
 await test("a batch has the calls of one user", async (t) => {
