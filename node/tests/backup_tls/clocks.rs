@@ -264,9 +264,13 @@ async fn a_leader_that_a_majority_contradicts_hands_over() {
     let first = &members[0];
     form(members.iter().map(|member| &member.node), APP).await;
     let skew = async |member: &Member| member.metric("flower_clock_skew_seconds").await;
+    // Forces a comparison. The last one may precede the third voter, and then protects nothing.
+    first.run(&["clock", "reset"]);
 
     let limit = instant().await + HOUR as u64;
     first.set_clock(2 * HOUR);
+    // The hand-over may interrupt this write. If it commits, it must have the majority's time.
+    first.node.http.mutate("add", "", json!({})).await;
     until("it hands over", async || {
         first.node.http.report().await.role == Role::Follower && skew(first).await > 3_600.0
     })
