@@ -19,6 +19,8 @@ import { connect } from "./client/client.js";
 
 /** Ports are chosen at random, below the ephemeral range, so one may be taken. */
 const PORT_ATTEMPTS = 10;
+/** The Fetch standard blocks some ports, of which 10080 is the highest. */
+const FIRST_PORT = 10_081;
 
 /** Receives every `fetch` of the application. */
 class MockServer {
@@ -105,7 +107,7 @@ class DevProcess {
    */
   constructor(entry, { binary = "flower", env }, mockPort) {
     const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("FLOWER_"));
-    const flags = ["--output=json", "--test-clock", `--test-fetch=${mockPort}`, `--port=${randomInt(10_000, 20_000)}`];
+    const flags = ["--output=json", "--test-clock", `--test-fetch=${mockPort}`, `--port=${randomInt(FIRST_PORT, 20_000)}`];
     this.#child = spawn(binary, ["dev", ...flags, "--", entry], {
       env: { ...Object.fromEntries(inherited), ...env },
       stdio: ["pipe", "pipe", "inherit"],

@@ -74,6 +74,8 @@ const NOT_SENT = [
 
 /** Node's codes for a rejected certificate or a port without TLS. Both end the handshake. */
 const TLS_REJECTED = /CERT|^UNABLE_TO_VERIFY_LEAF_SIGNATURE$|^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/;
+/** The errors for a URL that the Fetch standard forbids. They have no code. */
+const URL_REFUSED = /^bad port$|URL that includes credentials/;
 
 export class FlowerError extends Error {
   constructor(message, { code, outcome = "not-applied", problem, key, cause } = {}) {
@@ -236,7 +238,8 @@ function abortable(promise, signal) {
 const givenUp = ({ reason }) => (reason instanceof FlowerError ? reason.code : "aborted");
 
 /** Whether nothing can have been sent. Node tries each address of a name, and tells of all. */
-function neverSent({ cause }) {
+function neverSent({ cause, message }) {
+  if (URL_REFUSED.test(cause?.message ?? message)) return true;
   const each = cause?.errors ?? [cause];
   return each.every((one) => one?.syscall === "connect" || NOT_SENT.includes(one?.code) || TLS_REJECTED.test(one?.code));
 }

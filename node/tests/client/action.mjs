@@ -35,6 +35,17 @@ test("it is not retried once it may have started", async () => {
   }
 });
 
+test("a URL that fetch refuses leaves no write in doubt", async (t) => {
+  const dispatcher = { dispatch: () => assert.fail("the request was sent") };
+  for (const [url, message] of [["http://127.0.0.1:10080", /bad port/], ["http://ann:secret@127.0.0.1", /credentials/]]) {
+    const db = connect(url, { fetch: (to, request) => fetch(to, { ...request, dispatcher }) });
+    t.after(() => db.close());
+    for (const method of ["action", "mutate"]) {
+      await assert.rejects(db[method]("send", {}, { timeoutMs: 1 }), { code: "unreachable", outcome: "not-applied", message });
+    }
+  }
+});
+
 test("a signal ends the wait, and timeoutMs does not", async () => {
   const stop = new AbortController();
   const hang = ({ signal }) => new Promise((_, reject) => {
