@@ -235,6 +235,7 @@ pub fn checks(all: &[Measurement]) -> Vec<Check> {
 }
 
 /// Compares the memory, and each row's rate or 99th percentile of write latency, with both peers'.
+/// PostgreSQL is compared with both of Flower's columns.
 pub fn parity(all: &[Measurement]) -> Vec<Check> {
     let mut checks = Vec::new();
     for Row { case, workload, .. } in &ROWS {
@@ -243,17 +244,20 @@ pub fn parity(all: &[Measurement]) -> Vec<Check> {
             Workload::Closed(..) => ("calls/s", Metric::CallsPerSecond, BALANCED),
             Workload::Open(_) => ("write p99", Metric::WriteP99Ms, BALANCED),
         };
-        for sides in [[FLOWER, POSTGRES], [beside_node, NODE]] {
-            checks.push(relative(
-                all,
-                &format!("{case}: {unit}"),
-                case,
-                metric,
-                sides,
-                1.0,
-            ));
+        let mut pairs = vec![[FLOWER, POSTGRES], [beside_node, NODE]];
+        if beside_node == BALANCED {
+            pairs.push([BALANCED, POSTGRES]);
+        }
+        for sides in pairs {
+            let column = match sides[0] {
+                BALANCED => ", all nodes",
+                _ => "",
+            };
+            let title = format!("{case}: {unit}{column}");
+            checks.push(relative(all, &title, case, metric, sides, 1.0));
             if *case == WRITES {
-                checks.push(relative(all, MEMORY, case, Metric::SystemMib, sides, 1.0));
+                let title = format!("{MEMORY}{column}");
+                checks.push(relative(all, &title, case, Metric::SystemMib, sides, 1.0));
             }
         }
     }

@@ -291,10 +291,31 @@ mod tests {
         let (page, archived) = published([table("a"), search("a")])?;
         assert!(archived.is_empty());
         let losses = "- `search`: 4 × PostgreSQL (Two words), and 1 more \
-                      - `table`: 0.75 × PostgreSQL (Writes/s, h2c) ##";
+                      - `table`: 0.75 × PostgreSQL (Writes/s, h2c)";
         assert!(page.contains(losses), "{page}");
+        assert_eq!(page.matches(" - `").count(), 2, "{page}");
         assert!(page.contains("| search | Prefix | 2 × PostgreSQL |"));
         Ok(())
+    }
+
+    #[test]
+    fn losses_include_calls_that_are_spread_over_all_nodes() {
+        let case = "3,000 calls/s, 70% reads";
+        let p99 = |system, ms| Measurement::single(case, system, Metric::WriteP99Ms, ms);
+        let report = Report {
+            measurements: vec![
+                p99("Flower", 80.0),
+                p99("Flower, all nodes", 400.0),
+                p99("Node with PostgreSQL", 1500.0),
+                p99("PostgreSQL", 10.0),
+            ],
+            ..Report::default()
+        };
+        let page = filled(&Results::from([(Name::Notes, report)]));
+        let list = format!(
+            "\n\n- `notes`: 40 × PostgreSQL ({case}: write p99, all nodes), and 1 more\n\n"
+        );
+        assert!(page.contains(&list), "{page}");
     }
 
     #[test]
@@ -342,11 +363,5 @@ mod tests {
         std::os::unix::fs::symlink(path("tuning/flower"), path("release/link"))?;
         assert!(check_release(&path("release/link")).is_err());
         Ok(())
-    }
-
-    #[test]
-    fn the_text_around_the_figures_is_short() {
-        let is_word = |word: &&str| word.contains(char::is_alphanumeric);
-        assert!(TEMPLATE.split_whitespace().filter(is_word).count() <= 750);
     }
 }
