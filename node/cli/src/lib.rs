@@ -12,7 +12,6 @@ use std::{path::PathBuf, process::ExitCode};
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use flower_api::jobs::Kind;
-use flower_server::config::SETTINGS;
 
 mod action;
 mod arguments;
@@ -32,6 +31,7 @@ mod files;
 mod footprint;
 mod fork;
 mod grant;
+mod help;
 mod import;
 mod init;
 mod jobs;
@@ -215,9 +215,7 @@ struct StatusArgs {
 
 /// The full command definition, with the flags of `serve` generated from the settings table.
 pub fn command() -> clap::Command {
-    Cli::command().mut_subcommand("serve", |serve| {
-        serve.args(SETTINGS.iter().map(flower_server::config::Setting::arg))
-    })
+    help::group_commands(Cli::command().mut_subcommand("serve", help::add_settings))
 }
 
 /// Parses the command line and runs the command.
