@@ -11,7 +11,7 @@ use std::{
 };
 
 use flower_engine::ViewError;
-use futures::FutureExt;
+use futures::{FutureExt, future::BoxFuture};
 use tokio::{runtime::Handle, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -98,6 +98,11 @@ impl Tasks {
         role: &'static str,
         future: impl Future<Output = Result<(), Fatal>> + Send + 'static,
     ) {
+        self.spawn_boxed(role, Box::pin(future));
+    }
+
+    /// With a boxed future, tokio's task code is compiled once instead of for every caller.
+    fn spawn_boxed(&self, role: &'static str, future: BoxFuture<'static, Result<(), Fatal>>) {
         let tasks = self.clone();
         self.start(async move {
             match AssertUnwindSafe(future).catch_unwind().await {
@@ -116,6 +121,10 @@ impl Tasks {
         role: &'static str,
         future: impl Future<Output = ()> + Send + 'static,
     ) {
+        self.spawn_brief_boxed(role, Box::pin(future));
+    }
+
+    fn spawn_brief_boxed(&self, role: &'static str, future: BoxFuture<'static, ()>) {
         let tasks = self.clone();
         self.start(async move {
             if AssertUnwindSafe(future).catch_unwind().await.is_err() {

@@ -38,8 +38,12 @@ use super::{
     problem::{method_not_allowed, not_found, respond, set},
 };
 use crate::{
-    backup::standby::INSPECT_PATH, cluster::rpc, env::Mono, partition::write::route::Origin,
-    service::Components, users::tokens::Api,
+    backup::standby::INSPECT_PATH,
+    cluster::rpc,
+    env::{Fut, Mono},
+    partition::write::route::Origin,
+    service::Components,
+    users::tokens::Api,
 };
 use membership::{
     add_learner, bootstrap, formed, promote, recover, recovery, release_app, remove, transfer,
@@ -139,12 +143,32 @@ async fn wrong_method(State(frontend): State<Frontend>, request: Request) -> Res
     respond(problem, &frontend.request_id(&parts))
 }
 
+/// A handler that returns its JSON response. It is boxed so that the common steps are compiled once.
+type Handler<'a> = Box<
+    dyn FnOnce(Frontend, bytes::Bytes, Mono) -> Fut<'a, Result<Vec<u8>, Box<Problem>>> + Send + 'a,
+>;
+
 /// Runs an admin handler with the common steps: request id, authentication, body and logging.
 pub(super) async fn handle<T: Serialize, R: Future<Output = Result<T, Box<Problem>>> + Send>(
     frontend: Frontend,
     request: Request,
     bound: Bound,
     run: impl FnOnce(Frontend, bytes::Bytes, Mono) -> R + Send,
+) -> Response {
+    let run: Handler<'_> = Box::new(|frontend, body, deadline| {
+        Box::pin(async move {
+            let value = run(frontend, body, deadline).await?;
+            Ok(serde_json::to_vec(&value).unwrap_or_default())
+        })
+    });
+    handle_boxed(frontend, request, bound, run).await
+}
+
+async fn handle_boxed(
+    frontend: Frontend,
+    request: Request,
+    bound: Bound,
+    run: Handler<'_>,
 ) -> Response {
     let (parts, body) = request.into_parts();
     let id = frontend.request_id(&parts);
@@ -162,11 +186,10 @@ pub(super) async fn handle<T: Serialize, R: Future<Output = Result<T, Box<Proble
     let call = parts.uri.path();
     let is_routine = [rpc::PATH, INSPECT_PATH, backup::path::FOLLOW].contains(&call);
     match result {
-        Ok(value) => {
+        Ok(body) => {
             if changes && !is_routine {
                 info!(request_id = %id, call, "done");
             }
-            let body = serde_json::to_vec(&value).unwrap_or_default();
             let mut response = Response::new(Body::from(body));
             let headers = response.headers_mut();
             let kind = HeaderValue::from_static("application/json");

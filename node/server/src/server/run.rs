@@ -10,7 +10,7 @@ use crate::{
     capacity::limits::{self, Policy},
     config::{Options, ServeSettings},
     consensus::node::{Node, NodeSettings},
-    env::{Env, Fatal},
+    env::{Env, Fatal, Fut},
     group::Group,
     host::{Host, footprint::Meter},
     http::Frontend,
@@ -70,7 +70,18 @@ impl Running {
     }
 
     /// Like [`Self::start`], with further options.
-    pub async fn start_with(mut parts: Parts, options: Options) -> Result<Self, Fatal> {
+    pub async fn start_with(parts: Parts, options: Options) -> Result<Self, Fatal> {
+        Self::open_boxed(parts, options).await
+    }
+
+    /// An async function is compiled in each crate that awaits it. The box keeps this one, and with
+    /// it all of Raft, in this crate and at its optimization level.
+    #[inline(never)]
+    fn open_boxed(parts: Parts, options: Options) -> Fut<'static, Result<Self, Fatal>> {
+        Box::pin(Self::open(parts, options))
+    }
+
+    async fn open(mut parts: Parts, options: Options) -> Result<Self, Fatal> {
         parts.env.probe = parts.metrics.clone();
         let env = &parts.env.clone();
         let frontend = Frontend::new(
