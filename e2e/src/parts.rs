@@ -148,7 +148,7 @@ pub const ALL: &[Part] = &[
         checks: &[
             Check::command(
                 "rust-paths",
-                "cargo build --quiet --workspace --lib --features flower-released-paths/check",
+                "cargo build --quiet --profile=test --workspace --lib --features flower-released-paths/check",
             ),
             Check::command(
                 "dependencies",
@@ -430,6 +430,7 @@ pub const ALL: &[Part] = &[
     upgrade(&[t::upgrade::FROM_26CF4D7]),
     upgrade(&[t::upgrade::FROM_DDBD74A]),
     upgrade(&[t::upgrade::FROM_F759853]),
+    upgrade(&[t::upgrade::FROM_5B47ADB]),
 ];
 
 /// An upgrade test is a part of its own, because it first builds two versions.

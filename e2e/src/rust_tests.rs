@@ -58,6 +58,7 @@ const DEFAULT: [(&str, &[&str]); 5] = [
             "reference::",
             "group::",
             "three::",
+            "project::the_readme",
             "project::the_test_helper",
         ],
     ),

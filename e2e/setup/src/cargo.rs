@@ -10,6 +10,9 @@ pub const TOOLS: [&str; 4] = [
     "flower-released-paths",
 ];
 
+/// Builds with the profile of `cargo test`, in which the server is optimized.
+pub const BUILD: [&str; 2] = ["build", "--profile=test"];
+
 /// The targets of the default tests. Unit tests would compile every library a second time.
 pub const DEFAULT_TARGETS: [&str; 2] = ["--bins", "--test=it"];
 

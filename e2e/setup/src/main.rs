@@ -42,14 +42,30 @@ fn main() -> ExitCode {
     {
         return ExitCode::FAILURE;
     }
-    let mut harness = cargo_command();
-    harness.args(["run", "--package=flower-e2e", "--"]);
-    eprintln!("error: cannot run cargo: {}", harness.args(args).exec());
+    // `cargo run` selects one package, whose dependencies would then have other features.
+    match cargo_build().arg("--bin=flower-e2e").status() {
+        Ok(status) if status.success() => {
+            eprintln!("error: cannot run flower-e2e: {}", exec_harness(&args));
+        }
+        Ok(_) => {}
+        Err(error) => eprintln!("error: cannot run cargo: {error}"),
+    }
     ExitCode::FAILURE
 }
 
-fn cargo_command() -> Command {
+/// Replaces this process with the harness, which Cargo puts in the same folder.
+fn exec_harness(args: &[OsString]) -> std::io::Error {
+    match std::env::current_exe() {
+        Ok(setup) => Command::new(setup.with_file_name("flower-e2e"))
+            .args(args)
+            .exec(),
+        Err(error) => error,
+    }
+}
+
+fn cargo_build() -> Command {
     let mut command = Command::new("cargo");
+    command.args(cargo::BUILD).args(cargo::packages());
     for name in cargo::package_variables() {
         command.env_remove(name);
     }
@@ -58,8 +74,8 @@ fn cargo_command() -> Command {
 
 /// Builds and installs side by side, and returns whether the build succeeded.
 fn prepare(task: Task) -> bool {
-    let mut build = cargo_command();
-    build.args(["build", "--timings"]).args(cargo::packages());
+    let mut build = cargo_build();
+    build.arg("--timings");
     let mut installers: Vec<fn() -> Result<()>> = Vec::new();
     if task == Task::DefaultTests {
         build.args(cargo::DEFAULT_TARGETS);

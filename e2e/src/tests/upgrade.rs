@@ -44,6 +44,13 @@ pub const FROM_F759853: Test = Test {
     run: |fixture| Box::pin(run(fixture, Previous("f759853"))),
 };
 
+/// From release 0.4.0, which has the formats and feature levels of 0.3.0.
+pub const FROM_5B47ADB: Test = Test {
+    name: "upgrade-5b47adb",
+    description: "CRD, operator and image go from 5b47adb to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
+    run: |fixture| Box::pin(run(fixture, Previous("5b47adb"))),
+};
+
 const WITHOUT_TIMERS: Flavor = Previous("ae76e98");
 
 async fn run(fixture: Fixture, previous: Flavor) -> Result<String> {

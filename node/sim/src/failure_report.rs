@@ -16,7 +16,7 @@ pub fn describe(verdict: &RunResult, seconds: u64) -> String {
         verdict.failure.as_deref().unwrap_or("no call succeeded"),
     ));
     lines.push(format!(
-        "to reproduce: cargo run -p flower-sim -- --seed {} --seconds {seconds}",
+        "to reproduce: e2e/simulate --seed {} --seconds {seconds}",
         verdict.seed
     ));
     lines.join("\n")
