@@ -56,6 +56,22 @@ export const wrappings = () =>
     return [hex(raw), unwrapped, await outcome(unwrap("raw", new Uint8Array(raw).reverse()))];
   });
 
+/** Data of lengths around the block sizes, as CBC and key wrap see it with each size of key. */
+export const lengths = () =>
+  each([16, 24, 32], async (keyBytes) => {
+    const cbc = { name: "AES-CBC", iv: bytes(16) };
+    const cipher = await secret("AES-CBC", keyBytes, ["encrypt", "decrypt"]);
+    const wrapper = await secret("AES-KW", keyBytes, ["wrapKey", "unwrapKey"]);
+    const hmac = { name: "HMAC", hash: "SHA-256" };
+    return each([1, 8, 15, 16, 17, 24, 32, 400], async (length) => [
+      await outcome(subtle.encrypt(cbc, cipher, bytes(length))),
+      await outcome(subtle.decrypt(cbc, cipher, bytes(length - 1))),
+      await outcome(subtle.wrapKey("raw", await secret(hmac, length, ["sign"], true), wrapper, "AES-KW")),
+      // Eight of these bytes are the check value of key wrap, which would pass with any key.
+      await outcome(subtle.unwrapKey("raw", new Uint8Array(length).fill(0xa6), wrapper, "AES-KW", hmac, true, ["sign"])),
+    ]);
+  });
+
 const RSA = { modulusLength: 2048, publicExponent: Uint8Array.of(1, 0, 1) };
 export const PAIRS = [
   { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" },

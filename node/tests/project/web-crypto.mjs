@@ -25,7 +25,7 @@ test("crypto.subtle", async (t) => {
   const run = (name, input) => app.client.action("run", { name, input });
   const [ours, theirs] = [await run("generatePairs"), await uses.generatePairs()];
 
-  for (const use of [uses.ciphers, uses.derivations, uses.wrappings, uses.mistakes]) {
+  for (const use of [uses.ciphers, uses.derivations, uses.wrappings, uses.lengths, uses.mistakes]) {
     await t.test(`agrees with Node.js on ${use.name}`, async () => assert.deepEqual(await run(use.name), await use()));
   }
 

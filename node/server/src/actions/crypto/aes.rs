@@ -3,11 +3,10 @@
 use aes_gcm::{
     AeadInOut, AesGcm, KeyInit,
     aead::consts::{U12, U16, U32},
-    aes::{
-        Aes128, Aes192, Aes256, Block,
-        cipher::{BlockCipherDecrypt, BlockCipherEncrypt},
-    },
+    aes::{Aes128, Aes192, Aes256, Block, cipher::BlockCipherEncrypt},
 };
+use aes_kw::{AesKw, IV_LEN};
+use cbc::cipher::{BlockModeDecrypt, BlockModeEncrypt, KeyIvInit, block_padding::Pkcs7};
 use subtle::ConstantTimeEq;
 
 use super::{
@@ -18,8 +17,8 @@ use super::{
 
 const BLOCK: usize = 16;
 const TAG_BITS: [u32; 7] = [32, 64, 96, 104, 112, 120, 128];
-/// The initial value of key wrap.
-const WRAP_CHECK: u64 = 0xa6a6_a6a6_a6a6_a6a6;
+/// The shortest key that RFC 3394 wraps. The library would accept less.
+const MIN_WRAPPED_BYTES: usize = 16;
 
 /// Evaluates `$body` with `$cipher` as the type of AES for a key.
 macro_rules! with_aes {
@@ -41,18 +40,15 @@ macro_rules! with_aes {
     };
 }
 
-/// Encrypts or decrypts one block, as a big-endian number.
+/// Encrypts one block, as a big-endian number.
 type Permutation = Box<dyn Fn(u128) -> u128>;
 
-fn permutation(key: &Key, forward: bool) -> Result<Permutation> {
+fn permutation(key: &Key) -> Result<Permutation> {
     with_aes!(key.data, Cipher => {
         let cipher = Cipher::new_from_slice(&key.data).map_err(Error::invalid_key)?;
         Ok(Box::new(move |number: u128| {
             let mut block = Block::from(number.to_be_bytes());
-            match forward {
-                true => cipher.encrypt_block(&mut block),
-                false => cipher.decrypt_block(&mut block),
-            }
+            cipher.encrypt_block(&mut block);
             u128::from_be_bytes(block.into())
         }))
     })
@@ -66,10 +62,13 @@ fn undecryptable() -> Error {
 }
 
 /// A member that is one block.
-fn block(algorithm: &Algorithm, name: &str) -> Result<u128> {
+fn block(algorithm: &Algorithm, name: &str) -> Result<[u8; BLOCK]> {
     let bytes = algorithm.bytes(name)?.try_into();
-    let bytes = bytes.map_err(|_| Error::Operation(format!("'{name}' must have 16 bytes")))?;
-    Ok(u128::from_be_bytes(bytes))
+    bytes.map_err(|_| Error::Operation(format!("'{name}' must have 16 bytes")))
+}
+
+fn cbc_mode<Mode: KeyIvInit>(algorithm: &Algorithm, key: &Key) -> Result<Mode> {
+    Mode::new_from_slices(&key.data, &block(algorithm, "iv")?).map_err(Error::invalid_key)
 }
 
 pub(super) fn encrypt(algorithm: &Algorithm, key: &Key, mut data: Vec<u8>) -> Result<Vec<u8>> {
@@ -78,15 +77,13 @@ pub(super) fn encrypt(algorithm: &Algorithm, key: &Key, mut data: Vec<u8>) -> Re
             let tag = Gcm::new(algorithm, key)?.seal(&mut data)?;
             data.extend(tag);
         }
-        Name::AesCbc => {
-            let (mut previous, encrypt) = (block(algorithm, "iv")?, permutation(key, true)?);
-            let padding = BLOCK - data.len() % BLOCK;
-            data.resize(data.len() + padding, padding as u8);
-            for bytes in data.as_chunks_mut().0 {
-                previous = encrypt(u128::from_be_bytes(*bytes) ^ previous);
-                *bytes = previous.to_be_bytes();
-            }
-        }
+        Name::AesCbc => with_aes!(key.data, Cipher => {
+            let mode = cbc_mode::<cbc::Encryptor<Cipher>>(algorithm, key)?;
+            let length = data.len();
+            data.resize((length + 1).next_multiple_of(BLOCK), 0);
+            mode.encrypt_padded::<Pkcs7>(&mut data, length)
+                .map_err(|_| Error::Operation("the data is too long".into()))?;
+        }),
         Name::AesCtr => apply_counter(algorithm, key, &mut data)?,
         _ => return wrap(key, &data),
     }
@@ -96,23 +93,12 @@ pub(super) fn encrypt(algorithm: &Algorithm, key: &Key, mut data: Vec<u8>) -> Re
 pub(super) fn decrypt(algorithm: &Algorithm, key: &Key, mut data: Vec<u8>) -> Result<Vec<u8>> {
     match key.name {
         Name::AesGcm => Gcm::new(algorithm, key)?.open(&mut data)?,
-        Name::AesCbc => {
-            let (mut previous, decrypt) = (block(algorithm, "iv")?, permutation(key, false)?);
-            let (blocks @ [_, ..], []) = data.as_chunks_mut::<BLOCK>() else {
-                return Err(undecryptable());
-            };
-            let mut last = 0;
-            for bytes in blocks {
-                let encrypted = u128::from_be_bytes(*bytes);
-                last = decrypt(encrypted) ^ std::mem::replace(&mut previous, encrypted);
-                *bytes = last.to_be_bytes();
-            }
-            let padding = usize::from(last as u8).clamp(1, BLOCK);
-            let tail = data.split_off(data.len() - padding);
-            if !bool::from(tail.ct_eq(&vec![padding as u8; padding])) {
-                return Err(undecryptable());
-            }
-        }
+        Name::AesCbc => with_aes!(key.data, Cipher => {
+            let mode = cbc_mode::<cbc::Decryptor<Cipher>>(algorithm, key)?;
+            let plain = mode.decrypt_padded::<Pkcs7>(&mut data);
+            let length = plain.map_err(|_| undecryptable())?.len();
+            data.truncate(length);
+        }),
         Name::AesCtr => apply_counter(algorithm, key, &mut data)?,
         _ => return unwrap(key, &data),
     }
@@ -177,13 +163,15 @@ impl<'a> Gcm<'a> {
 
 /// Only the last `length` bits of the counter block count, and they wrap around.
 fn apply_counter(algorithm: &Algorithm, key: &Key, data: &mut [u8]) -> Result<()> {
-    let (first, bits) = (block(algorithm, "counter")?, algorithm.integer("length")?);
+    let first = u128::from_be_bytes(block(algorithm, "counter")?);
+    let bits = algorithm.integer("length")?;
     if !(1..=128).contains(&bits) {
         return Err(Error::Operation(
             "the counter's length must be from 1 to 128".into(),
         ));
     }
-    let (mask, encrypt) = (u128::MAX >> (128 - bits), permutation(key, true)?);
+    let mask = u128::MAX >> (128 - bits);
+    let encrypt = permutation(key)?;
     if data.len().saturating_sub(1) as u128 / BLOCK as u128 > mask {
         return Err(Error::Operation(
             "the counter would repeat; raise its length".into(),
@@ -198,39 +186,27 @@ fn apply_counter(algorithm: &Algorithm, key: &Key, data: &mut [u8]) -> Result<()
     Ok(())
 }
 
-/// The 64-bit words of the data, if it consists of at least `least`.
-fn words(data: &[u8], least: usize) -> Option<Vec<u64>> {
-    let (words, rest) = data.as_chunks();
-    let words = words.iter().map(|word| u64::from_be_bytes(*word));
-    (rest.is_empty() && words.len() >= least).then(|| words.collect())
-}
-
 fn wrap(key: &Key, data: &[u8]) -> Result<Vec<u8>> {
     let uneven = || Error::Operation("AES-KW wraps a multiple of 8 bytes, and at least 16".into());
-    let mut words = words(data, 2).ok_or_else(uneven)?;
-    let (mut check, count, encrypt) = (WRAP_CHECK, words.len(), permutation(key, true)?);
-    for step in 0..6 * count {
-        let word = &mut words[step % count];
-        let block = encrypt((u128::from(check) << 64) | u128::from(*word));
-        check = (block >> 64) as u64 ^ (step as u64 + 1);
-        *word = block as u64;
+    if data.len() < MIN_WRAPPED_BYTES {
+        return Err(uneven());
     }
-    let all = [check].into_iter().chain(words);
-    Ok(all.flat_map(u64::to_be_bytes).collect())
+    let mut wrapped = vec![0; data.len() + IV_LEN];
+    with_aes!(key.data, Cipher => {
+        let cipher = AesKw::<Cipher>::new_from_slice(&key.data).map_err(Error::invalid_key)?;
+        cipher.wrap_key(data, &mut wrapped).map_err(|_| uneven())?;
+    });
+    Ok(wrapped)
 }
 
 fn unwrap(key: &Key, data: &[u8]) -> Result<Vec<u8>> {
-    let mut words = words(data, 3).ok_or_else(undecryptable)?;
-    let mut check = words.remove(0);
-    let (count, decrypt) = (words.len(), permutation(key, false)?);
-    for step in (0..6 * count).rev() {
-        let word = &mut words[step % count];
-        let block = decrypt((u128::from(check ^ (step as u64 + 1)) << 64) | u128::from(*word));
-        check = (block >> 64) as u64;
-        *word = block as u64;
+    if data.len() < MIN_WRAPPED_BYTES + IV_LEN {
+        return Err(undecryptable());
     }
-    let bytes = words.into_iter().flat_map(u64::to_be_bytes);
-    (check == WRAP_CHECK)
-        .then(|| bytes.collect())
-        .ok_or_else(undecryptable)
+    let mut unwrapped = vec![0; data.len() - IV_LEN];
+    with_aes!(key.data, Cipher => {
+        let cipher = AesKw::<Cipher>::new_from_slice(&key.data).map_err(Error::invalid_key)?;
+        cipher.unwrap_key(data, &mut unwrapped).map_err(|_| undecryptable())?;
+    });
+    Ok(unwrapped)
 }
