@@ -21,9 +21,9 @@ use flower_store::{RealDisk, State};
 use serde_json::{Value, json};
 
 use crate::{common, support::quick};
-use sample::{AE76E98, DDBD74A, F759853, Sample, V26CF4D7, admin};
+use sample::{AE76E98, DDBD74A, F759853, LEVEL_FIVE, Sample, V5B47ADB, V26CF4D7, admin};
 
-const SAMPLES: [Sample; 4] = [AE76E98, V26CF4D7, DDBD74A, F759853];
+const SAMPLES: [Sample; 5] = [AE76E98, V26CF4D7, DDBD74A, F759853, V5B47ADB];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_released_data_directory_opens() {
@@ -57,23 +57,27 @@ fn a_released_data_directory_is_served_at_another_address() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn released_page_checksums_pass_a_scrub() {
-    let node = F759853.open(quick()).await;
-    let integrity = admin(&node, &["scrub"]);
-    assert_eq!(integrity["checksums"], true);
-    node.running.stop().await.unwrap();
+    for sample in LEVEL_FIVE {
+        let node = sample.open(quick()).await;
+        let integrity = admin(&node, &["scrub"]);
+        assert_eq!(integrity["checksums"], true);
+        node.running.stop().await.unwrap();
+    }
 }
 
 #[test]
 fn released_page_checksums_are_verified_and_not_rebuilt() {
-    let dir = F759853.unpack("data");
-    let file = dir.path().join("state.redb.checksums");
-    let checksums = std::fs::read(&file).unwrap();
-    std::fs::write(file, Vec::from_iter(checksums.iter().map(|byte| !byte))).unwrap();
-    let disk = Arc::new(RealDisk::open(dir.path()).unwrap());
-    let Err(error) = State::open(disk, 1 << 20, 0) else {
-        panic!("the state file opened with wrong checksums");
-    };
-    assert!(format!("{error:?}").contains("checksum"), "{error:?}");
+    for sample in LEVEL_FIVE {
+        let dir = sample.unpack("data");
+        let file = dir.path().join("state.redb.checksums");
+        let checksums = std::fs::read(&file).unwrap();
+        std::fs::write(file, Vec::from_iter(checksums.iter().map(|byte| !byte))).unwrap();
+        let disk = Arc::new(RealDisk::open(dir.path()).unwrap());
+        let Err(error) = State::open(disk, 1 << 20, 0) else {
+            panic!("the state file opened with wrong checksums");
+        };
+        assert!(format!("{error:?}").contains("checksum"), "{error:?}");
+    }
 }
 
 #[test]

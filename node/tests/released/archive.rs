@@ -13,7 +13,7 @@ use flower_server::{
 };
 use serde_json::{Value, json};
 
-use super::sample::{DDBD74A, F759853, Sample, V26CF4D7, file_url, until_ready};
+use super::sample::{DDBD74A, F759853, Sample, V5B47ADB, V26CF4D7, file_url, until_ready};
 use crate::{
     common,
     support::{TestNode, no_preconditions, quick, until},
@@ -28,7 +28,7 @@ struct Archive {
     last_time: &'static str,
 }
 
-const ARCHIVES: [Archive; 3] = [
+const ARCHIVES: [Archive; 4] = [
     Archive {
         sample: V26CF4D7,
         first_revision: 9,
@@ -46,6 +46,12 @@ const ARCHIVES: [Archive; 3] = [
         first_revision: 3,
         last_revision: 97,
         last_time: "2026-12-31T15:54:52.9Z",
+    },
+    Archive {
+        sample: V5B47ADB,
+        first_revision: 3,
+        last_revision: 97,
+        last_time: "2027-01-02T06:38:19Z",
     },
 ];
 

@@ -1,5 +1,5 @@
-//! The records of feature level 5, as f759853 wrote them, still take effect: its file, expiring row
-//! and finished step. Each is checked in the data directory, the archive and the export.
+//! The records of feature level 5, as releases wrote them, still take effect: a file, an expiring row
+//! and a finished step. Each is checked in the data directory, the archive and the export.
 
 use flower_api::{
     ClusterId, GroupId,
@@ -7,7 +7,7 @@ use flower_api::{
 };
 use serde_json::{Value, json};
 
-use super::sample::{DUE_MS, F759853, Sample, admin, file_url, records, rows, until_ready};
+use super::sample::{DUE_MS, LEVEL_FIVE, Sample, admin, file_url, records, rows, until_ready};
 use crate::{
     common::{self, group::wait},
     support::{Http, TestNode, no_preconditions, quick, until},
@@ -21,12 +21,17 @@ enum Source {
     Export,
 }
 
-const SOURCES: [Source; 3] = [Source::Data, Source::Archive, Source::Export];
+/// Every sample with every source.
+fn cases() -> impl Iterator<Item = (Sample, Source)> {
+    let sources = [Source::Data, Source::Archive, Source::Export];
+    LEVEL_FIVE
+        .into_iter()
+        .flat_map(move |sample| sources.map(|source| (sample, source)))
+}
 
 impl Source {
-    /// Starts a node with that state, whose clock stands at `now_ms`.
-    async fn open(self, now_ms: u64) -> TestNode {
-        let sample = Sample { now_ms, ..F759853 };
+    /// Starts a node with that state.
+    async fn open(self, sample: Sample) -> TestNode {
         match self {
             Self::Data => sample.open(quick()).await,
             Self::Archive => {
@@ -43,13 +48,13 @@ impl Source {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_row_and_job_is_as_the_release_exported_it() {
-    let exported = records(&F759853.file("export.ndjson"), "row");
-    for source in SOURCES {
-        let node = source.open(F759853.now_ms).await;
+    for (sample, source) in cases() {
+        let exported = records(&sample.file("export.ndjson"), "row");
+        let node = source.open(sample).await;
         let found = rows(&node, "_");
-        assert_eq!(found.len(), exported.len(), "{source:?}");
+        assert_eq!(found.len(), exported.len(), "{sample:?}, {source:?}");
         for (row, expected) in found.iter().zip(&exported) {
-            assert_eq!(row, expected, "{source:?}");
+            assert_eq!(row, expected, "{sample:?}, {source:?}");
         }
         node.running.stop().await.unwrap();
     }
@@ -57,8 +62,13 @@ async fn every_row_and_job_is_as_the_release_exported_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_expires_at_its_time() {
-    for source in SOURCES {
-        let node = source.open(DUE_MS).await;
+    for (sample, source) in cases() {
+        let node = source
+            .open(Sample {
+                now_ms: DUE_MS,
+                ..sample
+            })
+            .await;
         until(&format!("the offer from {source:?} expires"), async || {
             let extras = node.http.query("extras", "fresh", json!({})).await.ok();
             extras["offers"] == json!([])
@@ -77,26 +87,26 @@ fn settle_error(node: &TestNode) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retried_job_gets_the_stored_result_of_its_step() {
-    // The job's next error shows the step's result, which differs if the step runs again.
-    let app = F759853
-        .source()
-        .replace("quoted 🌸", "repeated")
-        .replace("await ctx.step", "const quote = await ctx.step")
-        .replace(r#""not yet""#, "quote");
-    for source in SOURCES {
-        let node = source.open(F759853.now_ms).await;
+    for (sample, source) in cases() {
+        // The job's next error shows the step's result, which differs if the step runs again.
+        let app = sample
+            .source()
+            .replace("quoted 🌸", "repeated")
+            .replace("await ctx.step", "const quote = await ctx.step")
+            .replace(r#""not yet""#, "quote");
+        let node = source.open(sample).await;
         node.http.deploy(&app).await.ok();
         admin(&node, &["queues", "retry", "settle", "--key", "settle"]);
         let error = common::eventually("the job fails again", || {
             settle_error(&node).filter(|error| error != "Error: not yet")
         });
-        assert_eq!(error, "Error: quoted 🌸", "{source:?}");
+        assert_eq!(error, "Error: quoted 🌸", "{sample:?}, {source:?}");
         node.running.stop().await.unwrap();
     }
 }
 
 /// Forms a cluster of one process, and imports the sample's export.
-fn import(node: &common::Node) {
+fn import(sample: Sample, node: &common::Node) {
     let report = node.report("it has started", |report| report.identity.member.is_some());
     let call = Bootstrap {
         fence: no_preconditions(),
@@ -108,37 +118,40 @@ fn import(node: &common::Node) {
     };
     let admin = node.admin();
     wait(node.admin_client().bootstrap(&admin, &call)).unwrap();
-    let file = F759853.file("export.ndjson");
+    let file = sample.file("export.ndjson");
     common::json(&["import", file.to_str().unwrap(), "--admin-url", &admin.0]);
 }
 
 #[test]
 fn a_file_downloads_from_the_released_store() {
-    for source in SOURCES {
-        let store = F759853.unpack("files");
+    for (sample, source) in cases() {
+        let store = sample.unpack("files");
         let dir = tempfile::tempdir().unwrap();
         let data = dir.path().join("node");
         match source {
-            Source::Data => F759853.unpack_into("data", &data),
+            Source::Data => sample.unpack_into("data", &data),
             Source::Archive => {
-                F759853.restore(F759853.unpack("archive").path(), &data, &[]);
+                sample.restore(sample.unpack("archive").path(), &data, &[]);
             }
             Source::Export => {}
         }
         let url = file_url(store.path());
         let node = common::Node::start(dir.path(), "node", &["--files-url", &url]);
         if matches!(source, Source::Export) {
-            import(&node);
+            import(sample, &node);
         }
         node.report("it is ready", |report| report.ready);
         let swept = node.ok("files sweep");
         for (count, expected) in [("files", 1), ("missing", 0), ("unused", 0), ("deleted", 0)] {
-            assert_eq!(swept[count], expected, "{source:?}: {swept}");
+            assert_eq!(swept[count], expected, "{sample:?}, {source:?}: {swept}");
         }
 
         let address = |port: u16| std::net::SocketAddr::from(([127, 0, 0, 1], port));
         let http = Http::new(address(node.base), address(node.base + 2), false);
         let file = wait(http.get("/v1/p/_/files/scans/00000000000f0000"));
-        assert_eq!(file.body, r#"{"scanned": "\ud83c\udf38"}"#, "{source:?}");
+        assert_eq!(
+            file.body, r#"{"scanned": "\ud83c\udf38"}"#,
+            "{sample:?}, {source:?}"
+        );
     }
 }

@@ -47,6 +47,13 @@ pub const F759853: Sample = Sample {
     commit: "f759853",
     now_ms: 1_798_732_600_000,
 };
+pub const V5B47ADB: Sample = Sample {
+    commit: "5b47adb",
+    now_ms: 1_798_872_000_000,
+};
+
+/// The samples with the records of feature level 5, page checksums and an encrypted archive.
+pub const LEVEL_FIVE: [Sample; 2] = [F759853, V5B47ADB];
 
 /// The time at which the samples' timers and actions are due, and their rows expire.
 pub const DUE_MS: u64 = 4_102_444_800_000;
