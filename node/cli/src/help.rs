@@ -96,7 +96,9 @@ const EXAMPLE: &str = "  flower init shop && cd shop && npm install   # create a
   flower dev src/app.ts                        # run it on a local node
   flower status                                # in another terminal";
 
-const SERVE_EXAMPLE: &str = "  flower serve --data data --auth-dir auth --advertise db-0:7701
+const SERVE_EXAMPLE: &str = "  mkdir -m 700 auth
+  for name in client admin peer; do openssl rand -hex 32 > auth/$name; done
+  flower serve --data data --auth-dir auth --advertise db-0:7701
 
   A new node waits until it is bootstrapped or added to a group. The operator
   does that on Kubernetes; elsewhere, follow docs/standalone.md. To try an
@@ -182,8 +184,8 @@ mod tests {
 
     #[test]
     fn the_examples_parse() {
-        let lines = EXAMPLE.lines().chain(SERVE_EXAMPLE.lines().take(1));
-        for line in lines {
+        let lines = EXAMPLE.lines().chain(SERVE_EXAMPLE.lines());
+        for line in lines.filter(|line| line.starts_with("  flower ")) {
             let words = line.split(['#', '&']).next().unwrap().split_whitespace();
             crate::command().try_get_matches_from(words).unwrap();
         }
