@@ -148,7 +148,10 @@ fn a_file_downloads_from_the_released_store() {
 
         let address = |port: u16| std::net::SocketAddr::from(([127, 0, 0, 1], port));
         let http = Http::new(address(node.base), address(node.base + 2), false);
-        let file = wait(http.get("/v1/p/_/files/scans/00000000000f0000"));
+        let exported = records(&sample.file("export.ndjson"), "row");
+        let scan = exported.iter().find(|row| row["table"] == "scans").unwrap();
+        let path = format!("/v1/p/_/files/scans/{}", scan["id"].as_str().unwrap());
+        let file = wait(http.get(&path));
         assert_eq!(
             file.body, r#"{"scanned": "\ud83c\udf38"}"#,
             "{sample:?}, {source:?}"
