@@ -83,7 +83,8 @@ function printType(path, item) {
  * @param {Item} module
  */
 function printModule(path, module) {
-  const entries = exported(module);
+  // Modules of this name are not offered to other programs.
+  const entries = exported(module).filter(([name]) => name !== "internal");
   const names = new Set(entries.map(([name]) => identifier(name)));
   if (names.size > 0) console.log(`items!(${path} { ${[...names].sort().join(" ")} });`);
   for (const [name, item] of entries) {
