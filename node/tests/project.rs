@@ -48,6 +48,11 @@ fn the_test_helper_runs_an_application() {
 }
 
 #[test]
+fn the_readme_application_serves_signed_in_users() {
+    node_test("readme.mjs");
+}
+
+#[test]
 fn actions_work_on_one_node() {
     node_test("actions.mjs");
 }
