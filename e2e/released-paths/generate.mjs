@@ -1,6 +1,6 @@
 // Prints the public paths of crates as calls of the macros in src/lib.rs. In a checkout of a release:
 //
-//   RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS='-Zunstable-options --output-format=json --document-hidden-items' \
+//   RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS='-Zunstable-options --output-format=json --document-hidden-items --cfg tokio_unstable' \
 //     cargo doc --workspace --no-deps --lib
 //   node generate.mjs target/doc/flower_{api,cli,engine,load,node,operator,server,store}.json > src/COMMIT.rs
 import { readFileSync } from "node:fs";

@@ -50,3 +50,4 @@ macro_rules! variants {
 include!("26cf4d7.rs");
 include!("ddbd74a.rs");
 include!("f759853.rs");
+include!("5b47adb.rs");
