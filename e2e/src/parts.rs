@@ -119,6 +119,13 @@ const CI: Part = Part {
         // These wait for the compiler's lock on the build folder.
         Check::rust_tests("unit-tests", Selection::Remainder),
         Check::function("inventory", |_| Box::pin(inventory::check())),
+        // Last, so that no build takes the CPU that its load needs.
+        Check::function("memory-limits", |run| {
+            Box::pin(checks::as_root(
+                run,
+                "e2e/memory/run --seed 1701 --seconds 8",
+            ))
+        }),
     ],
     ..EMPTY
 };

@@ -19,7 +19,7 @@ const CRATES: &[(&str, &str)] = &[
     (
         "node/server/src",
         "server http actions service files cluster backup capacity group users partition \
-         consensus workers metrics net objects env host config log",
+         consensus workers metrics net objects env memory host config log",
     ),
     (
         "operator/src",

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 #[cfg(feature = "mimalloc")]
-use flower_server::host::allocator::Allocator;
+use flower_server::host::allocator::internal::Metered as Allocator;
 
 #[cfg(feature = "count-allocations")]
 #[global_allocator]
@@ -14,6 +14,26 @@ static ALLOCATOR: flower_server::host::allocations::Counting<Allocator> =
 #[cfg(all(feature = "mimalloc", not(feature = "count-allocations")))]
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
+
+/// On a host whose transparent huge pages are `always`, each page that the allocator touches would
+/// take 2 MiB. This constructor runs before the allocator's, and so before the first allocation.
+#[cfg(target_os = "linux")]
+#[used]
+#[unsafe(link_section = ".init_array.00100")]
+static CONFIGURE_MEMORY: extern "C" fn() = {
+    extern "C" fn configure() {
+        const ON: libc::c_ulong = 1;
+        const UNUSED: libc::c_ulong = 0;
+        // SAFETY: this option takes only integers. If the kernel refuses it, nothing changes.
+        unsafe { libc::prctl(libc::PR_SET_THP_DISABLE, ON, UNUSED, UNUSED, UNUSED) };
+        #[cfg(feature = "mimalloc")]
+        // SAFETY: constructors run before any thread starts.
+        unsafe {
+            flower_server::host::allocator::internal::purge_eagerly();
+        }
+    }
+    configure
+};
 
 fn main() -> ExitCode {
     flower_cli::run()

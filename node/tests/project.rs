@@ -53,6 +53,11 @@ fn the_readme_application_serves_signed_in_users() {
 }
 
 #[test]
+fn nodes_give_memory_back() {
+    node_test("memory.mjs");
+}
+
+#[test]
 fn actions_work_on_one_node() {
     node_test("actions.mjs");
 }

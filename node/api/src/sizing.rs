@@ -214,12 +214,12 @@ const PAGE_CACHE_PART: u64 = 64;
 /// The smallest value cache, including the shares for recent writes and query results.
 const VALUE_CACHE_MIN_BYTES: u64 = 8 * MIB;
 /// Recently written keys get the value caches' memory divided by this, within bounds.
-const RECENT_PART: u64 = 16;
+const RECENT_PART: u64 = 128;
 const RECENT_MIN_BYTES: u64 = MIB;
 const RECENT_MAX_BYTES: u64 = 32 * MIB;
 /// The sizes on a node without a memory limit.
 const UNLIMITED_VALUE_CACHE_BYTES: u64 = 32 * MIB;
-const UNLIMITED_RECENT_BYTES: u64 = 4 * MIB;
+const UNLIMITED_RECENT_BYTES: u64 = MIB;
 /// Query results get the value caches' memory divided by this, within bounds.
 const QUERY_CACHE_PART: u64 = 8;
 const QUERY_CACHE_MIN_BYTES: u64 = 2 * MIB;
@@ -462,7 +462,7 @@ mod tests {
             .map(|b| b / MIB)
         };
         let load = Workload::default();
-        assert_eq!(plan(CachePolicy::default(), load), [16, 32, 4]);
+        assert_eq!(plan(CachePolicy::default(), load), [16, 32, 1]);
         let recent_bytes = Some(64 * MIB);
         let given = Workload {
             recent_bytes,
@@ -474,7 +474,7 @@ mod tests {
             value_cache_bytes: GIB,
             headroom_percent: 10,
         };
-        assert_eq!(plan(fixed, load), [1_024, 1_024, 32]);
+        assert_eq!(plan(fixed, load), [1_024, 1_024, 8]);
     }
 
     #[test]
@@ -486,7 +486,7 @@ mod tests {
         };
         let plan = split(512 * MIB, policy, Workload::default()).unwrap();
         assert_eq!(plan.value_cache_bytes, 32 * MIB);
-        assert_eq!(plan.recent_bytes, 2 * MIB);
+        assert_eq!(plan.recent_bytes, MIB);
         assert_eq!(plan.query_cache_bytes, 4 * MIB);
     }
 }

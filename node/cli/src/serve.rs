@@ -4,6 +4,7 @@
 
 mod open_files;
 mod parts;
+mod runtimes;
 mod signals;
 
 use std::{process::ExitCode, sync::Arc, time::Duration};
@@ -16,7 +17,7 @@ use flower_server::{
     error,
     host::{
         Host,
-        cgroup::{Cgroup, LimitSource, cpu_limit, memory_limit},
+        cgroup::{Cgroup, LimitSource, cpu_limit, internal::sizing_limit, memory_limit},
         footprint::Meter,
     },
     info,
@@ -24,11 +25,12 @@ use flower_server::{
     users::tokens::Tokens,
     warn,
 };
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::Handle;
 
 use crate::exit;
 
 pub(crate) use parts::parts;
+pub(crate) use runtimes::runtime;
 pub(crate) use signals::Signals;
 
 /// The startup state that is computed before the data directory is opened.
@@ -68,10 +70,23 @@ impl Prepared {
             .with_files(files)
             .workload(limit, cpu_limit(&host))
             .workers;
-        let mut plan = config
-            .profile
-            .split_for(limit, config.cache, config.workload(), files)
+        let split =
+            |limit| (config.profile).split_for(limit, config.cache, config.workload(), files);
+        let mut plan = split(limit)
+            .or_else(|refusal| match &cgroup {
+                Some(cgroup) if config.memory_limit_bytes.is_none() => {
+                    split(sizing_limit(cgroup, limit, refusal.needed))
+                }
+                _ => Err(refusal),
+            })
             .map_err(|e| format!("{e} (limit taken from {limit_source})"))?;
+        if plan.limit_bytes > limit {
+            warn!(
+                high_mib = limit / MIB,
+                "memory.high is below the smallest memory budget, so the kernel may throttle this \
+                 node under load; raise it, or the pod's memory request"
+            );
+        }
         if limit_source == LimitSource::Host {
             plan = plan.without_limit(config.cache, config.workload());
         }
@@ -90,7 +105,7 @@ impl Prepared {
     }
 
     /// Logs the memory plan.
-    fn log_plan(&self) {
+    fn log_plan(&self, request_threads: usize) {
         let mib = |bytes: u64| bytes / MIB;
         let plan = &self.plan;
         info!(
@@ -106,6 +121,7 @@ impl Prepared {
             recent_mib = mib(plan.recent_bytes),
             query_cache_mib = mib(plan.query_cache_bytes),
             headroom_mib = mib(plan.headroom_bytes),
+            request_threads,
             "memory budget"
         );
     }
@@ -152,36 +168,6 @@ pub(crate) fn abort_on_panic() {
     }));
 }
 
-/// A runtime with a thread for each CPU.
-pub(crate) fn runtime() -> Result<Runtime, String> {
-    start_runtime(&mut Builder::new_multi_thread())
-}
-
-fn start_runtime(builder: &mut Builder) -> Result<Runtime, String> {
-    let runtime = builder.enable_all().build();
-    runtime.map_err(|e| format!("cannot start the async runtime: {e}"))
-}
-
-/// The runtimes for Raft and for requests, with a thread for each CPU between them. With one CPU,
-/// Raft has none of its own.
-///
-/// Raft's tasks form a serial chain, so a second thread would only add wake-ups.
-fn runtimes() -> Result<(Option<Runtime>, Runtime), String> {
-    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-    if cpus == 1 {
-        return Ok((None, runtime()?));
-    }
-    let (mut raft, mut requests) = (Builder::new_multi_thread(), Builder::new_multi_thread());
-    raft.worker_threads(1).thread_name("flower-raft");
-    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-        requests.worker_threads(cpus - 1);
-    }
-    Ok((
-        Some(start_runtime(&mut raft)?),
-        start_runtime(&mut requests)?,
-    ))
-}
-
 /// How long a node waits for another process to release its data directory.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -193,9 +179,9 @@ pub fn run(matches: &clap::ArgMatches) -> ExitCode {
     let prepared = prepared.and_then(|config| {
         logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
         let prepared = Prepared::with_files(config, host, Options::of(&given).has_files())?;
-        prepared.log_plan();
         abort_on_panic();
-        let (consensus, requests) = runtimes()?;
+        let (consensus, requests) = runtimes::start(prepared.plan.limit_bytes)?;
+        prepared.log_plan(requests.metrics().num_workers());
         Ok((prepared, consensus, requests))
     });
     let (prepared, consensus, runtime) = match prepared {

@@ -33,5 +33,6 @@ pub use successor::Successor;
 #[doc(hidden)]
 pub mod internal {
     pub use super::names::{Deletion, Provision, is_declared, predecessor_ms};
+    pub use super::rollout::is_bundle_in_use;
     pub use crate::deploy::walk::rows_from;
 }

@@ -20,7 +20,10 @@ mod steps;
 pub(crate) mod streams;
 pub(crate) mod wire;
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use axum::{body::Body, response::Response};
 use flower_api::{
@@ -52,7 +55,6 @@ use crate::{
 use budget::Budget;
 use driver::Driver;
 use endpoint::{Link, Reply, Transport};
-use own_heaps::OwnHeaps;
 use pending::Pending;
 use requests::Context;
 use scheduled::Attempt;
@@ -63,8 +65,6 @@ pub(crate) const LEASED_AT: &str = "flower-leased-at";
 /// The header of a call on behalf of a user that has the issue time of their token or link.
 pub(crate) const ISSUED_MS: &str = "flower-issued-ms";
 
-/// Bundles that stay in memory.
-const BUNDLES: usize = 2;
 const DRAIN_POLL: Duration = Duration::from_millis(50);
 
 /// The client API, as actions use it.
@@ -131,10 +131,10 @@ pub(crate) struct Actions {
     gateway: Box<dyn Gateway>,
     budget: Budget,
     pool: memory::Pool,
-    own_heaps: OwnHeaps,
     passwords: passwords::Passwords,
     fetcher: fetch::Fetcher,
-    bundles: Mutex<VecDeque<Arc<Deployment>>>,
+    /// The bundles that an action or one of their heaps holds.
+    bundles: Mutex<Vec<Weak<Deployment>>>,
     random: Mutex<StdRng>,
     retry_mismatches: IntCounter,
 }
@@ -151,14 +151,10 @@ impl Actions {
             gateway,
             budget: Budget::new(
                 group.options.app.actions,
+                group.env.memory(),
                 metrics.functions.actions_running.clone(),
             ),
-            pool: memory::Pool::default(),
-            own_heaps: OwnHeaps::new(
-                &group.action_workers,
-                group.settings.limits.heap_bytes,
-                group.options.app.body_bytes as u64,
-            ),
+            pool: memory::Pool::new(group.env.memory()),
             passwords: passwords::Passwords::default(),
             fetcher: fetch::Fetcher::new(&group.options.app, group.external.clone()),
             bundles: Mutex::default(),
@@ -174,13 +170,8 @@ impl Actions {
         actions
     }
 
-    /// The threads and the memory of actions, without what a password hash takes now.
+    /// The ceilings of actions. A node without a memory plan has those of the default limit.
     fn plan(&self) -> ActionPlan {
-        self.full_plan().while_hashing(self.passwords.bytes())
-    }
-
-    /// A node without a memory plan has that of the default limit.
-    fn full_plan(&self) -> ActionPlan {
         let default = || sizing::split(512 * MIB, CachePolicy::default(), Workload::default()).ok();
         let plan = self.node.capacity.plan().or_else(default);
         let plan = plan.expect("the default settings fit the default limit");
@@ -292,14 +283,16 @@ impl Actions {
             .stored(deploy::active(&*view))?
             .ok_or_else(no_application)?;
         let mut bundles = self.bundles.lock();
-        if let Some(known) = bundles.iter().find(|known| known.hash == hash) {
-            return Ok(known.clone());
+        let mut loaded = bundles.iter().filter_map(Weak::upgrade);
+        if let Some(known) = loaded.find(|known| known.hash == hash) {
+            return Ok(known);
         }
-        let loaded = group
+        let mut loaded = group
             .stored(deploy::load(&*view, &hash))?
             .ok_or_else(no_application)?;
-        bundles.truncate(BUNDLES - 1);
-        bundles.push_front(loaded.clone());
+        group.workers.bundles().share_source(&mut loaded);
+        bundles.retain(|known| known.strong_count() > 0);
+        bundles.push(Arc::downgrade(&loaded));
         Ok(loaded)
     }
 

@@ -1,17 +1,20 @@
 //! Capacity of a running node: cache resizing, the disk forecast and the memory recommendation.
 
 mod advice;
+mod budget;
 mod forecast;
 mod history;
 mod idle;
 pub mod limits;
 mod pressure;
+mod relief;
+mod value_cache;
 
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{
     capacity::{Capacity, Resources, StorageFormat},
-    sizing::{CachePolicy, MemoryPlan},
+    sizing::{CachePolicy, MemoryPlan, files_bytes},
 };
 use flower_store::compaction;
 use parking_lot::Mutex;
@@ -19,13 +22,15 @@ use parking_lot::Mutex;
 use crate::{
     env::{Fatal, Mono},
     group::Group,
-    host::{footprint::Meter, release_free_memory},
+    host::footprint::Meter,
+    memory::Owner,
     partition::read::watch::Watches,
 };
 use history::{History, Sample};
-use idle::{Activity, IdleDetector};
+use idle::{Activity, ReleaseSchedule};
 use limits::Policy;
 use pressure::Pressure;
+use value_cache::{Reads, ValueCacheSize};
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(2);
 const PAGE_BYTES: u64 = 4096;
@@ -47,7 +52,10 @@ struct Sizing {
     policy: Option<Policy>,
     /// A lower limit that was announced, and when that lapses.
     announced: Option<(u64, Mono)>,
+    /// The limit at which the kernel kills the node, if the plan follows a lower `memory.high`.
+    hard_limit: Option<u64>,
     pressure: Pressure,
+    value_cache: ValueCacheSize,
     target_workers: u32,
     history: History,
 }
@@ -59,11 +67,14 @@ impl Monitor {
         meter: &Meter,
         plan: Option<MemoryPlan>,
     ) -> Self {
+        relief::track_bundles(group);
         let sizing = Sizing {
             plan,
             policy: None,
             announced: None,
+            hard_limit: None,
             pressure: Pressure::default(),
+            value_cache: ValueCacheSize::default(),
             target_workers: group.settings.workers,
             history: History::default(),
         };
@@ -83,7 +94,7 @@ impl Monitor {
     /// Records disk and cache usage until the node stops.
     pub(crate) async fn sample_usage(self: Arc<Self>) -> Result<(), Fatal> {
         let mut snapshots = 0;
-        let mut idle = IdleDetector::default();
+        let mut releases = ReleaseSchedule::default();
         let env = &self.group.env;
         loop {
             tokio::select! {
@@ -91,9 +102,11 @@ impl Monitor {
                 () = env.tasks.stopping() => return Ok(()),
                 () = env.tick(SAMPLE_EVERY) => {}
             }
-            if idle.observe(self.activity()) {
+            self.unload_heaps(relief::HEAP_IDLE);
+            if releases.observe(self.activity()) {
                 self.release_free_memory();
             }
+            self.size_value_cache().await;
             let view = self.group.consensus.view();
             let state = self.group.consensus.committed_stats();
             // The kernel's cache serves most misses of the page cache.
@@ -126,19 +139,38 @@ impl Monitor {
         }
     }
 
-    fn activity(&self) -> Activity {
-        let results = self.group.queries.registry().cache_stats();
-        Activity {
-            revision: self.group.consensus.view().revision().0,
-            queries: results.hits + results.misses,
-            result_bytes: results.bytes,
+    async fn size_value_cache(&self) {
+        let Some(plan) = self.plan() else { return };
+        let cache = self.group.consensus.committed_stats().value_cache;
+        let reads = Reads {
+            cached_bytes: cache.bytes,
+            misses: cache.misses,
+            // Where the host does not tell, every miss may have reached the disk.
+            disk_pages: (self.meter.disk_read_bytes()).map_or(cache.misses, |n| n / PAGE_BYTES),
+        };
+        let now = self.group.now();
+        let changed = (self.sizing.lock().value_cache).observe(reads, plan.value_cache_bytes, now);
+        if changed {
+            self.reapply_plan().await;
         }
     }
 
-    /// The allocator keeps free pages for each thread, and only that thread can return them.
-    fn release_free_memory(&self) {
-        self.group.env.lanes.broadcast(release_free_memory);
-        release_free_memory();
+    async fn reapply_plan(&self) {
+        let _resizing = self.resizing.lock().await;
+        if let Some(plan) = self.plan() {
+            self.resize(plan).await;
+        }
+    }
+
+    fn activity(&self) -> Activity {
+        let results = self.group.queries.registry().cache_stats();
+        let heaps = self.group.workers.heaps() + self.group.action_workers.heaps();
+        Activity {
+            calls: self.group.consensus.view().revision().0 + results.hits + results.misses,
+            result_bytes: results.bytes,
+            heaps,
+            connections_mib: self.group.env.memory().balance().reserved[Owner::Connections] >> 20,
+        }
     }
 
     /// The capacity section of the node's report.
@@ -153,9 +185,14 @@ impl Monitor {
         Capacity {
             workers: self.group.settings.workers,
             target_workers: sizing.target_workers,
-            recommended_memory_bytes: window
-                .zip(sizing.plan)
-                .and_then(|(window, plan)| advice::memory_limit(&window, &plan, cache)),
+            recommended_memory_bytes: window.zip(sizing.plan).and_then(|(window, plan)| {
+                let advice = advice::memory_limit(&window, &plan, cache)?;
+                Some(advice::as_hard_limit(
+                    advice,
+                    plan.limit_bytes,
+                    sizing.hard_limit,
+                ))
+            }),
             forecast: window
                 .and_then(|window| forecast::project(&window, &consensus.disk(), retention)),
             log_bytes: consensus.log_stats().log_bytes,
@@ -190,9 +227,9 @@ impl Monitor {
         }
     }
 
-    /// Applies a memory plan, less what pressure has shed, to the caches that can be resized.
+    /// Applies a memory plan, less what pressure has shed, to the caches and the account.
     async fn resize(&self, plan: MemoryPlan) {
-        let (pressure, policy) = {
+        let (pressure, policy, value_cache) = {
             let mut sizing = self.sizing.lock();
             let old = sizing.plan.replace(plan);
             if old.is_some_and(|old| old.limit_bytes != plan.limit_bytes) {
@@ -200,7 +237,7 @@ impl Monitor {
                 sizing.history = History::default();
                 sizing.pressure.restore();
             }
-            (sizing.pressure, sizing.policy)
+            (sizing.pressure, sizing.policy, sizing.value_cache)
         };
         if let Some(limits) = policy.and_then(|policy| policy.watch_limits(&plan)) {
             self.watches.resize(limits);
@@ -210,8 +247,14 @@ impl Monitor {
         queries.registry().resize_cache(results);
         let recent = pressure.remaining(plan.recent_bytes);
         consensus.recent().with(|ring| ring.resize(recent));
-        let values = pressure.remaining(plan.value_cache_bytes);
+        let values = pressure.remaining(match policy.map(|policy| policy.cache) {
+            Some(CachePolicy::Auto { .. }) => value_cache.bytes(plan.value_cache_bytes),
+            _ => plan.value_cache_bytes,
+        });
         consensus.resize_value_cache(values).await;
         self.release_free_memory();
+        let account = self.group.env.memory();
+        account.set_ceiling(Owner::Transfers, files_bytes(plan.limit_bytes));
+        self.measure(&plan);
     }
 }

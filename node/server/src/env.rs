@@ -6,6 +6,7 @@
 //! the simulated ones.
 
 mod external;
+mod memory;
 mod probe;
 mod real;
 mod resolver;

@@ -36,7 +36,13 @@ use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rand::{Rng, rngs::StdRng};
 
-use crate::{backup::Backups, cluster::Coordinator, config::FileSettings, group::Group};
+use crate::{
+    backup::Backups,
+    cluster::Coordinator,
+    config::FileSettings,
+    group::Group,
+    memory::{Owner, Reservation},
+};
 use budget::Budget;
 pub(crate) use check::Depth;
 pub(crate) use download::File;
@@ -46,6 +52,8 @@ pub(crate) use upload::Upload;
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
+/// The part of a file that is in the buffers of a connection, including those of the kernel.
+const BUFFER_BYTES: u64 = 128 << 10;
 /// The characters of a cluster id that are escaped in keys.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
@@ -71,17 +79,36 @@ impl Files {
     ) -> Option<Arc<Self>> {
         let group = &cluster.group;
         let limit = plan.map_or(512 * MIB, |plan| plan.limit_bytes);
+        let bytes = sizing::files_bytes(limit);
+        group.env.memory().set_ceiling(Owner::Transfers, bytes);
         Some(Arc::new(Self {
             settings: group.options.files.clone()?,
             group: group.clone(),
             cluster: cluster.clone(),
             backups: backups.clone(),
             store: Mutex::default(),
-            budget: Budget::new(sizing::files_bytes(limit)),
+            budget: Budget::new(bytes),
             random: Mutex::new(group.env.seeds.child("files").rng()),
             jobs: maintenance::Jobs::default(),
             ownership: owner::Ownership::default(),
         }))
+    }
+
+    /// Waits in line for the memory of an exchange with the store.
+    async fn reserve(&self, bytes: u64) -> Reservation {
+        let account = self.group.env.memory();
+        account.reserve(Owner::Transfers, None, bytes).await
+    }
+
+    /// Whether a transfer waits for memory.
+    fn is_contended(&self) -> bool {
+        self.group.env.memory().is_contended(Owner::Transfers)
+    }
+
+    /// Reserves the buffers that a transfer holds while it waits for its client.
+    async fn reserve_buffers(&self, partition: &Partition) -> Result<Reservation> {
+        let env = &self.group.env;
+        (env.reserve_memory(Owner::TransferBuffers, Some(partition), BUFFER_BYTES)).await
     }
 
     /// The error of a node without a store.

@@ -10,9 +10,15 @@ pub mod footprint;
 pub mod text;
 
 use std::{
-    io,
+    fs::File,
+    io::{self, Read},
     path::{Path, PathBuf},
 };
+
+use flower_api::limits::MIB;
+
+/// The size limit of the files that a node reloads: tokens, grants, keys and variables.
+const MAX_FILE_BYTES: u64 = 4 * MIB;
 
 /// Reads small files of the host.
 #[derive(Debug, Clone)]
@@ -40,17 +46,35 @@ impl Host {
         }
     }
 
-    /// Reads a small text file.
+    fn read_bytes(&self, path: &Path) -> io::Result<Vec<u8>> {
+        // The table of mounts grows with the host.
+        if path.starts_with("/proc") {
+            return std::fs::read(self.at(path));
+        }
+        // Most files fit, which spares them several short reads.
+        let mut bytes = Vec::with_capacity(4_096);
+        let mut file = File::open(self.at(path))?.take(MAX_FILE_BYTES + 1);
+        if file.read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES {
+            let why = format!(
+                "the file is larger than {} MiB; shorten it",
+                MAX_FILE_BYTES / MIB
+            );
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, why));
+        }
+        Ok(bytes)
+    }
+
+    /// Reads a text file of at most 4 MiB.
     ///
     /// # Errors
     /// File system errors.
     pub fn read(&self, path: impl AsRef<Path>) -> io::Result<String> {
-        text::decode(&std::fs::read(self.at(path.as_ref()))?)
+        text::decode(&self.read_bytes(path.as_ref())?)
     }
 
     /// Like [`Self::read`], but replaces invalid bytes.
     pub(crate) fn read_lossy(&self, path: &Path) -> io::Result<String> {
-        let bytes = std::fs::read(self.at(path))?;
+        let bytes = self.read_bytes(path)?;
         let (encoding, _) = text::detect(&bytes);
         Ok(encoding.decode_with_bom_removal(&bytes).0.into_owned())
     }
@@ -75,6 +99,14 @@ impl Host {
     }
 }
 
+/// The size of all live allocations, if the allocator counts them.
+fn allocated_bytes() -> Option<u64> {
+    #[cfg(feature = "mimalloc")]
+    return allocator::live_bytes();
+    #[cfg(not(feature = "mimalloc"))]
+    None
+}
+
 /// Returns the allocator's free memory to the system.
 pub(crate) fn release_free_memory() {
     #[cfg(feature = "mimalloc")]
@@ -84,6 +116,19 @@ pub(crate) fn release_free_memory() {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_over_the_limit_is_an_error_and_is_not_truncated() {
+        let host = Host::default();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "x".repeat(MAX_FILE_BYTES as usize);
+        std::fs::write(&file, &text).unwrap();
+        assert_eq!(host.read(&file).unwrap().len(), text.len());
+        std::fs::write(&file, text + "x").unwrap();
+        for read in [host.read(&file), host.read_lossy(file.path())] {
+            assert_eq!(read.unwrap_err().kind(), io::ErrorKind::FileTooLarge);
+        }
+    }
 
     #[test]
     fn relative_paths_use_the_working_directory() {

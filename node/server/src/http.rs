@@ -119,7 +119,6 @@ struct Inner {
     stops_at: tokio::sync::Mutex<Option<Mono>>,
     ids: parking_lot::Mutex<StdRng>,
     connections: Connections,
-    bodies: body::Budget,
 }
 
 impl Frontend {
@@ -131,7 +130,7 @@ impl Frontend {
         settings: ServeSettings,
     ) -> Self {
         let connections = Connections::new(env, &settings);
-        let bodies = body::Budget::new(settings.limits.args_bytes);
+        body::set_ceilings(env, settings.limits.args_bytes);
         let frontend = Self(Arc::new(Inner {
             env: env.clone(),
             callers: callers::Callers::start(env, &settings.users, &tokens),
@@ -150,7 +149,6 @@ impl Frontend {
             stops_at: tokio::sync::Mutex::new(None),
             ids: parking_lot::Mutex::new(env.seeds.child("request ids").rng()),
             connections,
-            bodies,
         }));
         let tracked = frontend.clone();
         env.tasks

@@ -2,7 +2,7 @@
 //!
 //! Each module imports only those after it: `server`, `http`, `actions`, `service`, `files`,
 //! `cluster`, `backup`, `capacity`, `group`, `users`, `partition`, `consensus`, `workers`, `metrics`, `net`,
-//! `objects`, `env`, `host`, `config`, `log`.
+//! `objects`, `env`, `memory`, `host`, `config`, `log`.
 
 #[macro_use]
 #[doc(hidden)]
@@ -19,6 +19,7 @@ mod files;
 pub mod group;
 pub mod host;
 pub mod http;
+mod memory;
 pub mod metrics;
 pub mod net;
 mod objects;

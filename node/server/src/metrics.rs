@@ -14,6 +14,7 @@ use prometheus::{
 
 mod files;
 mod functions;
+mod memory;
 mod observed;
 mod revocations;
 mod scrape;
@@ -138,6 +139,7 @@ pub struct Metrics {
     pub(crate) timers: timers::TimerMetrics,
     pub(crate) functions: functions::FunctionMetrics,
     pub(crate) mapped_bytes: prometheus::IntGauge,
+    pub(crate) memory: memory::MemoryMetrics,
     pub(crate) files: FileMetrics,
     pub(crate) revocations: RevocationMetrics,
     calls: CallMetrics,
@@ -179,6 +181,7 @@ impl Metrics {
                 &registry,
                 prometheus::IntGauge::with_opts(opts("flower_resident_mapped_bytes")),
             ),
+            memory: memory::MemoryMetrics::new(&registry),
             files: FileMetrics::new(&registry),
             revocations: RevocationMetrics::new(&registry),
             calls: CallMetrics::new(

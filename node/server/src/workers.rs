@@ -1,8 +1,9 @@
 //! The threads that run application code. `pool` schedules calls, `supervisor` enforces their
-//! time limits, and `isolates` holds the JavaScript state of each thread. `meters` accounts for
-//! the load of each partition, and `observer` for the calls of each function.
+//! time limits, and `isolates` holds the JavaScript state of each thread, until `unloading` drops it.
+//! `meters` accounts for the load of each partition, and `observer` for the calls of each function.
 
 mod actions;
+mod bundles;
 mod call_log;
 mod isolates;
 mod meters;
@@ -10,6 +11,7 @@ mod observer;
 mod pool;
 mod problems;
 mod supervisor;
+mod unloading;
 
 use std::sync::{
     Arc, Once,
@@ -22,8 +24,9 @@ use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
 use tokio::sync::{Notify, oneshot};
 
-use crate::env::{Env, Mono, ThreadId, ThreadLocal};
+use crate::env::{Env, Mono};
 pub(crate) use actions::{ActionWorkers, Assignment, Placement, StepRequest, Ticket};
+use bundles::Bundles;
 use isolates::WorkerState;
 pub use isolates::{Call, Isolates};
 pub(crate) use meters::{Meters, Outcomes, WatchSlot};
@@ -83,6 +86,7 @@ struct Inner {
     meters: Meters,
     observer: Observer,
     states: Vec<Arc<WorkerState>>,
+    bundles: Arc<Bundles>,
     /// Seeds `crypto` in each new isolate. It outlives the threads, so no seed is used twice.
     entropy: Arc<Mutex<StdRng>>,
     supervisor: Once,
@@ -119,6 +123,16 @@ impl Workers {
     /// Creates `count` workers. One is reserved for mutations and one for queries, and the rest run
     /// both. A single worker runs everything. At most `queue` calls of each kind can wait.
     pub fn new(env: &Env, limits: Limits, count: u32, queue: usize) -> Self {
+        Self::with_bundles(env, limits, count, queue, Arc::default())
+    }
+
+    fn with_bundles(
+        env: &Env,
+        limits: Limits,
+        count: u32,
+        queue: usize,
+        bundles: Arc<Bundles>,
+    ) -> Self {
         let count = count.max(1);
         Self(Arc::new(Inner {
             env: env.clone(),
@@ -128,6 +142,7 @@ impl Workers {
             meters: Meters::new(env.clock.clone()),
             observer: Observer::new(env),
             states: (0..count).map(|_| Arc::default()).collect(),
+            bundles,
             entropy: Arc::new(Mutex::new(env.seeds.child("application crypto").rng())),
             stuck: AtomicU64::new(0),
             supervisor: Once::new(),
@@ -154,6 +169,28 @@ impl Workers {
 
     pub(crate) fn observer(&self) -> &Observer {
         &self.0.observer
+    }
+
+    pub(crate) fn bundles(&self) -> &Bundles {
+        &self.0.bundles
+    }
+
+    /// The number of JavaScript heaps.
+    pub(crate) fn heaps(&self) -> u64 {
+        let states = self.0.states.iter();
+        states
+            .map(|state| state.heaps.load(Ordering::Relaxed))
+            .sum()
+    }
+
+    /// The memory that the workers would add if each filled a heap.
+    pub(crate) fn max_heap_growth(&self) -> u64 {
+        let growth = |state: &Arc<WorkerState>| {
+            let heaps = state.heaps.load(Ordering::Relaxed).max(1);
+            let loaded = state.heap_bytes.load(Ordering::Relaxed) / heaps;
+            self.0.limits.heap_bytes.saturating_sub(loaded)
+        };
+        self.0.states.iter().map(growth).sum()
     }
 
     /// The limits of one evaluation.
@@ -187,18 +224,6 @@ impl Workers {
     /// Resolves when so many threads are stuck that the node must restart.
     pub async fn exhausted(&self) {
         self.0.exhausted.notified().await;
-    }
-
-    /// Drops the isolates that evaluate mutations, because they may have seen uncommitted writes.
-    pub fn forget_speculation(&self) {
-        for worker in (0..).take(self.0.states.len()).filter(|w| *w != 1) {
-            let state = self.0.states[worker as usize].clone();
-            state.reset.store(true, Ordering::Relaxed);
-            let clear = move |local: &mut ThreadLocal| state.apply_reset(local);
-            let thread = ThreadId::Worker(worker);
-            // A thread that has exited has no isolates.
-            let _ = self.0.env.lanes.submit(thread, Box::new(clear));
-        }
     }
 
     /// Runs `work` on a worker. `bundle` is the hash of the bundle that it will run, if known.

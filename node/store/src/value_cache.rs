@@ -25,6 +25,8 @@ const STRIPES: usize = 64;
 const SLOTS: usize = 256;
 /// The approximate size of an entry, excluding its key and value.
 const OVERHEAD_BYTES: u64 = 112;
+/// Larger bundles are not cached. The node keeps the text of those that it has loaded.
+const MAX_BUNDLE_BYTES: usize = 64 << 10;
 
 /// Statistics of the value cache.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -133,7 +135,10 @@ impl ValueCache {
     /// Caches a lookup in the view `seq`, unless the key was written since. Absence is cached only
     /// for metadata, where every call checks the same few keys.
     pub(crate) fn put(&self, space: Space, key: &[u8], value: Option<&Bytes>, seq: u64) {
-        let wanted = value.is_some() || space == Space::Meta;
+        let wanted = match value {
+            Some(value) => space != Space::Deploy || value.len() <= MAX_BUNDLE_BYTES,
+            None => space == Space::Meta,
+        };
         let Some(entries) = self.entries.as_ref().filter(|_| wanted) else {
             return;
         };

@@ -68,6 +68,7 @@ export async function newNode(t, env = {}) {
     start(more = {}) {
       running = launch(t, "flower", args, { cwd, env: { FLOWER_MEMORY_LIMIT_BYTES: "512Mi", ...env, ...more } });
     },
+    pid: () => running.child.pid,
     kill: () => running.child.kill("SIGKILL") && running.closed,
     /** The request that makes it the only member of a cluster. */
     bootstrap: async (cluster) => ({ fence: {}, cluster, group: 0, member: (await node.admin("identity")).member, address, size: 1 }),

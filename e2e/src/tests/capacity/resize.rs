@@ -1,6 +1,6 @@
 //! Caches and workers follow a pod's resources.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use flower_api::{limits::MIB, report::Report};
 use serde_json::{Value, json};
 
@@ -79,21 +79,32 @@ async fn run(fixture: Fixture) -> Result<String> {
     ))
 }
 
+/// Reads from the disk until the leader's value cache has grown past the new limit. Returns the
+/// leader's resident MiB.
+async fn fill_caches(flower: &Flower) -> Result<u64> {
+    let mut resident = 0;
+    for _ in 0..20 {
+        let volume = flower.volume_folder(&flower.wait_leader().await?.0).await?;
+        let evict = "-name state.redb -exec dd if={} iflag=nocache count=0 ;";
+        let volume = volume.to_string_lossy();
+        let args = Vec::from_iter([&*volume].into_iter().chain(evict.split(' ')));
+        crate::run::run("find", &args).await?;
+        batches(flower, "read", 900).await?;
+        let (_, report) = flower.wait_leader().await?;
+        resident = report.footprint.resident_bytes.unwrap_or(0) / MIB;
+        if resident > 256 {
+            return Ok(resident);
+        }
+    }
+    bail!("the leader uses only {resident} MiB")
+}
+
 async fn shrink(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     let spec = json!({"resources": memory(1_024), "storage": {"size": "3Gi"}});
     let load = start(&flower, spec).await?;
     batches(&flower, "fill", 900).await?;
-    batches(&flower, "read", 900).await?;
-    let before = flower
-        .wait_leader()
-        .await?
-        .1
-        .footprint
-        .resident_bytes
-        .unwrap_or(0)
-        / MIB;
-    ensure!(before > 256, "the leader uses only {before} MiB");
+    let before = fill_caches(&flower).await?;
     let (pods, steady) = (flower.incarnations().await?, Steady::start(&flower).await?);
     let terms = flower.wait_leader().await?.1.term;
 

@@ -23,6 +23,8 @@ use crate::{
 const STEP_BUNDLE_BYTES: usize = 1 << 20;
 /// Keys that one step sweeps.
 const STEP_KEYS: usize = 2_048;
+/// Partitions on other bundles that [`is_bundle_in_use`] examines, for each cause.
+const LAGGING_PARTITIONS: usize = 1_000;
 
 /// Whether `_` runs or stages a bundle that has not been rolled out yet.
 ///
@@ -61,6 +63,20 @@ pub fn bundles_in_use(
         }
     }
     Ok(bundles)
+}
+
+/// Whether a partition of the group runs, backfills or stages the bundle with this hash, or is due to.
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn is_bundle_in_use(group: &dyn View, hash: &str) -> Result<bool, ViewError> {
+    let is_wanted = |config: Config| config.hashes().any(|wanted| wanted == hash.as_bytes());
+    Ok(
+        deploy::active(group)?.is_some_and(|(active, ..)| active == hash)
+            || deploy::pending(group)?.is_some_and(|backfill| backfill.hash == hash)
+            || catalog::config(group)?.is_some_and(is_wanted)
+            || bundles_in_use(group, LAGGING_PARTITIONS)?.contains_key(hash),
+    )
 }
 
 /// The bundle that partitions should stage. They keep it while `_` is activating it.

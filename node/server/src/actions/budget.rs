@@ -1,4 +1,4 @@
-//! Limits the number of running actions.
+//! Admits actions, within the limit on their number and while the node has memory.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -6,6 +6,11 @@ use flower_api::wire::{Problem, code};
 use flower_engine::partition::Partition;
 use parking_lot::Mutex;
 use prometheus::IntGauge;
+
+use crate::memory::{Account, Owner, Reservation};
+
+/// An action's task, and the connection of a request. Its data and its heap are counted as they grow.
+const ACTION_BYTES: u64 = 24 << 10;
 
 #[derive(Default)]
 struct Usage {
@@ -18,6 +23,7 @@ struct Usage {
 
 pub(super) struct Budget {
     limit: usize,
+    memory: Account,
     usage: Arc<Mutex<Usage>>,
     gauge: IntGauge,
 }
@@ -28,6 +34,7 @@ pub(super) struct Slot {
     gauge: IntGauge,
     partition: Partition,
     scheduled: bool,
+    _memory: Reservation,
 }
 
 pub(super) fn overloaded(detail: String) -> Problem {
@@ -35,9 +42,10 @@ pub(super) fn overloaded(detail: String) -> Problem {
 }
 
 impl Budget {
-    pub fn new(limit: usize, gauge: IntGauge) -> Self {
+    pub fn new(limit: usize, memory: &Account, gauge: IntGauge) -> Self {
         Self {
             limit,
+            memory: memory.clone(),
             usage: Arc::default(),
             gauge,
         }
@@ -74,6 +82,9 @@ impl Budget {
             );
             return Err(Box::new(overloaded(detail).setting("FLOWER_LIMIT_ACTIONS")));
         }
+        let memory = self
+            .memory
+            .admit(Owner::Actions, Some(partition), ACTION_BYTES)?;
         usage.running += 1;
         usage.scheduled += usize::from(scheduled);
         usage.by_partition.insert(partition.clone(), own + 1);
@@ -83,6 +94,7 @@ impl Budget {
             gauge: self.gauge.clone(),
             partition: partition.clone(),
             scheduled,
+            _memory: memory,
         })
     }
 
@@ -118,7 +130,11 @@ mod tests {
 
     #[test]
     fn neither_a_tenant_nor_the_scheduler_takes_every_slot() {
-        let budget = Budget::new(4, IntGauge::new("running", "help").unwrap());
+        let budget = Budget::new(
+            4,
+            &Account::default(),
+            IntGauge::new("running", "help").unwrap(),
+        );
         let [busy, quiet] = ["busy", "quiet"].map(|name| Partition::new(name).unwrap());
         let held = [
             budget.slot(&busy, true).unwrap(),

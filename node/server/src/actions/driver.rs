@@ -177,12 +177,12 @@ impl<'a> Driver<'a> {
             if !needs_gas && !drops_responses && !is_memory_low {
                 return None;
             }
-            let limit = plan.own_heaps_bytes;
-            let heap = (actions.own_heaps).reserve(&call.partition, self.heap_bytes, limit);
+            let group = &actions.node.group;
+            let ceiling = plan.own_heaps_bytes;
+            let heap = OwnHeap::reserve(group, &call.partition, self.heap_bytes, ceiling);
             if heap.is_some() || !is_memory_low {
                 return heap;
             }
-            let group = &actions.node.group;
             if call.job.is_some() {
                 memory.wait(group.env.sleep(HEAP_POLL)).await;
                 continue;
@@ -213,7 +213,9 @@ impl<'a> Driver<'a> {
         let Some(heap) = &mut self.own_heap else {
             return Ok(());
         };
-        if heap.grow(self.heap_bytes, self.context.actions.plan().own_heaps_bytes) {
+        let actions = &self.context.actions;
+        let ceiling = actions.plan().own_heaps_bytes;
+        if heap.grow(&actions.node.group, self.heap_bytes, ceiling) {
             run.forget_events();
             self.context.memory.release();
         } else if run.is_replayable() {
@@ -244,6 +246,11 @@ pub(super) async fn on_thread<T: Send + 'static>(
     let (group, plan) = (&actions.node.group, actions.plan());
     let mut function = DefaultHasher::new();
     (&call.partition, &call.name).hash(&mut function);
+    // While memory is short, waiting actions are replayed, and fewer threads can fill a heap.
+    let balance = group.env.memory().balance();
+    let room = balance.room_for(group.action_workers.heap_bytes());
+    let threads = (room / group.settings.limits.heap_bytes).clamp(1, plan.threads as u64);
+    let ceiling = plan.total_bytes.saturating_sub(actions.pool.used() as u64);
     let request = StepRequest {
         ticket: Ticket {
             account: match call.endpoint {
@@ -253,8 +260,8 @@ pub(super) async fn on_thread<T: Send + 'static>(
             function: function.finish(),
             placement,
         },
-        threads: plan.threads,
-        heaps_bytes: plan.total_bytes.saturating_sub(actions.pool.used() as u64),
+        threads: threads as usize,
+        heaps_bytes: room.max(balance.limits.allowance).min(ceiling),
         deadline: context.deadline(),
         scope: call.scope.clone(),
     };

@@ -1,4 +1,5 @@
-//! The memory for the inputs, requests and responses of running actions.
+//! The memory for the inputs, requests and responses of running actions. They have been admitted, so
+//! the node's account counts this memory but never refuses it.
 //!
 //! A partition may hold no more than remains free, so a busy one always leaves some to the others.
 //! Jobs wait, oldest first, well before that, because one that failed would repeat its requests.
@@ -19,7 +20,10 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::budget::overloaded;
-use crate::env::{Clock, Mono};
+use crate::{
+    env::{Clock, Mono},
+    memory::{self, Owner},
+};
 
 /// Larger reservations leave an eighth of the pool to those below this size.
 const SMALL_BYTES: usize = 4_096;
@@ -29,8 +33,8 @@ type Reserved = Result<Reservation, Box<Problem>>;
 type Waiter = (usize, oneshot::Sender<Reserved>);
 
 /// The memory of a node's actions. Cheap to clone.
-#[derive(Clone, Default)]
-pub(super) struct Pool(Arc<Mutex<State>>);
+#[derive(Clone)]
+pub(super) struct Pool(Arc<Mutex<State>>, memory::Account);
 
 /// The actions that have one share.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +63,7 @@ pub(super) struct Reservation {
     pool: Pool,
     holder: Holder,
     bytes: usize,
+    _charge: memory::Reservation,
 }
 
 impl State {
@@ -153,6 +158,10 @@ impl State {
 }
 
 impl Pool {
+    pub fn new(account: &memory::Account) -> Self {
+        Self(Arc::default(), account.clone())
+    }
+
     /// The account of an action that starts now. `limit` is the current size of the pool.
     pub fn account(
         &self,
@@ -189,10 +198,13 @@ impl Pool {
     }
 
     fn reservation(&self, holder: Holder, bytes: usize) -> Reservation {
+        let mut charge = self.1.open(Owner::ActionData, Some(&holder.partition));
+        charge.set(bytes as u64);
         Reservation {
             pool: self.clone(),
             holder,
             bytes,
+            _charge: charge,
         }
     }
 

@@ -21,7 +21,7 @@ use subtle::ConstantTimeEq;
 use tokio::sync::Semaphore;
 
 use super::{budget::overloaded, requests::Context, stopping};
-use crate::{env::ThreadId, host::release_free_memory};
+use crate::{env::ThreadId, host::release_free_memory, memory::Owner};
 
 /// Its number is above those of the threads that run JavaScript.
 const THREAD: ThreadId = ThreadId::Worker(200);
@@ -38,6 +38,7 @@ const MAX_BCRYPT_COST: u32 = 14;
 /// better-auth's parameters, which its hashes do not state.
 const SCRYPT_LOG_N: u8 = 14;
 const SCRYPT_R: u32 = 16;
+const SCRYPT_BYTES: u64 = (128 * SCRYPT_R as u64) << SCRYPT_LOG_N;
 
 /// A hash whose cost is within the limits.
 enum StoredHash {
@@ -72,8 +73,6 @@ pub(super) struct Passwords {
 struct State {
     /// The operations of each partition that has any.
     queued: BTreeMap<Partition, usize>,
-    /// The memory of the running operation.
-    bytes: u64,
 }
 
 /// A place in the queue.
@@ -92,11 +91,6 @@ impl Default for Passwords {
 }
 
 impl Passwords {
-    /// The memory that hashing takes now.
-    pub fn bytes(&self) -> u64 {
-        self.state.lock().bytes
-    }
-
     fn enqueue(&self, partition: &Partition) -> Result<QueueSlot, Box<Problem>> {
         let mut state = self.state.lock();
         let own = state.queued.get(partition).copied().unwrap_or(0);
@@ -129,27 +123,34 @@ pub(super) async fn perform(
 ) -> Result<Value, Box<Problem>> {
     let (actions, partition) = (&context.actions, &context.call.partition);
     let (passwords, group) = (&actions.passwords, &actions.node.group);
-    let stored = hash.map(|hash| StoredHash::parse(&hash, actions.full_plan().password_bytes()));
+    let planned = actions.plan().password_bytes();
+    let stored = hash.map(|hash| StoredHash::parse(&hash, planned.max(SCRYPT_BYTES)));
     let stored = stored.transpose().map_err(invalid_hash)?;
-    let bytes = stored.as_ref().map(StoredHash::bytes);
+    let bytes = stored
+        .as_ref()
+        .map_or(ActionPlan::PASSWORD_BYTES, StoredHash::bytes);
+    let is_large = bytes > ActionPlan::PASSWORD_BYTES;
     let salt: [u8; 16] = actions.random.lock().random();
     let place = passwords.enqueue(partition)?;
     let turn = passwords.turn.clone().acquire_owned().await;
+    let env = &group.env;
+    let memory = match is_large {
+        true => env.reserve_memory(Owner::Passwords, None, bytes).await?,
+        false => env.memory().charge(Owner::Passwords, bytes),
+    };
     let clock = group.env.clock.clone();
     let work = move || {
         let _turn = turn;
         let begun = clock.mono();
-        place.state.lock().bytes = bytes.unwrap_or(ActionPlan::PASSWORD_BYTES);
         let result = match &stored {
             Some(hash) => hash.verify(password.as_bytes()).map(Value::from),
             None => new_hash(&password, &salt).map(Value::from),
         };
-        // The plan has only lent this memory, and the allocator would keep it.
-        if bytes > Some(ActionPlan::PASSWORD_BYTES) {
+        // The allocator might keep this memory.
+        if is_large {
             release_free_memory();
         }
-        place.state.lock().bytes = 0;
-        drop(place);
+        drop((place, memory));
         (result, clock.mono() - begun)
     };
     let (result, time) = (group.env.run_on(THREAD, work).await).map_err(|_| stopping())?;
@@ -191,7 +192,7 @@ impl StoredHash {
         match self {
             Self::Argon2 { kib, .. } => kib * KIB,
             Self::Bcrypt(_) => 4 * KIB,
-            Self::Scrypt { .. } => (128 * u64::from(SCRYPT_R)) << SCRYPT_LOG_N,
+            Self::Scrypt { .. } => SCRYPT_BYTES,
         }
     }
 

@@ -24,9 +24,12 @@ use super::{
 use crate::{
     consensus::storage::space,
     env::{Env, ThreadId},
+    memory::Owner,
 };
 
 const PAGE_CACHE_BYTES: u64 = 8 * MIB;
+/// That cache, and the objects that have been fetched.
+const MEMORY_BYTES: u64 = PAGE_CACHE_BYTES + 8 * MIB;
 
 /// The warning for an archive that ends without a state checksum.
 pub(super) const UNCOMPARED: &str = "the source's state file was damaged, so the restored state \
@@ -50,8 +53,9 @@ impl Plan {
         reserve: impl Fn() -> F,
         progress: &(dyn Fn(u64) + Sync),
     ) -> Result<(Guarded<G>, Restored)> {
-        let state = loop {
+        let (state, _memory) = loop {
             let guard = reserve().await;
+            let memory = env.claim_memory(Owner::Backups, MEMORY_BYTES).await;
             // The size of one partition is not known before the download, which checks as it goes.
             let known_bytes = match self.partition {
                 Some(_) => 0,
@@ -59,7 +63,7 @@ impl Plan {
             };
             check_space(env, known_bytes).await?;
             let error = match self.load_snapshot(env, guard, progress).await {
-                Ok(state) => break state,
+                Ok(state) => break (state, memory),
                 Err(error) => error,
             };
             if !error.is::<Damaged>() || !self.fall_back().await? {

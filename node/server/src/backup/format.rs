@@ -19,7 +19,7 @@ const FORMAT: u32 = 1;
 /// it, where they would otherwise take those objects for damage.
 const ENCRYPTED_FORMAT: u32 = 2;
 /// A chunk is closed once it holds this much before compression.
-const CHUNK_BYTES: u64 = 4 * MIB;
+pub(super) const CHUNK_BYTES: u64 = 4 * MIB;
 /// Bounds a chunk before and after compression. Its last frame can be the largest log entry.
 pub(super) const MAX_OBJECT_BYTES: u64 = 2 * CHUNK_BYTES + PEER_MESSAGE_BYTES;
 const ZSTD_LEVEL: i32 = 1;

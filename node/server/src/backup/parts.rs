@@ -10,7 +10,10 @@ use super::{
     keys::Keys,
     store::Folder,
 };
-use crate::env::ThreadId;
+use crate::{env::ThreadId, memory::Owner};
+
+/// The part that is being compressed, and the one that is being encrypted or uploaded.
+const MEMORY_BYTES: u64 = 3 * super::format::CHUNK_BYTES;
 
 /// Compresses each part while the one before it is uploaded.
 pub(super) async fn upload(
@@ -21,6 +24,7 @@ pub(super) async fn upload(
     manifest: &mut Manifest,
     job: &Tracker,
 ) -> Result<()> {
+    let _memory = archive.env.claim_memory(Owner::Backups, MEMORY_BYTES).await;
     job.update(|job| job.total_bytes = reader.total_bytes());
     let compress = async |reader| {
         let env = &archive.env;

@@ -42,12 +42,28 @@ pub(super) fn memory_limit(window: &Window, plan: &MemoryPlan, cache: CachePolic
     Some((limit as u64).next_multiple_of(STEP_BYTES))
 }
 
+/// Restates the advice for a `planned` limit in terms of the hard limit, which is the one that users
+/// and the operator set. The distance between the two stays the same.
+pub(super) fn as_hard_limit(advice: u64, planned: u64, hard: Option<u64>) -> u64 {
+    match hard {
+        None => advice,
+        Some(hard) if advice == planned => hard,
+        Some(hard) => (advice + hard.saturating_sub(planned)).next_multiple_of(MIB),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use flower_api::sizing::{Workload, split};
 
     use super::*;
     use crate::{capacity::history::Sample, env::Mono};
+
+    #[test]
+    fn a_throttling_limit_does_not_lower_the_recommendation() {
+        let advise = |mib| as_hard_limit(mib * MIB, 1_894 * MIB, Some(2_048 * MIB)) / MIB;
+        assert_eq!([1_894, 3_392, 448].map(advise), [2_048, 3_546, 602]);
+    }
 
     #[test]
     fn the_recommendation_follows_the_hit_rate() {

@@ -1,30 +1,37 @@
-//! Notices when a node that has been working becomes idle.
+//! Decides when a node returns its free memory to the system. That pauses every thread briefly, and
+//! a busy node would take the memory back at once, so it waits for light load. Pure.
 
-/// The samples without activity after which a node is idle.
-const QUIET_SAMPLES: u32 = 5;
+/// The samples between two decisions.
+const PERIOD_SAMPLES: u32 = 5;
+/// A period with fewer calls than this has a light load.
+const LIGHT_CALLS: u64 = 1_000;
 
-/// Figures that change whenever a node serves a call or frees a cached result.
+/// Figures that change whenever a node serves a call, or frees a cached result, a heap or connections.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Activity {
-    pub revision: u64,
-    pub queries: u64,
+    pub calls: u64,
     pub result_bytes: u64,
+    pub heaps: u64,
+    pub connections_mib: u64,
 }
 
 #[derive(Default)]
-pub(super) struct IdleDetector {
-    last: Activity,
-    quiet_samples: u32,
+pub(super) struct ReleaseSchedule {
+    samples: u32,
+    calls_at_period_start: u64,
+    at_last_release: Activity,
 }
 
-impl IdleDetector {
-    /// Records a sample. Returns true once in each idle period.
+impl ReleaseSchedule {
+    /// Records a sample. Returns whether to release memory now.
     pub fn observe(&mut self, activity: Activity) -> bool {
-        self.quiet_samples = match std::mem::replace(&mut self.last, activity) == activity {
-            true => self.quiet_samples.saturating_add(1),
-            false => 0,
-        };
-        self.quiet_samples == QUIET_SAMPLES
+        self.samples = (self.samples + 1) % PERIOD_SAMPLES;
+        if self.samples > 0 {
+            return false;
+        }
+        let before = std::mem::replace(&mut self.calls_at_period_start, activity.calls);
+        activity.calls.abs_diff(before) < LIGHT_CALLS
+            && std::mem::replace(&mut self.at_last_release, activity) != activity
     }
 }
 
@@ -33,15 +40,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_long_pause_is_reported_once() {
-        let mut detector = IdleDetector::default();
-        let samples = [&[1; 5][..], &[2; 20], &[3; 6]].concat().into_iter();
-        let idle = samples.filter(|&queries| {
-            detector.observe(Activity {
-                queries,
-                ..Activity::default()
-            })
-        });
-        assert_eq!(Vec::from_iter(idle), [2, 3]);
+    fn memory_is_released_under_light_load_and_once_when_idle() {
+        let mut schedule = ReleaseSchedule::default();
+        let mut activity = Activity::default();
+        for (calls, expected) in [
+            (5_000, 0),
+            (1, 1),
+            (1, 1),
+            (0, 0),
+            (5_000, 0),
+            (0, 1),
+            (0, 0),
+        ] {
+            activity.calls += calls;
+            let releases = (0..PERIOD_SAMPLES).filter(|_| schedule.observe(activity));
+            assert_eq!(releases.count(), expected, "{activity:?}");
+        }
     }
 }

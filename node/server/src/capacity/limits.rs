@@ -9,19 +9,19 @@ use flower_api::{
     wire::{Problem, code},
 };
 
-use super::{Monitor, pressure};
+use super::{Monitor, budget, pressure};
 use crate::{
     config::{Config, RawSettings, WatchLimits},
     env::ThreadId,
     host::{
         Host,
-        cgroup::{Cgroup, cpu_limit, memory_limit},
+        cgroup::{Cgroup, cpu_limit, internal::sizing_limit, memory_limit},
         release_free_memory,
     },
 };
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// The interval while the memory is nearly full.
+/// The interval while the node waits for its usage to fall.
 const URGENT_POLL_EVERY: Duration = Duration::from_millis(200);
 /// An announced limit that is not applied within this time lapses.
 const ANNOUNCEMENT: Duration = Duration::from_secs(360);
@@ -115,7 +115,7 @@ impl Policy {
         self.watches.is_some_and(|watches| watches.own_connections)
     }
 
-    /// Watches may take the memory of the caches that can be shed, and most of the headroom.
+    /// The watches that fit in the account of a node that does nothing else.
     pub(super) fn watch_limits(&self, plan: &MemoryPlan) -> Option<WatchLimits> {
         let WatchPolicy {
             least,
@@ -124,8 +124,8 @@ impl Policy {
             ..
         } = self.watches?;
         let taken = plan.fixed_bytes + plan.heaps_bytes + plan.log_bytes + plan.page_cache_bytes;
-        let headroom = plan.limit_bytes - self.cache.usable_bytes(plan.limit_bytes);
-        let free = (plan.limit_bytes - headroom / 4).saturating_sub(taken);
+        let kernel = budget::kernel_bytes(plan.limit_bytes, self.cache);
+        let free = (plan.limit_bytes - kernel).saturating_sub(taken);
         let watches = (free / WATCH_BYTES).min(most).max(least.watches);
         let opens = least.opens.max(watches / 10 * u64::from(auto_opens));
         Some(WatchLimits {
@@ -230,45 +230,24 @@ impl Monitor {
         announced.take_if(|(lower, until)| limit <= *lower || self.group.now() >= *until);
         announced.map(|(lower, _)| lower)
     }
+}
 
-    /// Sheds or restores the caches. Returns whether the memory is nearly full.
-    async fn relieve(&self) -> bool {
-        let _resizing = self.resizing.lock().await;
-        let measure =
-            |plan: MemoryPlan| Some((plan, self.meter.unreclaimable_bytes(plan.limit_bytes)?));
-        let Some((plan, used)) = self.plan().and_then(measure) else {
-            return false;
-        };
-        let (threshold, now) = (pressure::threshold(&plan), self.group.now());
-        let changed = self.sizing.lock().pressure.observe(used, &plan, now);
-        if changed {
-            self.resize(plan).await;
-            let (used_mib, limit_mib) = (used / MIB, plan.limit_bytes / MIB);
-            match used > threshold {
-                true => warn!(used_mib, limit_mib, "memory is short; halved the caches"),
-                false => info!(
-                    used_mib,
-                    limit_mib, "memory is available again; doubled the caches"
-                ),
-            }
-        }
-        used > threshold / 10 * 9
+/// Keeps the node within the memory limit. Returns when that takes a restart.
+pub(crate) async fn follow(monitor: &Monitor, host: &Host, policy: Policy) {
+    monitor.sizing.lock().policy = Some(policy);
+    monitor.reapply_plan().await;
+    tokio::select! {
+        biased;
+        () = poll_limits(monitor, host, policy) => {}
+        never = monitor.watch_memory() => match never {},
     }
 }
 
-/// Keeps the caches within the memory limit. Returns when that takes a restart.
-pub(crate) async fn follow(monitor: &Monitor, host: &Host, policy: Policy) {
+async fn poll_limits(monitor: &Monitor, host: &Host, policy: Policy) {
     let mut rejected = None;
     let mut cgroup: Option<Cgroup> = None;
-    monitor.sizing.lock().policy = Some(policy);
-    if let Some(limits) = monitor.plan().and_then(|plan| policy.watch_limits(&plan)) {
-        monitor.watches.resize(limits);
-    }
     for poll in (0..POLLS_PER_SCAN).cycle() {
-        match monitor.relieve().await {
-            true => monitor.group.env.sleep(URGENT_POLL_EVERY).await,
-            false => monitor.group.env.tick(POLL_EVERY).await,
-        }
+        monitor.group.env.tick(POLL_EVERY).await;
         let _resizing = monitor.resizing.lock().await;
         let unchanged = |known: &Cgroup| known.current_limit_bytes(host) == known.limit_bytes();
         let settled = monitor.sizing.lock().announced.is_none();
@@ -276,11 +255,17 @@ pub(crate) async fn follow(monitor: &Monitor, host: &Host, policy: Policy) {
             continue;
         }
         cgroup = Cgroup::find(host);
+        let Some(running) = monitor.plan() else {
+            continue;
+        };
         // Without a readable cgroup, keep the plan rather than assume the host's memory.
-        let measured = || Some(memory_limit(host, Some(cgroup.as_ref()?))?.0);
-        let running = monitor.plan();
-        let Some((limit, running)) = policy.memory_limit_bytes.or_else(measured).zip(running)
-        else {
+        let measured = || {
+            let cgroup = cgroup.as_ref()?;
+            let (lowest, _) = memory_limit(host, Some(cgroup))?;
+            monitor.sizing.lock().hard_limit = cgroup.hard_limit_above_high();
+            Some(sizing_limit(cgroup, lowest, policy.min_limit(&running)))
+        };
+        let Some(limit) = policy.memory_limit_bytes.or_else(measured) else {
             continue;
         };
         let cpus = cpu_limit(host);

@@ -22,13 +22,13 @@ pub(super) struct Pressure {
     calm_since: Option<Mono>,
 }
 
-/// The unreclaimable memory at which shedding starts.
+/// The demand for memory at which shedding starts.
 pub(super) fn threshold(plan: &MemoryPlan) -> u64 {
     plan.limit_bytes - (plan.limit_bytes / 100 * FREE_PERCENT).min(plan.headroom_bytes / 4 * 3)
 }
 
 impl Pressure {
-    /// Takes a measurement of unreclaimable memory. Returns whether the cache sizes have changed.
+    /// Takes the memory that is used or set aside. Returns whether the cache sizes have changed.
     pub fn observe(&mut self, used: u64, plan: &MemoryPlan, now: Mono) -> bool {
         let caches = plan.value_cache_bytes + plan.query_cache_bytes + plan.recent_bytes;
         if used + 2 * self.remaining(caches) > threshold(plan) {

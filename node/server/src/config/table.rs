@@ -331,7 +331,7 @@ pub const SETTINGS: &[Setting] = &[
         "BYTES",
         "",
         "Memory for recently written keys, used to invalidate cached queries and watches; \
-         defaults to 1/16 of the value cache's share",
+         defaults to 1/128 of the value cache's share",
     ),
     setting(
         "query-cache-bytes",

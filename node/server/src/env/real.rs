@@ -1,6 +1,7 @@
 //! The operating system's clock, sockets and threads. No other library code may use them directly.
 
 mod bind;
+mod runtime_threads;
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -20,6 +21,9 @@ use tokio::net::{TcpListener, TcpStream};
 use super::{
     ByteStream, Clock, Fut, Job, Listener, Mono, Net, ThreadGone, ThreadId, ThreadLocal, Threads,
 };
+
+/// The longest that a broadcast blocks the threads of a runtime.
+const BROADCAST_WAIT: Duration = Duration::from_millis(5);
 
 /// The system's clocks.
 pub struct RealClock {
@@ -80,6 +84,17 @@ impl Net for RealNet {
     }
 }
 
+/// The kernel would buffer megabytes for each slow client, and charge them to the cgroup. This keeps
+/// them in the node, which accounts for them. It does not limit the data in flight.
+#[cfg(target_os = "linux")]
+fn limit_unsent(stream: &TcpStream) {
+    // Some sandboxes lack the option.
+    let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(32 << 10);
+}
+
+#[cfg(not(target_os = "linux"))]
+fn limit_unsent(_: &TcpStream) {}
+
 struct RealListener(TcpListener);
 
 impl Listener for RealListener {
@@ -92,6 +107,7 @@ impl Listener for RealListener {
             // A dual-stack socket reports IPv4 peers as `::ffff:a.b.c.d`.
             from.set_ip(from.ip().to_canonical());
             stream.set_nodelay(true)?;
+            limit_unsent(&stream);
             Ok((Box::new(stream) as Box<dyn ByteStream>, from))
         })
     }
@@ -168,6 +184,9 @@ impl Threads for RealThreads {
         for thread in started {
             // A thread that has exited has nothing left to do.
             let _ = self.submit(thread, Box::new(move |_| job()));
+        }
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime_threads::run_on_each(&runtime, BROADCAST_WAIT, job);
         }
     }
 

@@ -15,6 +15,8 @@ use futures::{FutureExt, future::BoxFuture};
 use tokio::{runtime::Handle, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+use crate::memory::Account;
+
 /// An unrecoverable error. The process exits, and a restart recovers from the disk.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -38,6 +40,8 @@ pub struct Tasks {
     consensus: Option<Handle>,
     /// Whether the state file is known to be damaged.
     damaged: Arc<AtomicBool>,
+    /// The memory that all tasks share.
+    pub(super) memory: Account,
 }
 
 impl Default for Tasks {
@@ -56,6 +60,7 @@ impl Tasks {
             home: None,
             consensus: None,
             damaged: Arc::default(),
+            memory: Account::default(),
         }
     }
 

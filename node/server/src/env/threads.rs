@@ -60,6 +60,10 @@ impl ThreadLocal {
             .expect("just checked or made")
     }
 
+    pub(crate) fn get_mut<T: 'static>(&mut self) -> Option<&mut T> {
+        self.0.as_mut()?.downcast_mut()
+    }
+
     /// Drops the stored value.
     pub fn clear(&mut self) {
         self.0 = None;
@@ -77,7 +81,8 @@ pub trait Threads: Send + Sync {
     /// `ThreadGone` after `close`.
     fn submit(&self, thread: ThreadId, job: Job) -> Result<(), ThreadGone>;
 
-    /// Queues `job` on every operating system thread that has been started.
+    /// Queues `job` on every dedicated thread that has been started, and on the threads of the
+    /// caller's runtime.
     #[doc(hidden)]
     fn broadcast(&self, _job: fn()) {}
 

@@ -1,14 +1,11 @@
-//! Limits the number and the memory of a node's uploads and downloads.
+//! Limits the number of a node's uploads and downloads.
 //!
-//! An open transfer needs little memory. It takes more only while it talks to the store, and gives
+//! An open transfer needs little memory. It reserves more only while it talks to the store, and gives
 //! that back while it waits for its client, so slow clients do not hold up the others.
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicUsize, Ordering::Relaxed},
-    },
+    sync::{Arc, Weak},
 };
 
 use flower_api::{access::Caller, limits::KIB};
@@ -121,18 +118,6 @@ impl Slots {
 pub(super) struct Budget {
     pub uploads: Slots,
     pub downloads: Slots,
-    /// In KiB.
-    memory: Arc<Semaphore>,
-    waiting: AtomicUsize,
-}
-
-/// Counts a transfer among those that wait for memory.
-struct Waiting<'a>(&'a AtomicUsize);
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Relaxed);
-    }
 }
 
 impl Budget {
@@ -140,21 +125,6 @@ impl Budget {
         Self {
             uploads: Slots::new((bytes / UPLOAD_BYTES).min(MAX_UPLOADS), CALLER_UPLOADS),
             downloads: Slots::new(bytes / DOWNLOAD_BYTES, CALLER_DOWNLOADS),
-            memory: Arc::new(Semaphore::new((bytes / KIB) as usize)),
-            waiting: AtomicUsize::new(0),
         }
-    }
-
-    /// Waits in line for memory, which must be less than the budget.
-    pub async fn reserve(&self, bytes: u64) -> Option<OwnedSemaphorePermit> {
-        self.waiting.fetch_add(1, Relaxed);
-        let _waiting = Waiting(&self.waiting);
-        let kib = bytes.div_ceil(KIB) as u32;
-        self.memory.clone().acquire_many_owned(kib).await.ok()
-    }
-
-    /// Whether a transfer waits for memory.
-    pub fn is_contended(&self) -> bool {
-        self.waiting.load(Relaxed) > 0
     }
 }

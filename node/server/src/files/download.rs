@@ -11,7 +11,7 @@ use futures::{StreamExt, stream::BoxStream};
 use ring::digest::{Context, SHA256};
 use serde::Deserialize;
 use serde_json::json;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 
 use super::{
     Files, Result, overloaded,
@@ -19,6 +19,7 @@ use super::{
     sources,
     store::{self, Items, Store, StoreError},
 };
+use crate::memory::Reservation;
 
 /// The buffers of an open request to the store.
 const TURN_BYTES: u64 = 512 * KIB;
@@ -63,7 +64,7 @@ impl Rows {
 /// An open request to the store.
 struct Turn {
     body: Items<Bytes>,
-    _memory: Option<OwnedSemaphorePermit>,
+    _memory: Reservation,
 }
 
 /// Moves bytes from the store to a reader.
@@ -96,11 +97,12 @@ impl Files {
         let env = &self.group.env;
         let admitted = async {
             let slot = (self.budget.downloads).take(&rows.partition, quota, file.is_for_anonymous);
-            (slot.await, self.reserve_turn(&range).await)
+            let slot = (slot.await, self.reserve_buffers(&rows.partition).await?);
+            Result::Ok((slot, self.reserve_turn(&range).await))
         };
         let admitted = env.within(PATIENCE, admitted).await;
         let busy = || overloaded("too many downloads at once; retry shortly");
-        let (slot, memory) = admitted.ok_or_else(busy)?;
+        let (slot, memory) = admitted.ok_or_else(busy)??;
         let (key, body) = self.find(rows, file, &range).await?;
         let (reader, chunks) = mpsc::channel(2);
         let length = range.end - range.start;
@@ -138,9 +140,9 @@ impl Files {
         Ok(futures::stream::unfold((chunks, length), next).boxed())
     }
 
-    pub(super) async fn reserve_turn(&self, range: &Range<u64>) -> Option<OwnedSemaphorePermit> {
+    pub(super) async fn reserve_turn(&self, range: &Range<u64>) -> Reservation {
         let bytes = TURN_BYTES.min(range.end - range.start);
-        self.budget.reserve(bytes).await
+        self.reserve(bytes).await
     }
 
     /// Opens this partition's copy of an object, or else the original, or another cluster's copy.
@@ -221,7 +223,7 @@ impl Pump {
         let mut chunk = Bytes::new();
         while !self.range.is_empty() {
             if chunk.is_empty() {
-                if group.now() - begun > TURN && files.budget.is_contended() {
+                if group.now() - begun > TURN && files.is_contended() {
                     return Ok(true);
                 }
                 let short = || StoreError::new(format!("{} ends early", self.key));
@@ -235,7 +237,7 @@ impl Pump {
             let permit = loop {
                 match group.env.within(TURN, reader.reserve()).await {
                     Some(Ok(permit)) => break permit,
-                    None if files.budget.is_contended() => return Ok(true),
+                    None if files.is_contended() => return Ok(true),
                     None if group.now() - blocked < self.stall => {}
                     Some(Err(_)) | None => return Ok(false),
                 }

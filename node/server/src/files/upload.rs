@@ -17,7 +17,6 @@ use flower_api::{
 use futures::{StreamExt, stream::BoxStream};
 use ring::digest::{Context, SHA256, digest};
 use serde_json::{Map, Value, json};
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
     Files, Result, media, overloaded,
@@ -25,6 +24,7 @@ use super::{
     store::StoreError,
     ticket,
 };
+use crate::memory::Reservation;
 use crate::net::problem::malformed;
 
 /// The smallest part that S3 takes. Some stores want all parts but the last to have one size.
@@ -311,6 +311,7 @@ impl Files {
         let slot = (self.budget.uploads).take(&rows.partition, quota, upload.who.is_anonymous());
         let slot = self.group.env.within(upload.max_wait, slot).await.flatten();
         let _slot = slot.ok_or_else(|| overloaded("too many uploads at once; retry shortly"))?;
+        let _buffers = self.reserve_buffers(&rows.partition).await?;
         let mut source = Source {
             files: self,
             rows,
@@ -380,11 +381,11 @@ impl Files {
         Ok(multipart.complete().await?)
     }
 
-    async fn load(&self, part: Part) -> Result<(Vec<u8>, Option<OwnedSemaphorePermit>)> {
+    async fn load(&self, part: Part) -> Result<(Vec<u8>, Option<Reservation>)> {
         match part {
             Part::Memory(bytes) => Ok((bytes, None)),
             Part::Spooled(file, length) => {
-                let memory = self.budget.reserve(length as u64).await;
+                let memory = Some(self.reserve(length as u64).await);
                 on_disk(move || {
                     let mut bytes = vec![0; length];
                     file.read_exact_at(&mut bytes, 0)?;

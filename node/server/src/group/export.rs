@@ -21,6 +21,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::{Tenant, salvage::Salvage};
 use crate::{
     env::{Env, Mono, ThreadId},
+    memory::Owner,
     partition::read::shared::evaluation::unreadable,
 };
 use tables::TableExporter;
@@ -31,6 +32,7 @@ const PAGE_BYTES: usize = 64 << 10;
 const PIECE_BYTES: usize = 1 << 20;
 /// Channel capacity: the pages prepared in advance, plus the final line.
 const AHEAD: usize = 3;
+const MEMORY_BYTES: u64 = (AHEAD * PIECE_BYTES) as u64;
 
 /// The pages of an export. A stream without the `end` line is truncated, and a final `givenUp` line
 /// gives the reason.
@@ -88,6 +90,8 @@ impl Tenant<'_> {
     ) -> Result<Pages, Box<Problem>> {
         let permit = self.group.exporting.clone().try_acquire_owned();
         let permit = permit.map_err(|_| Box::new(busy()))?;
+        let memory = (self.group.env).reserve_memory(Owner::Exports, None, MEMORY_BYTES);
+        let memory = memory.await?;
         let hold = self.group.consensus.hold();
         let reader = &self.group.reader;
         let group = reader.view_of(&self.partition, class, deadline).await?;
@@ -138,7 +142,7 @@ impl Tenant<'_> {
         );
         self.group.env.tasks.spawn_brief("export", async move {
             streaming.await;
-            drop(permit);
+            drop((permit, memory));
         });
         Ok(ReceiverStream::new(pages))
     }

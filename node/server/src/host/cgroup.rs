@@ -63,6 +63,22 @@ pub struct Cgroup {
     version: Version,
     dir: PathBuf,
     limit: Option<u64>,
+    /// The lowest limit at which the kernel kills. `limit` may be a `memory.high` below it.
+    hard_limit: Option<u64>,
+}
+
+/// Items that only Flower's own crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    /// The limit to plan for, given the cgroup's lowest one and the `least` that the node needs.
+    /// The kernel only throttles a process above `memory.high`, so that shrinks the caches as far as
+    /// they go, but never keeps a node from running.
+    pub fn sizing_limit(cgroup: &super::Cgroup, lowest: u64, least: u64) -> u64 {
+        match cgroup.limit == Some(lowest) {
+            true => lowest.max(least).min(cgroup.hard_limit.unwrap_or(u64::MAX)),
+            false => lowest,
+        }
+    }
 }
 
 impl Cgroup {
@@ -88,7 +104,11 @@ impl Cgroup {
     fn walk(host: &Host, version: Version, mount: &Path, own: &Path) -> Option<Self> {
         let mut best: Option<Self> = None;
         let mut any = false;
-        for dir in own.ancestors().take_while(|dir| dir.starts_with(mount)) {
+        let dirs = || own.ancestors().take_while(|dir| dir.starts_with(mount));
+        let hard_limit = dirs()
+            .filter_map(|dir| hard_limit(host, version, dir))
+            .min();
+        for dir in dirs() {
             any |= host.read(dir.join(version.usage_file())).is_ok();
             let limit = directory_limit(host, version, dir);
             let tighter = match (&best, limit) {
@@ -101,6 +121,7 @@ impl Cgroup {
                     version,
                     dir: dir.to_owned(),
                     limit,
+                    hard_limit,
                 });
             }
         }
@@ -109,6 +130,7 @@ impl Cgroup {
                 version,
                 dir: own.to_owned(),
                 limit: None,
+                hard_limit,
             })
         })
     }
@@ -116,6 +138,11 @@ impl Cgroup {
     /// The limit in bytes, if there is one.
     pub fn limit_bytes(&self) -> Option<u64> {
         self.limit
+    }
+
+    /// The hard limit, if there is a lower `memory.high`.
+    pub(crate) fn hard_limit_above_high(&self) -> Option<u64> {
+        self.hard_limit.filter(|_| self.hard_limit > self.limit)
     }
 
     /// Rereads the limit, which changes when the container is resized.
@@ -231,6 +258,13 @@ fn below_mount(host: &Host, path: &Path, root: &Path, mount: &Path) -> PathBuf {
         dir
     } else {
         mount.to_owned()
+    }
+}
+
+fn hard_limit(host: &Host, version: Version, dir: &Path) -> Option<u64> {
+    match version {
+        Version::V1 => directory_limit(host, version, dir),
+        Version::V2 => host.number(dir.join(version.limit_file())),
     }
 }
 

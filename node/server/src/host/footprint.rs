@@ -1,11 +1,27 @@
 //! The process's memory use as the host reports it. Unavailable values are `None`, never 0.
 
-use flower_api::report::Footprint;
+mod mappings;
+
+use flower_api::{limits::GIB, report::Footprint};
 use flower_engine::internal::shared_heap_bytes;
 
 use super::cgroup::Cgroup;
 
 use crate::host::Host;
+
+/// The kernel walks every page to list a process's mappings, which takes too long above this size.
+const MAX_LISTED_BYTES: u64 = GIB;
+
+/// The resident memory that the kernel cannot reclaim, and its parts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct OwnMemory {
+    pub total_bytes: u64,
+    /// The allocator's pages.
+    pub arena_bytes: u64,
+    /// The live allocations in them, if the allocator counts those.
+    pub allocated_bytes: Option<u64>,
+    pub stack_bytes: u64,
+}
 
 /// Measures the process and its container.
 #[derive(Debug, Clone)]
@@ -57,11 +73,32 @@ impl Meter {
         Some(self.host.field("/proc/self/status", "RssFile:")? * 1024)
     }
 
+    fn anonymous_bytes(&self) -> Option<u64> {
+        Some(self.host.field("/proc/self/status", "RssAnon:")? * 1024)
+    }
+
+    fn saved_heap_bytes(&self) -> u64 {
+        self.mapped_shared_bytes().min(shared_heap_bytes())
+    }
+
+    pub(crate) fn own_memory(&self) -> Option<OwnMemory> {
+        let anonymous = self.anonymous_bytes()?;
+        let (arena_bytes, stack_bytes) = match anonymous <= MAX_LISTED_BYTES {
+            true => mappings::arenas_and_stacks(&self.host.read("/proc/self/smaps").ok()?),
+            false => (anonymous, 0),
+        };
+        Some(OwnMemory {
+            total_bytes: anonymous + self.saved_heap_bytes(),
+            arena_bytes,
+            allocated_bytes: super::allocated_bytes(),
+            stack_bytes,
+        })
+    }
+
     /// The memory that counts towards `limit` and cannot be reclaimed. If `limit` is the cgroup's,
     /// that includes its other processes.
     pub(crate) fn unreclaimable_bytes(&self, limit: u64) -> Option<u64> {
-        let anonymous = self.host.field("/proc/self/status", "RssAnon:")? * 1024;
-        let own = anonymous + self.mapped_shared_bytes().min(shared_heap_bytes());
+        let own = self.anonymous_bytes()? + self.saved_heap_bytes();
         let cgroup = self
             .cgroup
             .as_ref()

@@ -34,6 +34,7 @@ use crate::{
         endpoint::{Reply, Transport},
     },
     env::Fut,
+    net::permit::MemoryPermit,
     service::Components,
     users::User,
 };
@@ -181,6 +182,8 @@ impl Gateway for Frontend {
     fn call(&self, mut request: Request) -> Fut<'static, Response> {
         let caller = request.extensions_mut().remove::<Caller>();
         self.sign_as_action(request.headers_mut(), caller.as_ref());
+        // The action has reserved the memory of its calls, and must not wait for itself.
+        request.extensions_mut().insert(MemoryPermit::default());
         let frontend = State(self.clone());
         match kind_of_call(request.uri().path()) {
             Some("q") => Box::pin(query::query(frontend, request)),

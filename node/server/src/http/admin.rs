@@ -40,7 +40,8 @@ use super::{
 use crate::{
     backup::standby::INSPECT_PATH,
     cluster::rpc,
-    env::{Fut, Mono},
+    env::{Env, Fut, Mono},
+    memory::{Owner, Reservation},
     partition::write::route::Origin,
     service::Components,
     users::tokens::Api,
@@ -56,6 +57,8 @@ pub(super) const BODY: Bound = Bound {
     bytes: 64 * 1024,
     setting: "",
 };
+/// A large request is in memory as text, parsed, as a patch and as a log entry.
+const BODY_COPIES: u64 = 4;
 /// The factor by which JSON escaping may enlarge a bundle.
 pub(super) const ESCAPED: u64 = 2;
 /// The time limit of an admin call. It covers a leadership transfer and its waits.
@@ -176,6 +179,8 @@ async fn handle_boxed(
     let changes = parts.method != http::Method::GET;
     let result = async {
         frontend.authenticate(Api::Admin, &parts.headers)?;
+        let length = body::max_length(&body, &bound)?;
+        let _memory = reserve_body(&frontend.0.env, &parts.uri, length).await?;
         let body = body::read(&frontend.0.env, body, bound, deadline).await?;
         if let Some(token) = Authorized::of(&parts.extensions) {
             token.audit_body(parts.uri.path(), &body);
@@ -206,6 +211,22 @@ async fn handle_boxed(
             respond(*problem, &id)
         }
     }
+}
+
+/// Reserves the memory of a large request. Only an import can be refused.
+pub(super) async fn reserve_body(
+    env: &Env,
+    uri: &http::Uri,
+    length: u64,
+) -> Result<Option<Reservation>, Box<Problem>> {
+    if length <= BODY.bytes {
+        return Ok(None);
+    }
+    let bytes = BODY_COPIES * length;
+    Ok(Some(match uri.path().ends_with("/import") {
+        true => env.reserve_memory(Owner::Imports, None, bytes).await?,
+        false => env.claim_memory(Owner::Administration, bytes).await,
+    }))
 }
 
 async fn identity(State(frontend): State<Frontend>, request: Request) -> Response {

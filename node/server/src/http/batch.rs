@@ -71,9 +71,9 @@ async fn run(frontend: &Frontend, mut parts: Parts, body: Body) -> HandlerResult
         bytes: inner.settings.limits.args_bytes,
         setting: "FLOWER_LIMIT_ARGS",
     };
-    let read = inner
-        .bodies
-        .read(&inner.env, body, bound, frontend.deadline());
+    let partition = super::calls::partition_of(parts.uri.path());
+    let deadline = frontend.deadline();
+    let read = body::read_reserved(&inner.env, partition.as_ref(), body, bound, deadline);
     let (bytes, permit) = read.await?;
     parts.extensions.insert(permit);
     let Batch { calls } = serde_json::from_slice(&bytes)

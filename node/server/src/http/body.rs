@@ -1,17 +1,21 @@
 //! Reads request bodies within their size, time and memory limits.
 
-use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
+use std::{future::poll_fn, pin::Pin, task::Poll};
 
 use axum::body::Body;
 use bytes::Bytes;
-use flower_api::wire::{Problem, code};
+use flower_api::{
+    limits::{ARGS_BYTES, KIB, MIB},
+    wire::{Problem, code},
+};
+use flower_engine::partition::Partition;
 use http_body::Body as _;
 use serde::de::DeserializeOwned;
-use tokio::sync::Semaphore;
 
 use super::problem::{malformed, too_large};
 use crate::{
     env::{Env, Mono},
+    memory::{Owner, Reservation},
     net::{forward::SMALL_BYTES, permit::MemoryPermit},
 };
 
@@ -23,74 +27,82 @@ pub(super) struct Bound {
     pub(super) setting: &'static str,
 }
 
-/// Total memory for large request bodies.
-const LARGE_KIB: u32 = 48 * 1024;
-/// Total memory for bodies that declare at most `SMALL_BYTES`.
-const SMALL_KIB: u32 = 16 * 1024;
+/// The total size of large request bodies.
+const LARGE_TOTAL_BYTES: u64 = 48 * MIB;
+/// The same for bodies that declare at most `SMALL_BYTES`. They queue separately, or a client that
+/// declares a large or unknown length and then sends nothing would block them all.
+const SMALL_TOTAL_BYTES: u64 = 16 * MIB;
+/// A body up to this size is covered by the reservation of its connection.
+const UNRESERVED_BYTES: u64 = 2 * KIB;
+/// A call holds its body and, for much of the time, one copy.
+const COPIES: u64 = 2;
+/// How much of a body arrives before it is read.
+const UNREAD_BYTES: u64 = 128 * KIB;
 
-/// The memory budget for request bodies, which makes large calls queue instead of exhausting
-/// memory. Small bodies have a separate budget. Otherwise a client that declares a large or unknown
-/// length and then sends nothing would block them all.
-pub(super) struct Budget {
-    large: Arc<Semaphore>,
-    small: Arc<Semaphore>,
-    divisor: u32,
+/// Sets the ceilings of request bodies. They shrink with the argument limit, down to an eighth.
+pub(super) fn set_ceilings(env: &Env, args_bytes: u64) {
+    let divisor = (ARGS_BYTES / args_bytes.max(1)).clamp(1, 8);
+    let account = env.memory();
+    account.set_ceiling(Owner::LargeRequests, COPIES * LARGE_TOTAL_BYTES / divisor);
+    account.set_ceiling(Owner::SmallRequests, COPIES * SMALL_TOTAL_BYTES / divisor);
 }
 
-impl Budget {
-    /// A budget that shrinks with the argument limit, down to an eighth of its full size.
-    pub(super) fn new(args_bytes: u64) -> Self {
-        let divisor = (flower_api::limits::ARGS_BYTES / args_bytes.max(1)).clamp(1, 8) as u32;
-        let pool = |kib: u32| Arc::new(Semaphore::new((kib / divisor) as usize));
-        Self {
-            large: pool(LARGE_KIB),
-            small: pool(SMALL_KIB),
-            divisor,
-        }
-    }
+/// The declared length of a body, or the limit if there is none.
+///
+/// # Errors
+/// `too-large`.
+pub(super) fn max_length(body: &Body, bound: &Bound) -> Result<u64, Box<Problem>> {
+    check_length(body, bound)?;
+    Ok(body
+        .size_hint()
+        .upper()
+        .unwrap_or(u64::MAX)
+        .min(bound.bytes))
+}
 
-    /// Reserves memory for the declared length, or for the maximum if there is none, then reads the
-    /// body.
-    ///
-    /// # Errors
-    /// As [`read`]; `overloaded` if no memory is available before the deadline.
-    pub(super) async fn read(
-        &self,
-        env: &Env,
-        body: Body,
-        bound: Bound,
-        deadline: Mono,
-    ) -> Result<(Bytes, MemoryPermit), Box<Problem>> {
-        check_length(&body, &bound)?;
-        let declared = body.size_hint().upper().unwrap_or(bound.bytes);
-        let bytes = declared.min(bound.bytes);
-        let (pool, all) = match bytes <= SMALL_BYTES {
-            true => (&self.small, SMALL_KIB),
-            false => (&self.large, LARGE_KIB),
-        };
-        let kib = u32::try_from(bytes.div_ceil(1024).max(1)).unwrap_or(all);
-        let kib = kib.min(all / self.divisor);
-        let permit = match pool.clone().try_acquire_many_owned(kib) {
-            Ok(permit) => Some(Ok(permit)),
-            Err(_) => Box::pin(env.until(deadline, pool.clone().acquire_many_owned(kib))).await,
-        };
-        let Some(permit) = permit else {
-            return Err(Box::new(
-                Problem::new(
-                    429,
-                    code::OVERLOADED,
-                    "Overloaded",
-                    "too many large requests are in progress; retry shortly",
-                )
-                .retryable(),
-            ));
-        };
-        let bytes = read(env, body, bound, deadline).await?;
-        // A body of unknown length reserved the maximum; return what it does not need.
-        let used = bytes.len().div_ceil(1024).max(1);
-        let permit = permit.map(|mut all| all.split(used).unwrap_or(all));
-        Ok((bytes, permit.map(MemoryPermit::from).unwrap_or_default()))
+/// Reserves memory for a client's body, and then reads it.
+///
+/// # Errors
+/// As [`read`]; `overloaded` if no memory is available before the deadline.
+pub(super) async fn read_reserved(
+    env: &Env,
+    partition: Option<&Partition>,
+    body: Body,
+    bound: Bound,
+    deadline: Mono,
+) -> Result<(Bytes, MemoryPermit), Box<Problem>> {
+    let length = max_length(&body, &bound)?;
+    let reservation = match length {
+        0..=UNRESERVED_BYTES => None,
+        _ => Some(Box::pin(reserve(env, partition, length, deadline)).await?),
+    };
+    let bytes = read(env, body, bound, deadline).await?;
+    let permit = reservation.map(|mut reservation| {
+        // A body of unknown length reserved the maximum.
+        reservation.set(COPIES * bytes.len() as u64);
+        MemoryPermit::of(reservation)
+    });
+    Ok((bytes, permit.unwrap_or_default()))
+}
+
+async fn reserve(
+    env: &Env,
+    partition: Option<&Partition>,
+    length: u64,
+    deadline: Mono,
+) -> Result<Reservation, Box<Problem>> {
+    let account = env.memory();
+    let bytes = COPIES * length;
+    let owner = match length <= SMALL_BYTES {
+        true => Owner::SmallRequests,
+        false => Owner::LargeRequests,
+    };
+    if let Some(reservation) = account.try_reserve(owner, partition, bytes) {
+        return Ok(reservation);
     }
+    let _queued = account.admit(Owner::QueuedRequests, partition, length.min(UNREAD_BYTES))?;
+    let reserved = env.until(deadline, account.reserve(owner, partition, bytes));
+    (reserved.await).ok_or_else(|| account.refuse(owner, partition, bytes))
 }
 
 /// Reads the whole body.
@@ -167,6 +179,8 @@ pub(super) fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Box<Problem>> 
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
 
     #[tokio::test]
@@ -179,11 +193,8 @@ mod tests {
             setting: "",
         };
         let body = Body::from_stream(futures::stream::iter([std::io::Result::Ok("{}")]));
-        let budget = Budget::new(bound.bytes);
-        let _held = budget
-            .read(&env, body, bound, Mono(std::time::Duration::MAX))
-            .await
-            .unwrap();
-        assert_eq!(budget.large.available_permits(), LARGE_KIB as usize - 1);
+        let read = read_reserved(&env, None, body, bound, Mono(std::time::Duration::MAX));
+        let _held = read.await.unwrap();
+        assert_eq!(env.memory().balance().used(), 4);
     }
 }

@@ -122,6 +122,12 @@ pub(super) fn kind_of_call(path: &str) -> Option<&str> {
     (!partition.is_empty() && !name.is_empty() && first_segment(name).is_none()).then_some(kind)
 }
 
+/// The partition in the path of a call.
+pub(super) fn partition_of(path: &str) -> Option<Partition> {
+    let (name, _) = first_segment(path.strip_prefix("/v1/p/")?)?;
+    crate::partition::parse(&decode(name)?).ok()
+}
+
 /// `split_once('/')`, but several times faster for the short segments of a path.
 fn first_segment(path: &str) -> Option<(&str, &str)> {
     let slash = path.bytes().position(|byte| byte == b'/')?;
@@ -334,12 +340,19 @@ impl Call {
     ) -> Result<(bytes::Bytes, MemoryPermit), Box<Problem>> {
         let inner = &self.frontend.0;
         let bound = self.envelope_bound().unwrap_or_else(|| self.args_bound());
-        // A batch has reserved the memory for its calls. Waiting for more could deadlock.
+        // A batch or an action has reserved the memory for its calls. Waiting for more could deadlock.
         if let Some(permit) = self.parts.extensions.get::<MemoryPermit>() {
             let bytes = body::read(&inner.env, body, bound, self.deadline).await?;
             return Ok((bytes, permit.clone()));
         }
-        let mut read = std::pin::pin!(inner.bodies.read(&inner.env, body, bound, self.deadline));
+        let partition = Some(&self.partition);
+        let mut read = std::pin::pin!(body::read_reserved(
+            &inner.env,
+            partition,
+            body,
+            bound,
+            self.deadline
+        ));
         if let std::task::Poll::Ready(read) = futures::poll!(&mut read) {
             return read;
         }

@@ -16,7 +16,7 @@ use serde_json::json;
 
 use super::{
     Frontend, actions,
-    body::Bound,
+    body::{Bound, read_reserved},
     calls::{close_if_last, function_name},
     envelope::{self, STREAMS, UPLOAD_BYTES, Upload, lost},
     mounts::{self, Route},
@@ -183,10 +183,8 @@ async fn wrap(
                 bytes: frontend.node()?.group.options.app.body_bytes as u64,
                 setting: "FLOWER_LIMIT_ACTION_BODY",
             };
-            let read = frontend
-                .0
-                .bodies
-                .read(&frontend.0.env, body, bound, frontend.deadline());
+            let env = &frontend.0.env;
+            let read = read_reserved(env, Some(partition), body, bound, frontend.deadline());
             WireBody::of(&read.await?.0)
         }
     };

@@ -98,13 +98,10 @@ pub(super) async fn route(
         if is_local(&frontend, node, partition, &parts.headers)? {
             return Ok(None);
         }
-        let bytes = body::read(
-            &frontend.0.env,
-            std::mem::take(&mut body),
-            frontend.largest_body(),
-            deadline,
-        )
-        .await?;
+        let (env, bound) = (&frontend.0.env, frontend.largest_body());
+        let length = body::max_length(&body, &bound)?;
+        let _memory = super::admin::reserve_body(env, &parts.uri, length).await?;
+        let bytes = body::read(env, std::mem::take(&mut body), bound, deadline).await?;
         body = Body::from(bytes.clone());
         Proxy {
             node,

@@ -1,11 +1,13 @@
 //! Accepts a bounded number of connections, serves HTTP/1.1 or HTTP/2 on each, and drains them at
 //! shutdown.
 
+mod memory;
 mod timed_stream;
 mod watches;
 
 use std::{
     convert::Infallible,
+    future::ready,
     net::{IpAddr, SocketAddr},
     sync::{
         Arc,
@@ -16,7 +18,7 @@ use std::{
 
 use axum::{body::Body, response::Response};
 use futures::FutureExt;
-use http::{HeaderValue, Request, Version, header::AUTHORIZATION};
+use http::{HeaderMap, HeaderValue, Request, Version, header::AUTHORIZATION};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -35,13 +37,15 @@ use super::{
     head_timer::{HEADER_LIMIT, HeadTimer},
     plaintext::Plaintext,
     shedding::{Overloaded, Shedder, Slot},
-    unread::{Reader, Unread},
+    unread::{Reader, Unread, refused},
 };
 use crate::{
     config::ServeSettings,
     env::{ByteStream, Clock, Env, Fatal, Fut, Listener, tls::Accepted},
+    memory::Owner,
     users::tokens::Api,
 };
+use memory::ConnectionMemory;
 use timed_stream::TimedStream;
 use watches::{Permit, Shared};
 
@@ -60,6 +64,8 @@ const WINDOW: u32 = 16 * STREAM_WINDOW;
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
 /// How often to look for an idle connection to evict while the table is full.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The time that an evicted connection gets to free its memory.
+const EVICTION_PAUSE: Duration = Duration::from_millis(1);
 /// Backoff after a failed accept, which may mean that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Responds to the requests of one port.
@@ -88,7 +94,7 @@ impl Connections {
             idle_timeout: settings.http_idle_timeout,
             connections: settings.connections,
             exempts_watches: Arc::default(),
-            unread: Unread::new(settings.unread_bytes, env.clock.clone()),
+            unread: Unread::new(settings.unread_bytes, env.clock.clone(), env.memory()),
             closing: CancellationToken::new(),
             graceful: Arc::new(Mutex::new(Some(GracefulShutdown::new()))),
         }
@@ -118,11 +124,19 @@ impl Connections {
         let exempts_watches = self.exempts_watches.clone();
         env.tasks.spawn(role, async move {
             loop {
-                let (stream, from, permit) = tokio::select! {
+                let admitted = async {
+                    let memory = reserve(&task_env, api, &connection_table).await;
+                    let listener = &mut *listener;
+                    (
+                        next(&task_env, listener, &capacity, &connection_table, &shedder).await,
+                        memory,
+                    )
+                };
+                let ((stream, from, permit), memory) = tokio::select! {
                     biased;
                     () = task_env.tasks.stopping() => return Ok::<(), Fatal>(()),
                     () = closing.cancelled() => break,
-                    accepted = next(&task_env, &mut *listener, &capacity, &connection_table, &shedder) => accepted,
+                    admitted = admitted => admitted,
                 };
                 let (reader, slot) = (unread.reader(), connection_table.enter());
                 let Some(watcher) = graceful.lock().as_ref().map(GracefulShutdown::watcher) else {
@@ -133,6 +147,7 @@ impl Connections {
                     permit: exempts_watches.load(Relaxed).then(|| permit.clone()),
                     env: task_env.clone(),
                     peer: from.ip(),
+                    memory,
                     stall,
                     idle_timeout,
                     handler: handler.clone(),
@@ -173,6 +188,7 @@ impl Connections {
 struct Connection {
     /// Its share of the connection limit, if a watch gives that back.
     permit: Option<Permit>,
+    memory: Arc<ConnectionMemory>,
     peer: IpAddr,
     env: Env,
     stall: Duration,
@@ -238,13 +254,20 @@ impl Connection {
                 (false, _) => None,
             };
             let admission = Admission::of(&self.shedder, &clock, &mut request);
-            let reply = (self.handler)(request.map(Body::new), self.peer);
+            let uri = request.uri();
+            let query = (kind_of_call(uri.path()) == Some("q")).then(|| uri.clone());
+            let stream = (request.version() == Version::HTTP_2).then(|| self.memory.add_stream());
+            let (reply, stream) = match stream.transpose() {
+                Ok(stream) => ((self.handler)(request.map(Body::new), self.peer), stream),
+                Err(problem) => (ready(refused(*problem, &HeaderMap::new())).boxed(), None),
+            };
             async move {
                 let response = watches::exempt(reply.await, permit);
+                drop(stream);
                 if let Some(admission) = admission {
                     admission.finish(&response);
                 }
-                Ok::<_, Infallible>(call.until_taken(responses.hold(response)))
+                Ok::<_, Infallible>(call.until_taken(responses.hold(response, query.as_ref())))
             }
         });
         let connection = builder(timer)
@@ -301,6 +324,25 @@ impl Admission {
         if response.extensions().get::<Overloaded>().is_some() {
             self.shedder.start(self.clock.mono());
         }
+    }
+}
+
+/// Reserves the memory of the next connection. While little is left, it takes the place of an idle
+/// one, so that idle connections do not use up the reserve that other work needs too.
+async fn reserve(env: &Env, api: Api, table: &ConnectionTable) -> Arc<ConnectionMemory> {
+    loop {
+        let balance = env.memory().balance();
+        let are_many = balance.reserved[Owner::Connections] > balance.limits.allowance / 2;
+        let evicted = api == Api::Client && are_many && balance.is_reserve_low() && table.evict();
+        if let Some(memory) = ConnectionMemory::reserve(env, api) {
+            return memory;
+        }
+        let pause = if evicted {
+            EVICTION_PAUSE
+        } else {
+            POLL_INTERVAL
+        };
+        env.sleep(pause).await;
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Over the limit, connections that have read almost nothing for a while are closed. If all clients
 //! are reading, a large response is rejected instead, unless it belongs to a mutation, which has
-//! already committed.
+//! already committed. The same happens to the results of queries while the memory account is short.
 //!
 //! HTTP/2 needs this because a client can keep its stream windows closed without stalling the
 //! connection. Watches and exports are produced on demand, and do not count. Of a response that is
@@ -19,20 +19,29 @@ use axum::{body::Body, response::Response};
 use bytes::Bytes;
 use flower_api::wire::{Problem, code, header};
 use futures::FutureExt;
-use http::{HeaderMap, header as standard};
+use http::{HeaderMap, Uri, header as standard};
 use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tokio_util::sync::CancellationToken;
 
-use super::{names, problem::respond};
-use crate::env::{Clock, Mono};
+use super::{calls::partition_of, names, problem::respond};
+use crate::{
+    env::{Clock, Mono},
+    memory::{self, Owner, Reservation},
+};
 
 /// Responses are written in slices of this size. Taking the next one shows that the client reads.
 const SLICE: usize = 32 * 1024;
 /// A response's overhead for its head and stream.
 const HEAD: usize = 2 * 1024;
+/// The part of a large response that can also be in the buffers of TLS and the kernel.
+const BUFFERED: usize = 4 * SLICE;
+/// The reservation for small responses changes by this many bytes at a time.
+const STEP_BYTES: u64 = 128 * 1024;
+/// Small responses close no connection for lack of memory until they hold this much.
+const MIN_EVICTED_BYTES: u64 = 8 * STEP_BYTES;
 /// A client that reads less than a fraction of its backlog in this time counts as stalled. The time
 /// lets a slow link drain the kernel's buffer between two slices.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -51,13 +60,16 @@ pub(super) struct Streamed;
 pub(super) struct Unread {
     capacity: usize,
     clock: Arc<dyn Clock>,
+    memory: memory::Account,
     held: Mutex<BufferedResponses>,
 }
 
-#[derive(Default)]
 struct BufferedResponses {
     /// The total size of all responses. A shared body counts once.
     bytes: usize,
+    /// The part of that which large results have reserved themselves, and the reservation for the rest.
+    reserved_bytes: usize,
+    rest: Reservation,
     /// The reference count and size of each body, by address.
     bodies: FxHashMap<usize, (usize, usize)>,
     readers: FxHashMap<u64, Account>,
@@ -76,11 +88,19 @@ struct Account {
 }
 
 impl Unread {
-    pub(super) fn new(capacity: u64, clock: Arc<dyn Clock>) -> Arc<Self> {
+    pub(super) fn new(capacity: u64, clock: Arc<dyn Clock>, memory: &memory::Account) -> Arc<Self> {
         Arc::new(Self {
             capacity: usize::try_from(capacity).unwrap_or(usize::MAX),
             clock,
-            held: Mutex::default(),
+            memory: memory.clone(),
+            held: Mutex::new(BufferedResponses {
+                bytes: 0,
+                reserved_bytes: 0,
+                rest: memory.open(Owner::Responses, None),
+                bodies: FxHashMap::default(),
+                readers: FxHashMap::default(),
+                last_reader: 0,
+            }),
         })
     }
 
@@ -151,6 +171,11 @@ impl BufferedResponses {
         self.took(id, HEAD + body.len().min(SLICE), now);
     }
 
+    fn cover_rest(&mut self) {
+        let bytes = self.bytes.saturating_sub(self.reserved_bytes);
+        self.rest.cover(bytes as u64, STEP_BYTES);
+    }
+
     /// The memory held by connections that are being closed.
     fn leaving(&self) -> usize {
         let closed = self.readers.values().filter(|a| a.end.is_cancelled());
@@ -162,12 +187,25 @@ impl BufferedResponses {
     /// is closed last as long as it is reading.
     fn evict(&mut self, capacity: usize, own: u64, body: &Bytes, owed: bool, now: Mono) -> bool {
         let cost = self.cost(body);
-        let (owed, all) = (owed || cost <= HEAD + SLICE, self.bytes + cost);
+        let owed = owed || cost <= HEAD + SLICE;
         let capacity = if owed {
             capacity
         } else {
             capacity - capacity / SMALL_PART
         };
+        self.close_until(capacity, cost, own, owed, now)
+    }
+
+    /// Closes connections until `cost` more bytes fit, but reading ones only for an `owed` response.
+    fn close_until(
+        &mut self,
+        capacity: usize,
+        cost: usize,
+        own: u64,
+        owed: bool,
+        now: Mono,
+    ) -> bool {
+        let all = self.bytes + cost;
         // The response almost always fits, so no connection is examined.
         while all > capacity && all.saturating_sub(self.leaving()) > capacity {
             let waiting = self.readers.iter_mut();
@@ -183,7 +221,7 @@ impl BufferedResponses {
             info!(
                 answers = account.responses,
                 bytes = account.bytes,
-                "closing a stalled connection: unread responses exceed FLOWER_LIMIT_UNREAD"
+                "closing a stalled connection: unread responses exceed FLOWER_LIMIT_UNREAD or the free memory"
             );
             account.end.cancel();
         }
@@ -191,16 +229,15 @@ impl BufferedResponses {
     }
 }
 
-/// The error that replaces a response that does not fit.
-fn refused(headers: &HeaderMap) -> Response {
-    let problem = Problem::new(
-        429,
-        code::OVERLOADED,
-        "Overloaded",
-        "the response buffer is full while other clients read large responses; retry shortly",
-    )
-    .retryable()
-    .setting("FLOWER_LIMIT_UNREAD");
+fn buffer_full() -> Problem {
+    let detail =
+        "the response buffer is full while other clients read large responses; retry shortly";
+    let problem = Problem::new(429, code::OVERLOADED, "Overloaded", detail);
+    problem.retryable().setting("FLOWER_LIMIT_UNREAD")
+}
+
+/// The error that replaces a response with these headers.
+pub(super) fn refused(problem: Problem, headers: &HeaderMap) -> Response {
     let id = headers.get(header::REQUEST_ID);
     let id = id.and_then(|id| id.to_str().ok()).unwrap_or_default();
     let mut response = respond(problem, id);
@@ -237,14 +274,16 @@ impl Reader {
     }
 
     /// Accounts for a response until it is sent, or replaces it with an error if it does not fit.
-    pub(super) fn hold(self: &Arc<Self>, response: Response) -> Response {
+    /// `query` is the request's URI if it is a query, which can be repeated without any effect.
+    pub(super) fn hold(self: &Arc<Self>, response: Response, query: Option<&Uri>) -> Response {
         let (parts, mut body) = response.into_parts();
         // A streaming body has no known size. Any other body is a single frame that is ready.
         let size = http_body::Body::size_hint(&body).exact();
         if size.is_none() && parts.extensions.get::<Streamed>().is_some() {
             let reader = Arc::clone(self);
             let count = move |data: Bytes| {
-                ResponseBuffer::new(&reader, data.clone(), true).map_or(data, Bytes::from_owner)
+                ResponseBuffer::new(&reader, data.clone(), true, None)
+                    .map_or(data, Bytes::from_owner)
             };
             let body = body.map_frame(move |frame| frame.map_data(&count));
             return Response::from_parts(parts, Body::new(body));
@@ -258,9 +297,10 @@ impl Reader {
         };
         // A mutation has already committed, and this may be the only copy of its result.
         let owed = parts.headers.contains_key(names::IDEMPOTENCY_KEY);
-        let Some(reply) = ResponseBuffer::new(self, data, owed) else {
+        let reply = match ResponseBuffer::new(self, data, owed, query) {
+            Ok(reply) => reply,
             // The error is small, so it always fits.
-            return self.hold(refused(&parts.headers));
+            Err(problem) => return self.hold(refused(*problem, &parts.headers), None),
         };
         let counted = SlicedBody {
             data: Bytes::from_owner(reply),
@@ -275,21 +315,50 @@ impl Reader {
 struct ResponseBuffer {
     reader: Arc<Reader>,
     data: Bytes,
+    /// The reservation of a large result, and its part of [`BufferedResponses::reserved_bytes`].
+    memory: Option<(Reservation, usize)>,
 }
 
 impl ResponseBuffer {
-    fn new(reader: &Arc<Reader>, data: Bytes, owed: bool) -> Option<Self> {
+    fn new(
+        reader: &Arc<Reader>,
+        data: Bytes,
+        owed: bool,
+        query: Option<&Uri>,
+    ) -> Result<Self, Box<Problem>> {
         let unread = &reader.unread;
         let now = unread.clock.mono();
         let mut held = unread.held.lock();
         if !held.evict(unread.capacity, reader.id, &data, owed, now) {
-            return None;
+            return Err(buffer_full().into());
+        }
+        let (cost, total) = (held.cost(&data), held.bytes);
+        let mut memory = None;
+        if let Some(uri) = query.filter(|_| data.len() > SLICE) {
+            let partition = partition_of(uri.path());
+            let bytes = (cost + data.len().min(BUFFERED)) as u64;
+            let mut reservation = unread.memory.open(Owner::Responses, partition.as_ref());
+            // It is already in memory, so it cannot wait. It may take the place of stalled ones.
+            if !reservation.try_grow_to(bytes)
+                && !held.close_until(total, cost, reader.id, false, now)
+            {
+                return Err(unread
+                    .memory
+                    .refuse(Owner::Responses, partition.as_ref(), bytes));
+            }
+            reservation.set(bytes);
+            held.reserved_bytes += cost;
+            memory = Some((reservation, cost));
+        } else if held.rest.bytes() > MIN_EVICTED_BYTES && unread.memory.balance().excess() > 0 {
+            held.close_until(total, cost, reader.id, false, now);
         }
         held.add(reader.id, &data, now);
+        held.cover_rest();
         drop(held);
-        Some(Self {
+        Ok(Self {
             reader: Arc::clone(reader),
             data,
+            memory,
         })
     }
 }
@@ -306,6 +375,8 @@ impl Drop for ResponseBuffer {
         let now = unread.clock.mono();
         let mut held = unread.held.lock();
         held.remove(self.reader.id, &self.data, now);
+        held.reserved_bytes -= self.memory.take().map_or(0, |(_, bytes)| bytes);
+        held.cover_rest();
     }
 }
 

@@ -204,6 +204,51 @@ pub const METRICS: &[Metric] = &[
         "The part of the resident set that maps files, mostly the program; 0 except on Linux.",
     ),
     gauge(
+        "flower_resident_own_bytes",
+        &[],
+        "The part of the resident set that the kernel cannot reclaim.",
+    ),
+    gauge(
+        "flower_resident_stack_bytes",
+        &[],
+        "The part of that in thread stacks and static data. Above 1 GiB of own memory, it is 0 and counted as slack.",
+    ),
+    gauge(
+        "flower_allocator_live_bytes",
+        &[],
+        "Size of all live allocations. It includes the caches, but not the loaded part of JavaScript heaps.",
+    ),
+    gauge(
+        "flower_allocator_slack_bytes",
+        &[],
+        "Resident pages of the allocator, minus its live allocations.",
+    ),
+    gauge(
+        "flower_bundle_source_bytes",
+        &[],
+        "Source text of the loaded bundles.",
+    ),
+    gauge(
+        "flower_memory_account_budget_bytes",
+        &[],
+        "Usage of the memory account up to which all work is admitted.",
+    ),
+    gauge(
+        "flower_memory_account_used_bytes",
+        &[],
+        "Usage of the memory account: reservations, caches and other measured memory.",
+    ),
+    gauge(
+        "flower_memory_reserved_bytes",
+        &["owner"],
+        "Reservations in the memory account, by kind of work.",
+    ),
+    counter(
+        "flower_memory_refusals_total",
+        &["owner"],
+        "Requests that the memory account refused, by kind of work.",
+    ),
+    gauge(
         "flower_cgroup_limit_bytes",
         &[],
         "Memory limit of the container.",
@@ -294,6 +339,11 @@ pub const METRICS: &[Metric] = &[
         "flower_javascript_heap_bytes",
         &[],
         "Total heap size of the JavaScript workers.",
+    ),
+    gauge(
+        "flower_javascript_heaps",
+        &[],
+        "Loaded JavaScript heaps. A thread has one for each bundle that it keeps.",
     ),
     gauge(
         "flower_javascript_workers_stuck",

@@ -205,6 +205,22 @@ fn job_summary(kind: &str) -> flower_api::jobs::Summary {
 fn full() -> String {
     let metrics = Metrics::new();
     metrics.image(Direction::Sent, 5, 1.0);
+    let account = crate::memory::Account::default();
+    let limits = crate::memory::Limits {
+        budget: 9,
+        ..Default::default()
+    };
+    account.record(limits, 1, 1);
+    metrics.memory.observe_account(&account);
+    metrics.memory.observe_bundles(1, 1);
+    metrics
+        .memory
+        .observe_process(crate::host::footprint::OwnMemory {
+            total_bytes: 4,
+            arena_bytes: 3,
+            allocated_bytes: Some(2),
+            stack_bytes: 1,
+        });
     let clocks = super::Clocks {
         skew_ms: Some(2),
         commit_lead_ms: Some(0),

@@ -157,7 +157,7 @@ impl Running {
         self.admin
     }
 
-    /// Keeps the caches within the memory limit. Returns when that takes a restart.
+    /// Keeps the node within the memory limit. Returns when that takes a restart.
     pub async fn follow_limits(&self, host: &Host, policy: Policy) {
         if policy.exempts_watch_connections() {
             self.frontend.exempt_watch_connections();

@@ -18,7 +18,7 @@ use crate::{
     files::Files,
     group::{Group, builds, jobs},
     host::footprint::Meter,
-    metrics::{CacheUse, FileUse, Observed},
+    metrics::{CacheUse, FileUse, Metrics, Observed},
     partition::{read::watch::Watches, write::prepare},
 };
 
@@ -147,6 +147,22 @@ impl Status {
             hits: Some(stats.hits),
             misses: Some(stats.misses),
             evictions: Some(stats.evictions),
+        }
+    }
+
+    pub fn observe_memory(&self, metrics: &Metrics) {
+        let Group {
+            env,
+            workers,
+            action_workers,
+            ..
+        } = &*self.group;
+        let heaps = workers.heaps() + action_workers.heaps();
+        let memory = &metrics.memory;
+        memory.observe_bundles(heaps, workers.bundles().source_bytes());
+        memory.observe_account(env.memory());
+        if let Some(own) = self.meter.own_memory() {
+            memory.observe_process(own);
         }
     }
 

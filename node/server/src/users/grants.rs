@@ -141,7 +141,7 @@ fn parse_line(line: &str) -> Result<(Hash, Grant), String> {
     Ok((hash, Grant::new(name, role, &partitions.join(" "))?))
 }
 
-/// Returns the valid grants, and an error for each other line.
+/// Returns the valid grants, and errors for the first of the other lines.
 fn parse(text: &str) -> (ByHash, Vec<String>) {
     let mut grants = ByHash::new();
     let mut seen = BTreeSet::new();
@@ -168,7 +168,9 @@ fn parse(text: &str) -> (ByHash, Vec<String>) {
                 continue;
             }
         };
-        errors.push(format!("line {}: {why}", index + 1));
+        if errors.len() < MAX_ERRORS {
+            errors.push(format!("line {}: {why}", index + 1));
+        }
     }
     (grants, errors)
 }
@@ -210,7 +212,7 @@ impl Grants {
         };
         let now = Arc::new(Loaded { version, grants });
         self.0.store(now.clone());
-        for why in errors.iter().take(MAX_ERRORS) {
+        for why in &errors {
             tracing::warn!(target: AUDIT, why, "audit: error in the file 'grants'");
         }
         log_difference(&before.grants, &now.grants, "revoked");

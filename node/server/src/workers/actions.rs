@@ -5,15 +5,12 @@ mod heaps;
 mod turns;
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
 use flower_api::{sizing::ActionPlan, wire::Problem};
-use flower_engine::{Deadline, Limits, LogScope, fair::Account};
+use flower_engine::{Deadline, LogScope, fair::Account};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -57,8 +54,6 @@ pub(crate) struct ActionWorkers(Arc<Inner>);
 struct Inner {
     env: Env,
     threads: Vec<Workers>,
-    /// The memory of each thread's heaps, as of its last step.
-    heap_bytes: Vec<AtomicU64>,
     turns: Mutex<Turns<Submit>>,
 }
 
@@ -92,21 +87,22 @@ impl Drop for Cancel<'_> {
 }
 
 impl ActionWorkers {
-    /// The threads of a node with this many workers for queries and mutations.
-    pub fn new(env: &Env, limits: Limits, workers: u32) -> Self {
-        let count = ActionPlan::max_threads(workers);
+    /// The threads of a node with these workers for queries and mutations.
+    pub fn new(workers: &Workers) -> Self {
+        let env = &workers.0.env;
+        let count = ActionPlan::max_threads(workers.0.states.len() as u32);
         let thread = |number: u32| {
             let env = Env {
                 lanes: Arc::new(OneThread(env.lanes.clone(), ThreadId::Worker(number))),
                 seeds: env.seeds.child(&format!("action worker {number}")),
                 ..env.clone()
             };
-            Workers::new(&env, limits, 1, UNBOUNDED)
+            let bundles = workers.0.bundles.clone();
+            Workers::with_bundles(&env, workers.0.limits, 1, UNBOUNDED, bundles)
         };
         Self(Arc::new(Inner {
             env: env.clone(),
             threads: (FIRST_THREAD..).take(count).map(thread).collect(),
-            heap_bytes: (0..count).map(|_| AtomicU64::new(0)).collect(),
             turns: Mutex::new(Turns::new(count)),
         }))
     }
@@ -124,8 +120,29 @@ impl ActionWorkers {
 
     /// Bytes of all heaps and waiting actions.
     pub fn heap_bytes(&self) -> u64 {
-        let each = self.0.heap_bytes.iter();
-        each.map(|bytes| bytes.load(Ordering::Relaxed)).sum()
+        self.0.threads.iter().map(action_bytes).sum()
+    }
+
+    /// The number of heaps.
+    pub fn heaps(&self) -> u64 {
+        self.0.threads.iter().map(Workers::heaps).sum()
+    }
+
+    /// Unloads the bundles that no partition runs and no action waits in.
+    pub fn unload_replaced(&self) {
+        self.0.threads.iter().for_each(Workers::unload_replaced);
+    }
+
+    /// Like [`Workers::unload_idle`]. The first thread keeps its heaps.
+    pub fn unload_idle(&self, idle: Duration) -> bool {
+        let mut found = false;
+        for (number, thread) in self.0.threads.iter().enumerate().skip(1) {
+            if thread.unload_idle_from(0, idle) {
+                self.0.turns.lock().mark_unloaded(number);
+                found = true;
+            }
+        }
+        found
     }
 
     /// Runs `work` when its turn has come.
@@ -165,12 +182,9 @@ impl ActionWorkers {
     /// Frees the heaps of actions that have ended, also on threads that get no further step.
     pub fn sweep(&self) {
         let deadline = self.0.env.clock.mono() + Duration::from_secs(3_600);
-        for (thread, workers) in self.0.threads.iter().enumerate() {
-            if self.0.heap_bytes[thread].load(Ordering::Relaxed) > 0 {
-                let all = self.clone();
-                let work = move |isolates: &mut Isolates, _: &Deadline| {
-                    all.trim(thread, isolates, u64::MAX);
-                };
+        for workers in &self.0.threads {
+            if action_bytes(workers) > 0 {
+                let work = |isolates: &mut Isolates, _: &Deadline| isolates.actions.trim(u64::MAX);
                 let request = job_request(workers, deadline, LogScope::default());
                 // This fails only during shutdown.
                 let _ = workers.submit(request, work, drop);
@@ -197,14 +211,13 @@ impl ActionWorkers {
         send: oneshot::Sender<Result<T, Box<Problem>>>,
     ) {
         let heaps_bytes = self.budget(thread, &request);
-        let all = self.clone();
         let work = move |isolates: &mut Isolates, deadline: &Deadline| {
             let assignment = Assignment {
                 thread,
                 heaps_bytes,
             };
             let output = work(isolates, assignment, deadline);
-            all.trim(thread, isolates, heaps_bytes);
+            isolates.actions.trim(heaps_bytes);
             output
         };
         let all = self.clone();
@@ -227,18 +240,19 @@ impl ActionWorkers {
     /// The memory for a thread's heaps: what the others neither use nor are guaranteed.
     fn budget(&self, thread: usize, request: &StepRequest) -> u64 {
         let guaranteed = request.heaps_bytes / GUARANTEED_PART / request.threads as u64;
-        let others = (self.0.heap_bytes.iter().enumerate()).filter(|(other, _)| *other != thread);
+        let sizes = self.0.threads.iter().map(action_bytes).enumerate();
+        let others = sizes.filter(|(other, _)| *other != thread);
         let taken = others.map(|(other, bytes)| match other < request.threads {
-            true => bytes.load(Ordering::Relaxed).max(guaranteed),
-            false => bytes.load(Ordering::Relaxed),
+            true => bytes.max(guaranteed),
+            false => bytes,
         });
         request.heaps_bytes.saturating_sub(taken.sum())
     }
+}
 
-    fn trim(&self, thread: usize, isolates: &mut Isolates, budget: u64) {
-        isolates.actions.trim(budget);
-        self.0.heap_bytes[thread].store(isolates.actions.bytes(), Ordering::Relaxed);
-    }
+/// The memory of a thread's heaps, as of its last step.
+fn action_bytes(thread: &Workers) -> u64 {
+    thread.0.states[0].action_bytes.load(Ordering::Relaxed)
 }
 
 fn job_request(thread: &Workers, deadline: Mono, scope: LogScope) -> JobOptions<'static> {

@@ -1,8 +1,11 @@
 //! The JavaScript isolates that a worker keeps between calls.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, AtomicU64, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
 };
 
 use flower_api::{Revision, access::Caller, wire::code};
@@ -17,34 +20,39 @@ use flower_engine::{
 use parking_lot::Mutex;
 use rand::{Rng, rngs::StdRng};
 
-use super::{Purpose, Report, actions::Heaps, problems::internal};
-use crate::env::{Clock, Mono, ThreadLocal};
+use super::{Bundles, Purpose, Report, actions::Heaps, problems::internal, unloading::Unload};
+use crate::{
+    env::{Clock, Mono},
+    memory::Reservation,
+};
+
+/// How long a bundle stays loaded after a backfill batch. That of a dry run is in no partition.
+const BACKFILL_PAUSE: Duration = Duration::from_secs(5);
+
+/// The reservation of a thread's heaps changes by this many bytes at a time.
+const STEP_BYTES: u64 = 256 << 10;
 
 /// State that a worker thread shares with the supervisor.
 #[derive(Default)]
 pub(super) struct WorkerState {
+    /// The number of heaps, including those of actions.
+    pub heaps: AtomicU64,
     pub heap_bytes: AtomicU64,
+    /// The memory of the heaps of actions, and of waiting actions.
+    pub action_bytes: AtomicU64,
     /// Hash of the running bundle.
     pub bundle: Mutex<Option<String>>,
     /// The error message of an interrupted call.
     pub stopped: Mutex<Option<String>>,
     /// Whether responses include uncaught exceptions.
     pub error_details: AtomicBool,
-    /// Whether to drop the isolates before the next call.
-    pub reset: AtomicBool,
+    /// The isolates to drop before the next call.
+    pub unload: Mutex<Option<Unload>>,
     /// Whether the worker is loading a bundle, and when that last changed.
     pub loading: Mutex<(bool, Mono)>,
 }
 
 impl WorkerState {
-    /// Drops the worker's isolates if that was requested. Runs on its thread.
-    pub fn apply_reset(&self, local: &mut ThreadLocal) {
-        if self.reset.swap(false, Ordering::Relaxed) {
-            local.clear();
-            self.heap_bytes.store(0, Ordering::Relaxed);
-        }
-    }
-
     /// Saves an interrupted call's error message for the response.
     fn note<T>(&self, ended: &Result<T, CallError>, deadline: &Deadline) {
         if let Err(CallError::Refused(problem)) = ended
@@ -63,6 +71,10 @@ pub struct Isolates {
     pub(super) state: Arc<WorkerState>,
     clock: Arc<dyn Clock>,
     entropy: Arc<Mutex<StdRng>>,
+    bundles: Arc<Bundles>,
+    memory: Reservation,
+    /// The hash of the last backfill batch, and when that ended.
+    last_backfill: Option<(String, Mono)>,
     pub(crate) active: ActiveCache,
     /// The leader's clock when the current command was admitted.
     pub(crate) wall_ms: u64,
@@ -101,12 +113,17 @@ impl Isolates {
         state: Arc<WorkerState>,
         clock: Arc<dyn Clock>,
         entropy: Arc<Mutex<StdRng>>,
+        bundles: Arc<Bundles>,
+        memory: Reservation,
     ) -> Self {
         Self {
             limits,
             state,
             clock,
             entropy,
+            bundles,
+            memory,
+            last_backfill: None,
             active: ActiveCache::default(),
             wall_ms: 0,
             kept: None,
@@ -255,19 +272,22 @@ impl Isolates {
         isolate.set_layout(Layout::of(&task.deployment))?;
         let done = isolate.build(task, stamp, deadline);
         self.spare = done.is_ok().then_some(isolate);
+        self.last_backfill = Some((hash.clone(), self.clock.mono()));
         self.state.note(&done, deadline);
         done
     }
 
-    pub(super) fn load(&self, deployment: Arc<Deployment>) -> Result<Isolate, CallError> {
+    pub(super) fn load(&mut self, deployment: Arc<Deployment>) -> Result<Isolate, CallError> {
         self.load_with(deployment, Isolate::new)
     }
 
     pub(super) fn load_with(
-        &self,
-        deployment: Arc<Deployment>,
+        &mut self,
+        mut deployment: Arc<Deployment>,
         load: fn(Arc<Deployment>, &Limits) -> Result<Isolate, flower_engine::BundleError>,
     ) -> Result<Isolate, CallError> {
+        self.unload_replaced();
+        self.bundles.share_source(&mut deployment);
         let hash = deployment.hash.clone();
         let loaded = self.loading(|| load(deployment, &self.limits));
         let mut isolate = loaded.map_err(|why| {
@@ -379,14 +399,45 @@ impl Isolates {
 
     /// Runs after each call, and drops isolates that are worn out or unhealthy.
     pub(super) fn settle(&mut self) {
-        let mut heap = 0;
         self.report = None;
-        for kept in [&mut self.kept, &mut self.spare] {
-            kept.take_if(|isolate| isolate.must_recycle());
-            heap += kept.as_ref().map_or(0, Isolate::memory_bytes);
+        for slot in [&mut self.kept, &mut self.spare] {
+            slot.take_if(|isolate| isolate.must_recycle());
         }
-        self.state.heap_bytes.store(heap, Ordering::Relaxed);
+        self.publish_sizes();
         *self.state.bundle.lock() = None;
+    }
+
+    /// Drops the isolates of bundles that no partition runs.
+    pub(super) fn unload_replaced(&mut self) {
+        let bundles = self.bundles.clone();
+        let now = self.clock.mono();
+        self.last_backfill
+            .take_if(|(_, ended)| *ended + BACKFILL_PAUSE < now);
+        let backfilling = self.last_backfill.as_ref().map(|(hash, _)| hash.clone());
+        self.unload(|hash| backfilling.as_deref() != Some(hash) && bundles.is_replaced(hash));
+    }
+
+    /// Drops the isolates whose bundle's hash matches, except those in which actions wait.
+    pub(super) fn unload(&mut self, matches: impl Fn(&str) -> bool) {
+        for slot in [&mut self.kept, &mut self.spare] {
+            slot.take_if(|isolate| matches(&isolate.deployment().hash));
+        }
+        self.actions.unload_unused(matches);
+        self.publish_sizes();
+    }
+
+    fn publish_sizes(&mut self) {
+        let isolates = || self.kept.iter().chain(&self.spare);
+        let count = isolates().count() + self.actions.count();
+        let bytes: u64 = isolates().map(Isolate::memory_bytes).sum();
+        self.memory
+            .cover(bytes + self.actions.shared_bytes(), STEP_BYTES);
+        let state = &self.state;
+        state.heaps.store(count as u64, Ordering::Relaxed);
+        state.heap_bytes.store(bytes, Ordering::Relaxed);
+        state
+            .action_bytes
+            .store(self.actions.bytes(), Ordering::Relaxed);
     }
 }
 

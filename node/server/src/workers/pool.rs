@@ -68,6 +68,8 @@ pub(super) struct Worker {
     /// Incremented when a stuck thread is replaced.
     pub generation: u64,
     pub running: Option<Running>,
+    /// When its last call ended.
+    finished: Mono,
 }
 
 #[derive(Default)]
@@ -121,6 +123,12 @@ impl Pool {
 
     fn running(&self) -> impl Iterator<Item = &Running> {
         self.workers.iter().flat_map(|worker| &worker.running)
+    }
+
+    /// The end of a worker's last call, if it has slept since.
+    pub fn idle_since(&self, worker: usize) -> Option<Mono> {
+        let worker = &self.workers[worker];
+        (!worker.awake).then_some(worker.finished)
     }
 
     pub fn runs_penalised(&self) -> bool {
@@ -260,6 +268,7 @@ impl Pool {
         let call = worker
             .running
             .take_if(|_| worker.generation == generation)?;
+        worker.finished = now;
         let Queue { jobs, mean, .. } = &mut self.queues[call.class as usize];
         jobs.charge(call.account, now - call.started);
         // Capped, so that one preemption does not look like a slow application.

@@ -13,7 +13,10 @@ use super::{
     pool::{Callback, Pool},
     problems::{no_worker, not_loaded, panicked, stopping},
 };
-use crate::env::{Fatal, Fut, Mono, ThreadId, ThreadLocal};
+use crate::{
+    env::{Fatal, Fut, Mono, ThreadId, ThreadLocal},
+    memory::Owner,
+};
 
 /// How long an interrupted call has to report where it was before its caller gets an error.
 const INTERRUPT_GRACE: Duration = Duration::from_millis(100);
@@ -168,13 +171,15 @@ impl Workers {
             let Some((work, deadline, _)) = started else {
                 return;
             };
-            state.apply_reset(local);
+            state.apply_unload(local);
             let isolates = local.get_or_insert_with(|| {
                 Isolates::new(
                     self.0.limits,
                     state.clone(),
                     clock.clone(),
                     self.0.entropy.clone(),
+                    self.0.bundles.clone(),
+                    self.0.env.memory().open(Owner::Heaps, None),
                 )
             });
             let output = catch_unwind(AssertUnwindSafe(|| work(isolates, &deadline)));

@@ -2,11 +2,13 @@
 
 use std::{sync::mpsc, time::Duration};
 
+use flower_api::Revision;
+use flower_engine::{deploy::plan_deployment, view::MemoryView};
 use flower_store::SimDisk;
 use tokio::sync::watch;
 
 use super::*;
-use crate::env::{Clock, Fut, RealClock};
+use crate::env::{Clock, Fut, RealClock, ThreadId};
 
 /// A call's time limit. Only skipping the clock reaches it.
 const LIMIT: Duration = Duration::from_secs(1_000);
@@ -238,7 +240,7 @@ async fn waiting_is_bounded_and_a_panic_costs_only_its_call() {
 #[tokio::test]
 async fn an_action_thread_can_get_its_first_step_from_another() {
     let (workers, env, clock) = workers(1, 1);
-    let threads = ActionWorkers::new(&env, *workers.limits(), 3);
+    let threads = ActionWorkers::new(&workers);
     let request = |function| StepRequest {
         ticket: Ticket {
             account: Account::default(),
@@ -270,4 +272,41 @@ async fn an_action_thread_can_get_its_first_step_from_another() {
     has_reached.recv().unwrap();
     assert_eq!(other.await.unwrap(), 1);
     assert!(first.await.is_ok() && second.await.is_ok());
+}
+
+#[tokio::test]
+async fn only_an_idle_extra_worker_unloads_a_running_bundle() {
+    let (workers, env, clock) = workers(3, 2);
+    let mut view = MemoryView::default();
+    let planned = plan_deployment(&view, "", Default::default(), None, Revision(1)).unwrap();
+    view.apply(&planned.patch);
+    let shared = Arc::new((view, planned.hash, std::sync::Barrier::new(2)));
+    let load = || {
+        let shared = shared.clone();
+        workers.run(Purpose::Query, None, late(&env), move |isolates, _| {
+            let (view, hash, both_started) = &*shared;
+            both_started.wait();
+            isolates.warm(view, hash).unwrap();
+        })
+    };
+    tokio::try_join!(load(), load()).unwrap();
+    let heaps = async || {
+        for worker in 0..3 {
+            env.run_on(ThreadId::Worker(worker), || ()).await.unwrap();
+        }
+        workers.heaps()
+    };
+
+    assert_eq!(heaps().await, 2);
+    assert!(!workers.unload_idle(LIMIT));
+    clock.skip(LIMIT);
+    assert!(workers.unload_idle(LIMIT));
+    workers.unload_replaced();
+    assert_eq!(heaps().await, 1);
+
+    workers.bundles().set_replacement_test(Box::new(|_| true));
+    assert!(workers.bundles().sweep());
+    workers.unload_replaced();
+    assert_eq!(heaps().await, 0);
+    assert!(!workers.bundles().sweep());
 }

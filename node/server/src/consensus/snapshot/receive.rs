@@ -28,9 +28,10 @@ use crate::{
         types::{SnapshotMeta, WireVote, decode, encode, log_id, stored_membership},
     },
     env::{Env, Fatal, ThreadId},
+    memory::Owner,
 };
 
-use super::transfer::FRAME_LIMIT;
+use super::transfer::{FRAME_LIMIT, WINDOW_BYTES};
 
 /// Keepalive interval during installation.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -97,6 +98,8 @@ impl Receiver {
         if let Some(why) = disk.and_then(|disk| space::refuses_snapshot(&disk, total_bytes)) {
             return Err(why);
         }
+        let bytes = total_bytes.min(SNAPSHOT_CACHE_BYTES) + WINDOW_BYTES;
+        let _memory = self.env.claim_memory(Owner::Snapshots, bytes).await;
         let mut receiving = start(&self.env).await?;
         let mut unlooked = 0;
         loop {

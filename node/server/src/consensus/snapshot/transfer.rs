@@ -38,12 +38,14 @@ use crate::{
         types::{WireVote, decode, encode},
     },
     env::{Env, Mono, ThreadId},
+    memory::Owner,
 };
 
 /// The transfer fails if a frame is not acknowledged within this time.
 pub(crate) const FRAME_LIMIT: Duration = Duration::from_secs(15);
 /// Frames sent ahead of their acknowledgement.
 const WINDOW: usize = 4;
+pub(super) const WINDOW_BYTES: u64 = WINDOW as u64 * flower_api::limits::FRAME_BYTES;
 /// How far a transfer may run ahead of its bandwidth limit; avoids sleeps below timer resolution.
 const BURST: Duration = Duration::from_millis(20);
 
@@ -183,6 +185,7 @@ pub(crate) async fn send(
             crate::consensus::transport::wire::Purpose::Image,
         )
         .await?;
+    let _memory = links.env().memory().charge(Owner::Snapshots, WINDOW_BYTES);
     links.forget_acknowledged(member);
     info!(to = %member, address, total_bytes, "sending a snapshot");
     let (mut read, mut write) = tokio::io::split(stream);

@@ -40,18 +40,24 @@ impl Written {
         let seen = |space| !matches!(space, Space::Receipts | Space::ReceiptsByAge);
         let mut keys: Vec<_> = writes
             .filter(|write| seen(write.space))
-            .map(|write| (write.space, write.key.clone()))
+            .map(|write| (write.space, &write.key[..]))
             .collect();
         if entry.patches.len() > 1 {
             keys.sort();
             keys.dedup();
         }
-        let bytes = keys.iter().map(|(_, key)| key.len() as u64 + KEY_BYTES);
+        // One buffer for all, because a key can be a slice that keeps its whole entry in memory.
+        let mut packed = Vec::with_capacity(keys.iter().map(|(_, key)| key.len()).sum());
+        keys.iter()
+            .for_each(|(_, key)| packed.extend_from_slice(key));
+        let mut packed = Bytes::from(packed);
         Self {
             index,
             revision: entry.revision,
-            bytes: bytes.sum::<u64>() + KEY_BYTES,
-            keys: keys.into(),
+            bytes: packed.len() as u64 + (keys.len() as u64 + 1) * KEY_BYTES,
+            keys: (keys.iter())
+                .map(|(space, key)| (*space, packed.split_to(key.len())))
+                .collect(),
         }
     }
 

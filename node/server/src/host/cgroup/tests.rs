@@ -61,6 +61,26 @@ fn v2_takes_the_lower_of_the_hard_and_the_throttling_limit() {
 }
 
 #[test]
+fn a_throttling_limit_never_sizes_a_node_below_its_minimum() {
+    for (max, high, expected) in [
+        ("400", 300, 300),
+        ("400", 200, 250),
+        ("max", 200, 250),
+        ("220", 200, 220),
+    ] {
+        let (_dir, host) = host(&[
+            ("/proc/self/cgroup", "0::/pod\n"),
+            ("/proc/self/mountinfo", V2_MOUNT),
+            ("/sys/fs/cgroup/memory.max", max),
+            ("/sys/fs/cgroup/pod/memory.high", &high.to_string()),
+        ]);
+        let cgroup = Cgroup::find(&host).unwrap();
+        assert_eq!(internal::sizing_limit(&cgroup, high, 250), expected);
+        assert_eq!(cgroup.hard_limit_above_high(), max.parse().ok());
+    }
+}
+
+#[test]
 fn v2_takes_the_tightest_ancestor() {
     let (_dir, host) = host(&[
         ("/proc/self/cgroup", "0::/kubepods/pod1/abc\n"),

@@ -30,11 +30,15 @@ impl Clock for ManualClock {
 
 fn unread(capacity: u64) -> (Arc<Unread>, Arc<ManualClock>) {
     let clock = Arc::new(ManualClock::default());
-    (Unread::new(capacity, clock.clone()), clock)
+    (
+        Unread::new(capacity, clock.clone(), &memory::Account::default()),
+        clock,
+    )
 }
 
 fn new_response(reader: &Arc<Reader>, data: &Bytes) -> Response {
-    reader.hold(Response::new(Body::from(data.clone())))
+    let uri = Uri::from_static("/v1/p/_/q/list");
+    reader.hold(Response::new(Body::from(data.clone())), Some(&uri))
 }
 
 fn is_refused(response: &Response) -> bool {
@@ -120,7 +124,7 @@ async fn never_closes_a_reading_client_for_anothers_response() {
         let mut response = Response::new(Body::from(data()));
         let headers = response.headers_mut();
         headers.insert("access-control-allow-origin", "*".parse().unwrap());
-        let response = readers[3].hold(response);
+        let response = readers[3].hold(response, None);
         assert!(is_refused(&response));
         assert_eq!(response.headers()["access-control-allow-origin"], "*");
         // Small responses still fit.
@@ -146,7 +150,7 @@ async fn a_mutation_response_may_evict_any_connection() {
     let mut response = Response::new(Body::from(data()));
     let headers = response.headers_mut();
     headers.insert(header::IDEMPOTENCY_KEY, "k".parse().unwrap());
-    assert!(!is_refused(&writes.hold(response)));
+    assert!(!is_refused(&writes.hold(response, None)));
     assert!(closed(&first) && !closed(&second) && !closed(&writes));
 }
 
@@ -174,4 +178,30 @@ fn a_response_larger_than_the_budget_is_sent_alone() {
     assert!(!is_refused(&first) && is_refused(&new_response(&other, &data())));
     drop(first);
     assert!(!is_refused(&new_response(&other, &data())));
+}
+
+#[test]
+fn a_short_account_refuses_only_large_results_of_queries() {
+    let (unread, clock) = unread(64 << 20);
+    let limits = memory::Limits {
+        budget: 2 << 20,
+        maximum: 4 << 20,
+        allowance: 0,
+    };
+    unread.memory.record(limits, 0, 0);
+    let [slow, other] = [unread.reader(), unread.reader()];
+    let large = || Bytes::from(vec![7; 1 << 20]);
+    let held = new_response(&slow, &large());
+    assert!(is_refused(&new_response(&other, &large())));
+    assert!(!is_refused(&new_response(&other, &Bytes::from("small"))));
+    assert!(!is_refused(
+        &other.hold(Response::new(large().into()), None)
+    ));
+    assert!(!closed(&slow));
+
+    clock.pass(STALL_TIMEOUT);
+    assert!(!is_refused(&new_response(&other, &large())));
+    assert!(closed(&slow));
+    drop(held);
+    assert_eq!(unread.memory.balance().used(), 0);
 }

@@ -37,6 +37,7 @@ use crate::{
     config::WatchLimits,
     consensus::Consensus,
     env::{Env, Fatal, Mono},
+    memory::{self, Reservation},
     net::admission::Admission,
 };
 
@@ -59,6 +60,10 @@ pub use WatchRequest as Wanted;
 const NAMES_BYTES: u64 = 16 * MIB;
 /// That share, for each watch that the limit allows.
 const NAMES_BYTES_PER_WATCH: u64 = 4 * KIB;
+/// A watch without its connection and its queries.
+const WATCH_BYTES: u64 = 8 * KIB;
+/// One that another group serves, with the stream to that group.
+const PROXIED_BYTES: u64 = 30 * KIB;
 /// How often the hub checks for failed queries to retry.
 const TICK: Duration = Duration::from_secs(1);
 /// How long a stalled client may hold update memory while others wait for it.
@@ -86,8 +91,8 @@ struct Inner {
     proxied_ended: Notify,
     patches: Patches,
     names: Quotas,
-    /// Each watch's slot, and the bytes of its queries' names and arguments.
-    claims: Mutex<BTreeMap<Number, (Claim, Claim)>>,
+    /// Each watch's slot, the bytes of its queries' names and arguments, and its memory.
+    claims: Mutex<BTreeMap<Number, (Claim, Claim, Reservation)>>,
     /// The memory budget for queued and partly written frames of all watches, in KiB.
     memory: Arc<Semaphore>,
     memory_kib: u32,
@@ -240,6 +245,35 @@ impl Watches {
         excess.for_each(|(_, outbox)| outbox.evict());
     }
 
+    /// Tells the newest watches, which hold about `bytes`, to move to other nodes. Returns their number.
+    pub(crate) fn evict(&self, bytes: u64) -> usize {
+        let outboxes = self.0.outboxes.lock();
+        let count = outboxes.len().min(bytes.div_ceil(WATCH_BYTES) as usize);
+        let newest = outboxes.values().rev().take(count);
+        newest.for_each(|(_, outbox)| outbox.evict());
+        if count == outboxes.len() {
+            self.0.proxied_ended.notify_waiters();
+        }
+        count
+    }
+
+    /// As with slots, only the watches of end users count toward their partition's share.
+    fn reserve(
+        &self,
+        partition: &Partition,
+        caller: &Caller,
+        bytes: u64,
+    ) -> Result<Reservation, Box<Problem>> {
+        let is_user = !matches!(caller, Caller::Service | Caller::Admin | Caller::Action);
+        let account = self.0.env.memory();
+        account.admit(memory::Owner::Watches, is_user.then_some(partition), bytes)
+    }
+
+    /// The size of the updates that clients have not read yet.
+    pub(crate) fn unread_bytes(&self) -> u64 {
+        (u64::from(self.0.memory_kib) - self.0.memory.available_permits() as u64) * KIB
+    }
+
     /// The slots that are closed to this node's `own` watches, or else to proxied ones, which take two.
     /// Both kinds share the limit, but each can always have the configured number.
     fn used(&self, own: u64, is_own: bool) -> Result<u64, Box<Problem>> {
@@ -270,11 +304,12 @@ impl Watches {
     ) -> Result<impl Future<Output = ()> + use<>, Box<Problem>> {
         let mut claim = self.0.proxied_slots.claim(partition, caller);
         claim.grow(1, self.proxied_used()?)?;
+        let memory = self.reserve(partition, caller, PROXIED_BYTES)?;
         self.0.proxied.fetch_add(1, Ordering::Relaxed);
         let slot = ProxiedSlot(self.clone());
         Ok(async move {
             slot.0.0.proxied_ended.notified().await;
-            drop((slot, claim));
+            drop((slot, claim, memory));
         })
     }
 
@@ -338,9 +373,10 @@ impl Watches {
             let mut names = inner.names.claim(&partition, &caller);
             slot.grow(1, self.used(registry.hub.watches() as u64, true)?)?;
             names.grow(bytes_of(&wanted.asks), registry.hub.bytes())?;
+            let memory = self.reserve(&partition, &caller, WATCH_BYTES + bytes_of(&wanted.asks))?;
             let opened = registry.hub.open(id.number, &wanted.asks, wanted.from);
             opened.map_err(|why| Box::new(refused(&why)))?;
-            inner.claims.lock().insert(id.number, (slot, names));
+            inner.claims.lock().insert(id.number, (slot, names, memory));
             registry.watch(wanted.asks.iter().map(|ask| ask.key.clone()));
             registry.wakes(id.number, invalidated.clone());
         }
@@ -369,11 +405,21 @@ impl Watches {
     ) -> Result<usize, Box<Problem>> {
         let mut registry = self.0.queries.registry();
         let mut claims = self.0.claims.lock();
-        let (_, names) = claims.get_mut(&id.number).ok_or_else(|| Box::new(gone()))?;
+        let (_, names, memory) = claims.get_mut(&id.number).ok_or_else(|| Box::new(gone()))?;
         let (before, added) = (registry.hub.bytes(), bytes_of(add));
         names.grow(added, before)?;
+        if !memory.try_grow_to(memory.bytes() + added) {
+            names.shrink(added);
+            return Err(self
+                .0
+                .env
+                .memory()
+                .refuse(memory::Owner::Watches, None, added));
+        }
         let size = registry.change(id.number, remove, add);
-        names.shrink((before + added).saturating_sub(registry.hub.bytes()));
+        let removed = (before + added).saturating_sub(registry.hub.bytes());
+        names.shrink(removed);
+        memory.set(memory.bytes().saturating_sub(removed));
         size.map_err(|why| Box::new(refused(&why)))
     }
 
@@ -393,13 +439,12 @@ impl Watches {
     /// Watch statistics.
     pub fn stats(&self) -> WatchStats {
         let inner = &self.0;
-        let used = inner.memory_kib as usize - inner.memory.available_permits();
         let registry = inner.queries.registry();
         WatchStats {
             open: registry.hub.watches() as u64,
             queries: registry.hub.queries() as u64,
             steps: inner.steps.load(Ordering::Relaxed),
-            bytes: registry.hub.bytes() + used as u64 * 1024,
+            bytes: registry.hub.bytes() + self.unread_bytes(),
         }
     }
 

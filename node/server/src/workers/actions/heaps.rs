@@ -24,10 +24,28 @@ pub(in crate::workers) struct Heaps {
 }
 
 impl Heaps {
-    pub(super) fn bytes(&self) -> u64 {
-        let own = self.own.iter().map(|(_, isolate)| isolate);
-        let each = |isolate: &Isolate| isolate.memory_bytes() + isolate.waiting_bytes();
-        self.shared.iter().chain(own).map(each).sum()
+    pub fn count(&self) -> usize {
+        self.shared.len() + self.own.len()
+    }
+
+    /// Drops the shared isolates whose bundle's hash matches, unless an action waits in them.
+    pub fn unload_unused(&mut self, matches: impl Fn(&str) -> bool) {
+        self.shared.retain_mut(|isolate| {
+            isolate.free_waiting(0);
+            isolate.holds_action()
+                || isolate.waiting_bytes() > 0
+                || !matches(&isolate.deployment().hash)
+        });
+    }
+
+    pub fn bytes(&self) -> u64 {
+        let own = self.own.iter().map(|(_, isolate)| size(isolate));
+        self.shared_bytes() + own.sum::<u64>()
+    }
+
+    /// The part of that for which no action has a reservation.
+    pub fn shared_bytes(&self) -> u64 {
+        self.shared.iter().map(size).sum()
     }
 
     /// Frees the heaps of actions that have ended, and then shared ones that exceed `budget`. The
@@ -106,6 +124,10 @@ impl Isolates {
         }
         Some((step, heap_bytes))
     }
+}
+
+fn size(isolate: &Isolate) -> u64 {
+    isolate.memory_bytes() + isolate.waiting_bytes()
 }
 
 fn not_loaded(error: flower_engine::CallError) -> MeasuredStep {

@@ -105,6 +105,11 @@ impl<T> Turns<T> {
         }
     }
 
+    /// Records that a thread must load the bundle again, like one that has not started.
+    pub fn mark_unloaded(&mut self, thread: usize) {
+        self.threads[thread].is_started = false;
+    }
+
     fn thread_for(&self, waiting: &Waiting<T>, now: Mono) -> Option<usize> {
         let running = self.threads.iter().flat_map(|thread| &thread.running);
         let alike = running.filter(|(other, _)| other.function == waiting.ticket.function);
