@@ -193,10 +193,11 @@ pub fn build(options: &Options) -> Result<String> {
     Ok(format!("{:.12x}", Sha256::digest(binary)))
 }
 
-/// The current and the highest resident memory of a server.
+/// A server's resident memory, its own part of that, and its highest resident memory.
 fn memory(process: &Process) -> Result<Values> {
     Ok(Values::from([
         (Metric::ResidentMib, usage::status_mib(process, "VmRSS:")?),
+        (Metric::OwnMib, usage::own_mib(process)?),
         (Metric::PeakMib, usage::status_mib(process, "VmHWM:")?),
     ]))
 }

@@ -1,4 +1,5 @@
-//! Half an hour of end users' calls, watches, jobs and uploads under a memory limit, with backups.
+//! Half an hour of end users' calls, watches, jobs and uploads under a memory limit, with backups
+//! and deployments.
 
 mod visits;
 
@@ -17,25 +18,45 @@ use visits::Visits;
 
 const APPLICATION: &str = include_str!("../../apps/soak.js");
 const LIMIT_MIB: u64 = 512;
+const IDLE_LEADER_GOAL_MIB: f64 = 70.0;
 const POLL: Duration = Duration::from_millis(500);
 
 const EARLY: &str = "minutes 0 to 10";
 const STEADY: &str = "minutes 10 to 20";
 const RECOVERED: &str = "minutes 21 to 30";
-const UNUSED: &str = "idle before";
+const BASELINE: &str = "idle after warm-up";
 const IDLE: &str = "idle afterwards";
 const RESTED: &str = "idle, minute 10";
 
-/// Each phase's name, minutes and concurrent users.
-const PHASES: [(&str, u32, u32); 8] = [
-    (UNUSED, 1, 0),
-    (EARLY, 10, 500),
-    (STEADY, 10, 500),
-    ("burst of 4 times the users", 1, 2_000),
-    (RECOVERED, 9, 500),
-    (IDLE, 1, 0),
-    ("idle, minutes 2 to 9", 8, 0),
-    (RESTED, 1, 0),
+struct Phase {
+    name: &'static str,
+    minutes: u32,
+    /// Concurrent users.
+    users: u32,
+    /// The versions of the application that are deployed during it.
+    versions: &'static [u32],
+}
+
+const fn phase(name: &'static str, minutes: u32, users: u32, versions: &'static [u32]) -> Phase {
+    Phase {
+        name,
+        minutes,
+        users,
+        versions,
+    }
+}
+
+/// The phases that are compared under load have equally many deployments.
+const PHASES: [Phase; 9] = [
+    phase("warm-up", 2, 500, &[]),
+    phase(BASELINE, 1, 0, &[]),
+    phase(EARLY, 10, 500, &[1, 2]),
+    phase(STEADY, 10, 500, &[3, 4]),
+    phase("burst of 4 times the users", 1, 2_000, &[]),
+    phase(RECOVERED, 9, 500, &[5, 6]),
+    phase(IDLE, 1, 0, &[]),
+    phase("idle, minutes 2 to 9", 8, 0, &[]),
+    phase(RESTED, 1, 0, &[]),
 ];
 
 /// Runs the phases on one group of three nodes. An OOM kill is an error.
@@ -70,13 +91,19 @@ async fn measure(options: &Options, cgroups: &[Cgroup], samples: &mut Samples) -
     let mut group = notes::start_flower(options, &variant, &issuer, keys).await?;
     group.keep_data(options);
     let visits = Visits::new(&group.ports, &issuer, keys, minute);
-    for (case, minutes, users) in PHASES {
-        let duration = minute * minutes;
-        let users = users / options.size(1, 10);
+    for phase in PHASES {
+        let duration = minute * phase.minutes;
+        let users = phase.users / options.size(1, 10);
         let calls = async { Ok(visits.run(users, duration).await) };
-        let (calls, mut values) = tokio::try_join!(calls, peaks(&group, duration))?;
+        let deployments = deploy_versions(options, &group, phase.versions, duration / 2);
+        let (calls, (), mut values) =
+            tokio::try_join!(calls, deployments, peaks(&group, duration))?;
         values.extend(calls);
-        samples.add(case, System::Flower.name(), values);
+        if users == 0 {
+            let leader = &group.processes[group.leader().await?];
+            values.insert(Metric::LeaderOwnMib, usage::own_mib(leader)?);
+        }
+        samples.add(phase.name, System::Flower.name(), values);
     }
     let finished = async || {
         let (ran, scheduled) = (finished_jobs(&group).await?, visits.scheduled_jobs());
@@ -88,6 +115,27 @@ async fn measure(options: &Options, cgroups: &[Cgroup], samples: &mut Samples) -
     };
     group.wait("the last jobs", finished).await?;
     archived(&group).await
+}
+
+/// Deploys a distinct bundle for each version, at even intervals within `duration`.
+async fn deploy_versions(
+    options: &Options,
+    group: &Group,
+    versions: &[u32],
+    duration: Duration,
+) -> Result<()> {
+    let interval = duration / (versions.len() as u32 + 1);
+    let mut next = Instant::now();
+    for version in versions {
+        next += interval;
+        tokio::time::sleep_until(next.into()).await;
+        let application = format!("{APPLICATION}export const version = query(() => {version});\n");
+        let port = group.admin_ports[group.leader().await?];
+        let options = options.clone();
+        // The visits run in this task, and must go on meanwhile.
+        tokio::task::spawn_blocking(move || notes::deploy(&options, &application, port)).await??;
+    }
+    Ok(())
 }
 
 /// The highest use of any node during the second half of `duration`. Fails if a node has exited.
@@ -134,24 +182,30 @@ pub fn checks(all: &[Measurement]) -> Vec<Check> {
     vec![
         Check::at_most("Peak memory", get(RESTED, Metric::PeakMib), 1.0)
             .times("the limit", Some(LIMIT_MIB as f64)),
-        growth("Memory after the burst", Metric::ResidentMib),
+        growth("Own memory after the burst", Metric::OwnMib),
         growth("Open files after the burst", Metric::OpenFiles),
         growth("Disk space after the burst", Metric::DataMib),
         Check::at_most("Open files when idle", get(IDLE, Metric::OpenFiles), 1.5)
-            .times("before the run", get(UNUSED, Metric::OpenFiles)),
+            .times("after the warm-up", get(BASELINE, Metric::OpenFiles)),
         Check::at_most(
-            "Memory under steady load",
-            get(STEADY, Metric::ResidentMib),
+            "Own memory under steady load",
+            get(STEADY, Metric::OwnMib),
             1.02,
         )
-        .times("ten minutes earlier", get(EARLY, Metric::ResidentMib))
+        .times("ten minutes earlier", get(EARLY, Metric::OwnMib))
         .goal(),
         Check::at_most(
-            "Memory after ten idle minutes",
-            get(RESTED, Metric::ResidentMib),
+            "Own memory after ten idle minutes",
+            get(RESTED, Metric::OwnMib),
             1.3,
         )
-        .times("before the run", get(UNUSED, Metric::ResidentMib))
+        .times("after the warm-up", get(BASELINE, Metric::OwnMib))
+        .goal(),
+        Check::at_most(
+            "Leader's own memory after ten idle minutes, MiB",
+            get(RESTED, Metric::LeaderOwnMib),
+            IDLE_LEADER_GOAL_MIB,
+        )
         .goal(),
     ]
 }

@@ -166,6 +166,19 @@ pub fn status_mib(process: &Process, name: &str) -> Result<f64> {
     Ok(kib.with_context(|| format!("no {name} in the process status"))? / 1024.0)
 }
 
+/// A process's anonymous and shared memory, in MiB. Unlike `VmRSS`, it excludes the program's pages,
+/// and counts a saved JavaScript heap once although it is mapped twice.
+pub fn own_mib(process: &Process) -> Result<f64> {
+    process.check()?;
+    let path = format!("/proc/{}/smaps_rollup", process.id());
+    let kib = own_kib(&read(&path));
+    Ok(kib.with_context(|| format!("no Pss_Anon or Pss_Shmem in {path}"))? / 1024.0)
+}
+
+fn own_kib(rollup: &str) -> Option<f64> {
+    Some(field(rollup, "Pss_Anon:")? + field(rollup, "Pss_Shmem:")?)
+}
+
 /// The number of a process's file descriptors.
 pub fn open_files(process: &Process) -> Result<f64> {
     Ok(std::fs::read_dir(format!("/proc/{}/fd", process.id()))?.count() as f64)
@@ -225,6 +238,13 @@ mod tests {
         assert_eq!(field(text, "oom_kill"), Some(2.0));
         assert_eq!(field(text, "VmRSS:"), Some(512.0));
         assert_eq!(field(text, "oom"), None);
+    }
+
+    #[test]
+    fn own_memory_excludes_mapped_files() {
+        let rollup = "Pss: 700 kB\nPss_Anon: 100 kB\nPss_File: 400 kB\nPss_Shmem: 200 kB\n";
+        assert_eq!(own_kib(rollup), Some(300.0));
+        assert_eq!(own_kib("Pss: 700 kB\n"), None);
     }
 
     #[test]

@@ -56,6 +56,10 @@ pub enum Metric {
     OtherCores,
     /// Resident memory of one node.
     ResidentMib,
+    /// Anonymous and shared memory of one node, without the program's pages.
+    OwnMib,
+    /// The same for the leader, at the end of a phase.
+    LeaderOwnMib,
     /// Proportional set size of all processes of a system.
     SystemMib,
     /// Highest resident memory since the node started.
@@ -137,6 +141,8 @@ impl Metric {
             Self::DriverCores => "Driver cores",
             Self::OtherCores => "Other cores",
             Self::ResidentMib => "RSS MiB",
+            Self::OwnMib => "Own MiB",
+            Self::LeaderOwnMib => "Leader own MiB",
             Self::SystemMib => "System MiB",
             Self::PeakMib => "Peak MiB",
             Self::LimitMib => "Limit MiB",

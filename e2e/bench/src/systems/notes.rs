@@ -207,9 +207,9 @@ pub async fn start_flower(
     issuer: &Issuer,
     keys: u32,
 ) -> Result<Group> {
-    let project = scratch(&options.data_dir)?;
+    let key_directory = scratch(&options.data_dir)?;
     let mut setup = flower::Setup::new(options, APPLICATION)?;
-    let key_file = project.path().join("key.json");
+    let key_file = key_directory.path().join("key.json");
     std::fs::write(&key_file, issuer.jwk())?;
     let key_file = key_file.to_string_lossy();
     let mut settings = vec![
@@ -221,15 +221,13 @@ pub async fn start_flower(
     setup.settings = &settings;
     setup.cgroups = variant.cgroups;
     let mut group = setup.form().await?;
-    std::fs::write(project.path().join("notes.js"), APPLICATION)?;
-    std::fs::write(project.path().join("app.js"), variant.application)?;
-    deploy(options, project.path(), group.admin_ports[0])?;
+    deploy(options, variant.application, group.admin_ports[0])?;
     for at in 0..TENANTS {
         let keys: Vec<_> = (at..keys).step_by(TENANTS as usize).collect();
         create(&group, &tenant(at), &keys).await?;
     }
     create(&group, SINGLE, &Vec::from_iter(0..keys)).await?;
-    group.files.push(project);
+    group.files.push(key_directory);
     Ok(group)
 }
 
@@ -243,13 +241,16 @@ fn link_packages(project: &Path) -> Result<()> {
     )?)
 }
 
-/// Deploys the application as a user would: the CLI bundles it with its npm packages.
-fn deploy(options: &Options, project: &Path, port: u16) -> Result<()> {
-    link_packages(project)?;
+/// Deploys an entry module as a user would: the CLI bundles it with its npm packages.
+pub fn deploy(options: &Options, application: &str, port: u16) -> Result<()> {
+    let project = scratch(&options.data_dir)?;
+    std::fs::write(project.path().join("notes.js"), APPLICATION)?;
+    std::fs::write(project.path().join("app.js"), application)?;
+    link_packages(project.path())?;
     let mut command = process::command(&options.flower()?);
     command
         .arg("deploy")
-        .arg(project.join("app.js"))
+        .arg(project.path().join("app.js"))
         .arg(format!("--admin-url=http://127.0.0.1:{port}"));
     process::output(&mut command).map(drop)
 }
