@@ -14,6 +14,7 @@ import { action, mutation, query, t, table } from "@flower/sdk";
 table("items", { name: t.text() }, { indexes: { byName: { on: ["name"], unique: ${unique} } } });
 export const add = mutation((tx) => tx.items.insert({ name: "same" }));
 export const read = query(() => ${version});
+export const lookups = query((db, { seed }) => Array.from({ length: 200 }, (_, n) => db.items.byName.range({ name: \`\${seed} \${n}\`.padEnd(900) }).first()).length);
 export const act = action(async (_, { url }) => (url ? \`${version} \${await (await fetch(url)).text()}\` : ${version}));
 export const verify = action((ctx, { hash }) => ctx.verifyPassword("secret", hash));
 `;
@@ -61,6 +62,18 @@ test("a small node", async (t) => {
     const salt = "0".repeat(32);
     const key = scryptSync("secret", salt, 64, { N: 16_384, r: 16, p: 1, maxmem: 1 << 26 });
     assert.equal(await node.client.action("verify", { hash: `${salt}:${key.toString("hex")}` }), true);
+  });
+
+  await t.test("keeps no read sets while it builds the update of a watch", { skip: process.platform !== "linux" }, async () => {
+    const peakMib = () => readFileSync(`/proc/${node.pid()}/status`, "utf8").match(/^VmHWM:\s+(\d+)/m)[1] / 1024;
+    const before = peakMib();
+    // Their read sets add up to 100 MiB.
+    const queries = Array.from({ length: 300 }, (_, seed) => ({ id: `${seed}`, name: "lookups", args: { seed } }));
+    const response = await fetch(`${node.url}/v1/p/_/watch`, { method: "POST", body: JSON.stringify({ queries }) });
+    let events = "";
+    for await (const text of response.body.pipeThrough(new TextDecoderStream())) if ((events += text).includes('"299"')) break;
+    assert.match(events, /"value":200/);
+    assert.ok(peakMib() - before < 30, `the peak rose from ${before} to ${peakMib()} MiB`);
   });
 
   await t.test("takes no huge pages", { skip: process.platform !== "linux" }, () => {

@@ -144,6 +144,19 @@ impl QueryOutcome {
         }
     }
 
+    /// The same result, without a read set that is much larger than a query's own overhead.
+    pub(crate) fn without_large_reads(self: Arc<Self>) -> Arc<Self> {
+        const SMALL_BYTES: u64 = 512;
+        if self.bytes() - self.size <= SMALL_BYTES {
+            return self;
+        }
+        Arc::new(Self {
+            result: self.result.clone(),
+            reads: None,
+            ..*self
+        })
+    }
+
     /// Whether a shared evaluation stopped because it read the caller.
     pub(crate) fn needs_identity(&self) -> bool {
         self.result

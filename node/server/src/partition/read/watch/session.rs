@@ -361,7 +361,8 @@ impl Session {
         if let Err(problem) = &outcome {
             debug!(watch = %self.id, %problem, "watch update delayed");
         }
-        outcome.ok()
+        // An update holds its outcomes until it is complete, and has memory only for their results.
+        outcome.ok().map(QueryOutcome::without_large_reads)
     }
 
     /// The KiB to wait for when `bytes` do not fit. Includes headroom, to limit failed attempts.
