@@ -270,6 +270,18 @@ fn full_batches_skip_the_flush_wait_and_then_apply_backpressure() {
 }
 
 #[test]
+fn nothing_starts_while_a_very_large_batch_is_in_flight() {
+    let mut bench = Bench::leading();
+    let (job, ..) = preparing(&bench.call(1, "large", "{}"));
+    bench.call(2, "next", "{}");
+    let batch = proposed(&bench.prepared(job, 8 << 20))[0].0;
+    assert!(bench.step(Event::Flushed { batch }).is_empty());
+    assert_eq!(bench.sequencer.evaluating(), 0);
+    bench.step(Event::Applied { batch });
+    assert_eq!(bench.sequencer.evaluating(), 1);
+}
+
+#[test]
 fn a_retry_joins_its_call_in_flight_and_a_reused_key_is_refused() {
     let mut bench = Bench::leading();
     let (job, ..) = preparing(&bench.call(1, "k", r#"{"n":1}"#));

@@ -72,7 +72,7 @@ impl Sequencer {
     pub(super) fn admit(&mut self, now: Now, out: &mut Vec<Effect>) {
         // Backpressure: admit nothing while a closed batch is waiting to be proposed.
         let full = |b: &Batch| b.bytes >= self.settings.batch_bytes;
-        if self.filling.len() > 1 || self.filling.iter().any(full) {
+        if self.filling.len() > 1 || self.filling.iter().any(full) || self.is_saturated() {
             return;
         }
         while let Some((job, command, assigned)) = self.next_command(now, out) {

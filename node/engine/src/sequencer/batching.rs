@@ -1,11 +1,16 @@
 //! Batching: validates evaluated commands, collects them in batches and proposes those.
 
+use flower_api::limits::BATCH_BYTES;
+
 use super::{
     BatchId, Command, CommandStamp, Effect, Now, Prepared, Reply, Sequencer,
     batch::{Batch, PendingResponse, Proposed},
     preparing::{Next, Preparing},
 };
 use crate::data::{entry::EntryKind, view::Layers};
+
+/// The size of the proposed batches, in full ones, above which the sequencer waits for them.
+const SATURATED_BATCHES: u64 = 7;
 
 impl Sequencer {
     /// Validates the evaluated commands in admission order.
@@ -34,12 +39,20 @@ impl Sequencer {
         (open.kind == EntryKind::Mutations && busy && now.mono_ms < until).then_some(until)
     }
 
+    /// Whether the proposed batches are so large that nothing more may start. Each is in memory
+    /// several times while it is logged and sent.
+    pub(super) fn is_saturated(&self) -> bool {
+        let bytes: u64 = self.proposed.iter().map(|one| one.batch.bytes).sum();
+        bytes > SATURATED_BATCHES.saturating_mul(self.settings.batch_bytes.max(BATCH_BYTES))
+    }
+
     pub(super) fn propose(&mut self, now: Now, out: &mut Vec<Effect>) {
         let Some(term) = self.term() else { return };
         while let Some(first) = self.filling.front() {
             let flushing = self.proposed.iter().any(|p| !p.flushed);
             let closed = self.filling.len() > 1 || first.bytes >= self.settings.batch_bytes;
-            let has_capacity = self.proposed.len() < self.settings.unacknowledged;
+            let has_capacity =
+                self.proposed.len() < self.settings.unacknowledged && !self.is_saturated();
             if !has_capacity || (!closed && (flushing || self.lingers_until(now).is_some())) {
                 return;
             }

@@ -231,7 +231,11 @@ const FORMAT: u8 = 1;
 /// # Panics
 /// Never: postcard into a growing vector does not fail for these types.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
-    postcard::to_extend(value, vec![FORMAT])
+    // A vector that grows would double the memory of a large append.
+    let size = postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default());
+    let mut bytes = Vec::with_capacity(1 + size.unwrap_or(0_usize));
+    bytes.push(FORMAT);
+    postcard::to_extend(value, bytes)
         .expect("postcard into a vector")
         .into()
 }

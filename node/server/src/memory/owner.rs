@@ -15,6 +15,8 @@ pub(crate) enum Owner {
     LargeRequests,
     /// The socket buffers of requests that wait for memory.
     QueuedRequests,
+    /// Large log entries, until they are applied.
+    LargeWrites,
     Responses,
     Actions,
     /// The inputs and responses of running actions.
@@ -33,7 +35,7 @@ pub(crate) enum Owner {
 }
 
 impl Owner {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::Heaps,
         Self::OwnHeaps,
         Self::Connections,
@@ -41,6 +43,7 @@ impl Owner {
         Self::SmallRequests,
         Self::LargeRequests,
         Self::QueuedRequests,
+        Self::LargeWrites,
         Self::Responses,
         Self::Actions,
         Self::ActionData,
@@ -72,7 +75,8 @@ impl Owner {
             Self::Watches => ("watches", "watches"),
             Self::SmallRequests => ("small_requests", "small requests"),
             Self::LargeRequests => ("large_requests", "large requests"),
-            Self::QueuedRequests => ("queued_requests", "queued requests"),
+            Self::QueuedRequests => ("queued_requests", "waiting request bodies"),
+            Self::LargeWrites => ("large_writes", "large writes"),
             Self::Responses => ("responses", "unread responses"),
             Self::Actions => ("actions", "actions"),
             Self::ActionData => ("action_data", "data of actions"),

@@ -6,7 +6,7 @@
 
 use std::{
     io,
-    ops::{Bound, RangeBounds},
+    ops::{Bound, Range, RangeBounds},
     sync::Arc,
 };
 
@@ -15,6 +15,7 @@ use flower_store::{
     Bounds, Flushed, Log, LogPosition, LogReader,
     sabotage::{self, CoreBug, has_bug},
 };
+use futures::Stream;
 use openraft::{
     LogState, OptionalSend, RaftLogReader, storage::IOFlushed, storage::RaftLogStorage,
 };
@@ -32,7 +33,7 @@ use crate::{
     env::{Env, Fatal, ThreadId},
 };
 
-/// Size limit for the entries in one message to a follower. A message holds at least one entry.
+/// Size limit for the entries that are read at once, to send or to apply. A read has at least one entry.
 const READ_BYTES: u64 = 4 << 20;
 
 /// Handle on the log; cheap to clone.
@@ -355,17 +356,38 @@ impl RaftLogReader<Types> for Reader {
     where
         RB: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
     {
-        let start = match range.start_bound() {
-            Bound::Included(&start) => start,
-            Bound::Excluded(&start) => start + 1,
-            Bound::Unbounded => 0,
-        };
-        let end = match range.end_bound() {
-            Bound::Included(&end) => end.saturating_add(1),
-            Bound::Excluded(&end) => end,
-            Bound::Unbounded => u64::MAX,
-        };
+        let Range { start, end } = indexes(&range);
         self.read(start, end, u64::MAX)
+    }
+
+    /// Reads a few entries at a time, because applying can be far behind the log.
+    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<RaftEntry>>
+    where
+        RB: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
+    {
+        let Range { start, end } = indexes(&range);
+        let end = end.min(self.0.bounds().last.map_or(0, |last| last.index + 1));
+        let mut next = start;
+        let mut entries = Vec::new().into_iter();
+        futures::stream::iter(std::iter::from_fn(move || {
+            if entries.len() == 0 && next < end {
+                // Only the start of the range may have been purged.
+                let continues = |read: &[RaftEntry]| {
+                    next == start || read.first().is_some_and(|one| one.log_id.index() == next)
+                };
+                let read = match self.read(next, end, READ_BYTES) {
+                    Ok(read) if continues(&read) => read,
+                    failed => {
+                        let missing = io::Error::other(format!("log entry {next} is missing"));
+                        next = end;
+                        return Some(Err(failed.err().unwrap_or(missing)));
+                    }
+                };
+                next = read.last().map_or(end, |last| last.log_id.index() + 1);
+                entries = read.into_iter();
+            }
+            entries.next().map(Ok)
+        }))
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -382,6 +404,20 @@ impl RaftLogReader<Types> for Reader {
     ) -> io::Result<Vec<RaftEntry>> {
         self.read(start, end, READ_BYTES)
     }
+}
+
+fn indexes(range: &impl RangeBounds<u64>) -> Range<u64> {
+    let start = match range.start_bound() {
+        Bound::Included(&start) => start,
+        Bound::Excluded(&start) => start + 1,
+        Bound::Unbounded => 0,
+    };
+    let end = match range.end_bound() {
+        Bound::Included(&end) => end.saturating_add(1),
+        Bound::Excluded(&end) => end,
+        Bound::Unbounded => u64::MAX,
+    };
+    start..end
 }
 
 impl Reader {

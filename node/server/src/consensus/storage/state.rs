@@ -39,6 +39,8 @@ use crate::{
 
 /// Entries applied before their callers are notified.
 const APPLY_AT_ONCE: usize = 128;
+/// Fewer are, once they have this size.
+const APPLY_BYTES: u64 = 4 << 20;
 /// Larger batches are applied on the state thread, so that they do not stall the async runtime.
 const INLINE_BYTES: u64 = 64 << 10;
 /// How long a status request waits for the state thread.
@@ -492,6 +494,28 @@ struct ToApply {
     responder: Option<ApplyResponder<Types>>,
 }
 
+/// The entries to apply together, and the size of their patches.
+async fn next_batch(
+    entries: &mut (impl Stream<Item = io::Result<EntryResponder<Types>>> + Unpin),
+) -> io::Result<(Vec<ToApply>, u64)> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    while batch.len() < APPLY_AT_ONCE
+        && bytes < APPLY_BYTES
+        && let Some(item) = entries.next().await
+    {
+        let (entry, responder) = item?;
+        let record = record(&entry);
+        let patches = record.payload.patches().iter();
+        bytes += patches.map(|patch| patch.size()).sum::<u64>();
+        batch.push(ToApply {
+            position: record.position,
+            payload: record.payload,
+            responder,
+        });
+    }
+    Ok((batch, bytes))
+}
+
 impl RaftStateMachine<Types> for StateStore {
     type SnapshotData = SnapshotBody;
     type SnapshotBuilder = Self;
@@ -508,20 +532,12 @@ impl RaftStateMachine<Types> for StateStore {
     where
         Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut chunks = entries.ready_chunks(APPLY_AT_ONCE);
-        while let Some(chunk) = chunks.next().await {
-            let mut batch = Vec::with_capacity(chunk.len());
-            for item in chunk {
-                let (entry, responder) = item?;
-                let record = record(&entry);
-                batch.push(ToApply {
-                    position: record.position,
-                    payload: record.payload,
-                    responder,
-                });
+        let mut entries = entries.fuse();
+        loop {
+            let (batch, bytes) = next_batch(&mut entries).await?;
+            if batch.is_empty() {
+                return Ok(());
             }
-            let patches = batch.iter().flat_map(|entry| entry.payload.patches());
-            let bytes = patches.map(|patch| patch.size()).sum::<u64>();
             let _file = match self.dirty_bytes() + bytes > CHECKPOINT_BUFFER_BYTES {
                 true => Some(self.0.file.lock().await),
                 false => None,
@@ -538,7 +554,6 @@ impl RaftStateMachine<Types> for StateStore {
                 self.start_commit().await?;
             }
         }
-        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {

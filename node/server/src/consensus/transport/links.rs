@@ -6,6 +6,7 @@
 mod runner;
 
 use std::{
+    borrow::Borrow,
     collections::{BTreeMap, BTreeSet, HashMap},
     io,
     sync::Arc,
@@ -223,11 +224,13 @@ impl Links {
         member: MemberId,
         address: &str,
         purpose: Purpose,
-        request: &PeerRequest,
+        request: impl Borrow<PeerRequest>,
         limit: Duration,
     ) -> Result<PeerResponse, CallError> {
         let (reply, response) = oneshot::channel();
-        let body = encode(request);
+        let body = encode(request.borrow());
+        // An append can be large, so only its encoded form is kept while it is sent.
+        drop(request);
         let limit = limit + transit(body.len() as u64);
         let deadline = self.env.clock.mono() + limit;
         let call = Call {

@@ -82,7 +82,7 @@ impl Client {
     async fn call(
         &self,
         purpose: Purpose,
-        request: &PeerRequest,
+        request: PeerRequest,
         limit: Duration,
     ) -> Result<PeerResponse, RPCError<Types>> {
         let called = self
@@ -117,7 +117,7 @@ impl Client {
             transfer: rpc.leadership_transfer,
         };
         match self
-            .call(Purpose::Control, &request, option.soft_ttl())
+            .call(Purpose::Control, request, option.soft_ttl())
             .await?
         {
             PeerResponse::Vote {
@@ -170,7 +170,7 @@ impl RaftNetworkV2<Types> for Client {
             Purpose::Heartbeat => option.hard_ttl(),
             _ => APPEND_LIMIT,
         };
-        match self.call(self.append, &request, limit).await? {
+        match self.call(self.append, request, limit).await? {
             PeerResponse::Append {
                 outcome, low_space, ..
             } => {
@@ -273,7 +273,7 @@ impl RaftNetworkV2<Types> for Client {
             last: req.last_log_id().map(position),
         };
         match self
-            .call(Purpose::Control, &request, option.soft_ttl())
+            .call(Purpose::Control, request, option.soft_ttl())
             .await?
         {
             PeerResponse::Transfer(Ok(())) => Ok(Ok(())),

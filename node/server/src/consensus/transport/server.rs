@@ -333,10 +333,12 @@ impl Server {
     }
 
     /// Handles an append or heartbeat.
-    async fn append(&self, append: Append) -> io::Result<PeerResponse> {
-        let decoded = append.records.iter().map(|bytes| {
-            LogRecord::decode(bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
-        });
+    async fn append(&self, mut append: Append) -> io::Result<PeerResponse> {
+        let decoded = std::mem::take(&mut append.records)
+            .into_iter()
+            .map(|bytes| {
+                LogRecord::decode(&bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
+            });
         let mut records = decoded.collect::<io::Result<Vec<_>>>()?;
         let mut committed = append.committed;
         let mut part = None;

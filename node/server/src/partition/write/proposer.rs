@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use flower_api::limits::BATCH_BYTES;
 use flower_engine::{
     Entry, Patch,
     sequencer::{BatchFailure, BatchId, Event},
@@ -12,10 +13,16 @@ use super::{Writer, WriterParts};
 use crate::{
     consensus::{Leadership, ProposeError},
     env::Fatal,
+    memory::{Owner, Reservation},
 };
 
 /// How long a batch may wait to enter the log while a new leader waits for a quorum.
 const PROPOSE_LIMIT: Duration = Duration::from_secs(5);
+
+/// The memory that is set aside for Raft covers entries up to this size.
+const ORDINARY_BYTES: u64 = 2 * BATCH_BYTES;
+/// An entry is in memory itself, twice for the log file, and once for each of two followers.
+const COPIES: u64 = 5;
 
 pub(super) struct ToPropose {
     pub lead: Leadership,
@@ -40,11 +47,21 @@ pub(super) async fn proposer(
         };
         let Some(mut next) = next else { return Ok(()) };
         let batch = next.batch;
+        let mut memory = None;
         let proposed = if next.epoch == broken {
             Err(ProposeError::NotDone { leader: None })
         } else {
             // A key that several mutations wrote is then logged, sent and applied only once.
             next.entry.patches = vec![Patch::merged(&next.entry.patches)];
+            let bytes = next.entry.size();
+            if bytes > ORDINARY_BYTES {
+                memory = Some(
+                    parts
+                        .env
+                        .claim_memory(Owner::LargeWrites, COPIES * bytes)
+                        .await,
+                );
+            }
             let deadline = parts.env.clock.mono() + PROPOSE_LIMIT;
             parts
                 .consensus
@@ -53,7 +70,7 @@ pub(super) async fn proposer(
         };
         let why = match proposed {
             Ok(proposal) => {
-                follow_batch(&parts, &writer, batch, proposal);
+                follow_batch(&parts, &writer, batch, proposal, memory);
                 continue;
             }
             Err(ProposeError::Fatal(fatal)) => return Err(fatal),
@@ -71,6 +88,7 @@ fn follow_batch(
     writer: &Writer,
     batch: BatchId,
     proposal: crate::consensus::Proposal,
+    memory: Option<Reservation>,
 ) {
     let (flushed, applied) = (proposal.flushed, proposal.applied);
     let events = writer.clone();
@@ -91,6 +109,7 @@ fn follow_batch(
                 why: BatchFailure::Unknown,
             },
         };
+        drop(memory);
         events.event(event);
     });
 }
