@@ -151,6 +151,15 @@ impl Account {
         refusal::problem(owner, denial.unwrap_or(Denial::Shortage), &balance)
     }
 
+    /// Counts a request that its owner has refused by a limit of its own.
+    pub fn count_refusal(&self, owner: Owner) {
+        self.lock().refusals[owner] += 1;
+    }
+
+    pub fn held_by(&self, partition: &Partition, owner: Owner) -> u64 {
+        self.lock().ledger.held_by(Some(partition))[owner]
+    }
+
     /// Limits one owner. A single reservation may still exceed its ceiling.
     pub fn set_ceiling(&self, owner: Owner, bytes: u64) {
         let mut state = self.lock();

@@ -37,7 +37,7 @@ use super::{
     head_timer::{HEADER_LIMIT, HeadTimer},
     plaintext::Plaintext,
     shedding::{Overloaded, Shedder, Slot},
-    unread::{Reader, Unread, refused},
+    unread::{Reader, RequestKind, Unread, refused},
 };
 use crate::{
     config::ServeSettings,
@@ -254,8 +254,7 @@ impl Connection {
                 (false, _) => None,
             };
             let admission = Admission::of(&self.shedder, &clock, &mut request);
-            let uri = request.uri();
-            let query = (kind_of_call(uri.path()) == Some("q")).then(|| uri.clone());
+            let kind = RequestKind::of(&request);
             let stream = (request.version() == Version::HTTP_2).then(|| self.memory.add_stream());
             let (reply, stream) = match stream.transpose() {
                 Ok(stream) => ((self.handler)(request.map(Body::new), self.peer), stream),
@@ -267,7 +266,7 @@ impl Connection {
                 if let Some(admission) = admission {
                     admission.finish(&response);
                 }
-                Ok::<_, Infallible>(call.until_taken(responses.hold(response, query.as_ref())))
+                Ok::<_, Infallible>(call.until_taken(responses.hold(response, &kind)))
             }
         });
         let connection = builder(timer)

@@ -1,8 +1,8 @@
 //! Limits the memory of responses that clients have not read yet.
 //!
 //! Over the limit, connections that have read almost nothing for a while are closed. If all clients
-//! are reading, a large response is rejected instead, unless it belongs to a mutation, which has
-//! already committed. The same happens to the results of queries while the memory account is short.
+//! are reading, a large response is rejected instead, unless its request may have had effects. The
+//! same happens to the results of queries while the memory account is short.
 //!
 //! HTTP/2 needs this because a client can keep its stream windows closed without stalling the
 //! connection. Watches and exports are produced on demand, and do not count. Of a response that is
@@ -18,15 +18,20 @@ use std::{
 use axum::{body::Body, response::Response};
 use bytes::Bytes;
 use flower_api::wire::{Problem, code, header};
+use flower_engine::partition::Partition;
 use futures::FutureExt;
-use http::{HeaderMap, Uri, header as standard};
+use http::{HeaderMap, Request, Uri, header as standard};
 use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tokio_util::sync::CancellationToken;
 
-use super::{calls::partition_of, names, problem::respond};
+use super::{
+    calls::{kind_of_call, partition_of},
+    names,
+    problem::respond,
+};
 use crate::{
     env::{Clock, Mono},
     memory::{self, Owner, Reservation},
@@ -51,10 +56,32 @@ const READ_PART: usize = 32;
 /// `1 / SMALL_PART` of the budget is reserved for small responses. They carry health and error
 /// information, and are never rejected.
 const SMALL_PART: usize = 8;
+/// That reserve is also open to a partition whose results hold at most this part of the budget.
+const MODEST_PART: usize = 16;
 
 /// A response extension: if the body is a stream, its chunks count.
 #[derive(Clone)]
 pub(super) struct Streamed;
+
+/// The kind of request that a response belongs to.
+pub(super) enum RequestKind {
+    Query(Uri),
+    /// Another request that can be repeated without any effect.
+    Safe,
+    /// A mutation, an action or the like. Its response is never rejected, because it may be the only
+    /// record of the effects.
+    Effectful,
+}
+
+impl RequestKind {
+    pub fn of<B>(request: &Request<B>) -> Self {
+        match kind_of_call(request.uri().path()) {
+            Some("q") => Self::Query(request.uri().clone()),
+            _ if request.method().is_safe() => Self::Safe,
+            _ => Self::Effectful,
+        }
+    }
+}
 
 /// The budget shared by all connections.
 pub(super) struct Unread {
@@ -274,8 +301,7 @@ impl Reader {
     }
 
     /// Accounts for a response until it is sent, or replaces it with an error if it does not fit.
-    /// `query` is the request's URI if it is a query, which can be repeated without any effect.
-    pub(super) fn hold(self: &Arc<Self>, response: Response, query: Option<&Uri>) -> Response {
+    pub(super) fn hold(self: &Arc<Self>, response: Response, kind: &RequestKind) -> Response {
         let (parts, mut body) = response.into_parts();
         // A streaming body has no known size. Any other body is a single frame that is ready.
         let size = http_body::Body::size_hint(&body).exact();
@@ -295,12 +321,16 @@ impl Reader {
         let Some(Ok(Ok(data))) = frame.map(|frame| frame.map(Frame::into_data)) else {
             return Response::from_parts(parts, body);
         };
-        // A mutation has already committed, and this may be the only copy of its result.
-        let owed = parts.headers.contains_key(names::IDEMPOTENCY_KEY);
+        let owed = matches!(kind, RequestKind::Effectful)
+            || parts.headers.contains_key(names::IDEMPOTENCY_KEY);
+        let query = match kind {
+            RequestKind::Query(uri) if data.len() > SLICE => Some(uri),
+            _ => None,
+        };
         let reply = match ResponseBuffer::new(self, data, owed, query) {
             Ok(reply) => reply,
             // The error is small, so it always fits.
-            Err(problem) => return self.hold(refused(*problem, &parts.headers), None),
+            Err(problem) => return self.hold(refused(*problem, &parts.headers), kind),
         };
         let counted = SlicedBody {
             data: Bytes::from_owner(reply),
@@ -329,13 +359,21 @@ impl ResponseBuffer {
         let unread = &reader.unread;
         let now = unread.clock.mono();
         let mut held = unread.held.lock();
-        if !held.evict(unread.capacity, reader.id, &data, owed, now) {
+        let (cost, total) = (held.cost(&data), held.bytes);
+        let partition = query.and_then(|uri| partition_of(uri.path()));
+        // A partition with few unread results may also use the part for small responses.
+        let is_modest = |partition: &Partition| {
+            let own = unread.memory.held_by(partition, Owner::Responses) as usize;
+            own + cost <= unread.capacity / MODEST_PART && total + cost <= unread.capacity
+        };
+        if !held.evict(unread.capacity, reader.id, &data, owed, now)
+            && !partition.as_ref().is_some_and(is_modest)
+        {
+            unread.memory.count_refusal(Owner::Responses);
             return Err(buffer_full().into());
         }
-        let (cost, total) = (held.cost(&data), held.bytes);
         let mut memory = None;
-        if let Some(uri) = query.filter(|_| data.len() > SLICE) {
-            let partition = partition_of(uri.path());
+        if query.is_some() {
             let bytes = (cost + data.len().min(BUFFERED)) as u64;
             let mut reservation = unread.memory.open(Owner::Responses, partition.as_ref());
             // It is already in memory, so it cannot wait. It may take the place of stalled ones.

@@ -116,12 +116,16 @@ impl Ledger {
         self.balance.limits = limits;
     }
 
+    pub fn held_by(&self, partition: Option<&Partition>) -> ByOwner {
+        let held = partition.and_then(|one| self.partitions.get(one));
+        held.copied().unwrap_or_default()
+    }
+
     /// Whether a reservation of `from` bytes may grow by `more`.
     fn decide(&self, holder: &Holder, from: u64, more: u64) -> Result<(), Denial> {
         let Holder { owner, partition } = holder;
         let limits = self.balance.limits;
-        let of_partition = partition.as_ref().and_then(|one| self.partitions.get(one));
-        let of_partition = of_partition.copied().unwrap_or_default();
+        let of_partition = self.held_by(partition.as_ref());
         let held = self.balance.reserved[*owner];
         // Few such heaps fit, and they last long, so a partition leaves as much as it takes.
         let for_others = match owner {

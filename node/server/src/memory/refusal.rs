@@ -34,7 +34,7 @@ impl Balance {
     pub fn largest_holders(&self) -> String {
         let mut holders = Vec::from(Owner::ALL.map(|owner| (owner.noun(), self.reserved[owner])));
         holders.push(("caches and other memory", self.unreserved));
-        holders.retain(|(_, bytes)| *bytes > 0);
+        holders.retain(|(_, bytes)| *bytes >= MIB / 2);
         holders.sort_by_key(|(_, bytes)| Reverse(*bytes));
         let describe = |(noun, bytes): &(&str, u64)| format!("{noun} {} MiB", bytes.div_ceil(MIB));
         Vec::from_iter(holders.iter().take(LARGEST).map(describe)).join(", ")

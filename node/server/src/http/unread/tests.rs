@@ -38,7 +38,10 @@ fn unread(capacity: u64) -> (Arc<Unread>, Arc<ManualClock>) {
 
 fn new_response(reader: &Arc<Reader>, data: &Bytes) -> Response {
     let uri = Uri::from_static("/v1/p/_/q/list");
-    reader.hold(Response::new(Body::from(data.clone())), Some(&uri))
+    reader.hold(
+        Response::new(Body::from(data.clone())),
+        &RequestKind::Query(uri),
+    )
 }
 
 fn is_refused(response: &Response) -> bool {
@@ -124,7 +127,7 @@ async fn never_closes_a_reading_client_for_anothers_response() {
         let mut response = Response::new(Body::from(data()));
         let headers = response.headers_mut();
         headers.insert("access-control-allow-origin", "*".parse().unwrap());
-        let response = readers[3].hold(response, None);
+        let response = readers[3].hold(response, &RequestKind::Safe);
         assert!(is_refused(&response));
         assert_eq!(response.headers()["access-control-allow-origin"], "*");
         // Small responses still fit.
@@ -150,7 +153,7 @@ async fn a_mutation_response_may_evict_any_connection() {
     let mut response = Response::new(Body::from(data()));
     let headers = response.headers_mut();
     headers.insert(header::IDEMPOTENCY_KEY, "k".parse().unwrap());
-    assert!(!is_refused(&writes.hold(response, None)));
+    assert!(!is_refused(&writes.hold(response, &RequestKind::Safe)));
     assert!(closed(&first) && !closed(&second) && !closed(&writes));
 }
 
@@ -195,7 +198,7 @@ fn a_short_account_refuses_only_large_results_of_queries() {
     assert!(is_refused(&new_response(&other, &large())));
     assert!(!is_refused(&new_response(&other, &Bytes::from("small"))));
     assert!(!is_refused(
-        &other.hold(Response::new(large().into()), None)
+        &other.hold(Response::new(large().into()), &RequestKind::Effectful)
     ));
     assert!(!closed(&slow));
 
@@ -204,4 +207,25 @@ fn a_short_account_refuses_only_large_results_of_queries() {
     assert!(closed(&slow));
     drop(held);
     assert_eq!(unread.memory.balance().used(), 0);
+}
+
+#[test]
+fn a_full_buffer_refuses_neither_an_action_nor_a_quiet_partition() {
+    let (unread, _) = unread(8 << 20);
+    let [greedy, quiet] = [unread.reader(), unread.reader()];
+    let data = || Bytes::from(vec![7; 100_000]);
+    let responses = std::iter::repeat_with(|| new_response(&greedy, &data()));
+    let _held = Vec::from_iter(responses.take_while(|response| !is_refused(response)));
+    for (path, expected) in [
+        ("/v1/p/_/q/list", true),
+        ("/v1/p/quiet/q/list", false),
+        ("/v1/p/_/a/charge", false),
+        ("/v1/p/_/http/charge", false),
+        ("/v1/p/_/mutations", false),
+    ] {
+        let kind = RequestKind::of(&Request::post(path).body(()).unwrap());
+        let response = quiet.hold(Response::new(data().into()), &kind);
+        assert_eq!(is_refused(&response), expected, "{path}");
+    }
+    assert!(!closed(&greedy));
 }
