@@ -36,7 +36,7 @@ fn text(report: &Report) -> String {
         (
             "resident set",
             now.resident_bytes,
-            plan(MemoryPlan::planned_bytes),
+            plan(|p| p.limit_bytes),
         ),
         (
             "  page cache of state.redb",

@@ -285,7 +285,7 @@ pub const SETTINGS: &[Setting] = &[
         "headroom-percent",
         "PERCENT",
         "20",
-        "Share of the memory limit reserved for the kernel's file cache and usage peaks",
+        "Share of the memory limit that the caches leave to the kernel's file cache and to load",
     ),
     setting(
         "memory-limit-bytes",

@@ -262,7 +262,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "flower_memory_plan_bytes",
         &["part"],
-        "Memory budget by component.",
+        "Planned memory by component.",
     ),
     gauge(
         "flower_page_cache_bytes",
