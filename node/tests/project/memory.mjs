@@ -71,7 +71,10 @@ test("a small node", async (t) => {
     const queries = Array.from({ length: 300 }, (_, seed) => ({ id: `${seed}`, name: "lookups", args: { seed } }));
     const response = await fetch(`${node.url}/v1/p/_/watch`, { method: "POST", body: JSON.stringify({ queries }) });
     let events = "";
-    for await (const text of response.body.pipeThrough(new TextDecoderStream())) if ((events += text).includes('"299"')) break;
+    for await (const text of response.body.pipeThrough(new TextDecoderStream())) {
+      events += text;
+      if (events.includes('"299"')) break;
+    }
     assert.match(events, /"value":200/);
     assert.ok(peakMib() - before < 30, `the peak rose from ${before} to ${peakMib()} MiB`);
   });
