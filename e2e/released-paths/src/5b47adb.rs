@@ -404,7 +404,7 @@ variants!(flower_engine::deploy::Impact { E::Safe | E::NeedsBuild | E::BreaksCli
 members!(flower_engine::deploy::DuplicateSearch { new is_done step });
 members!(flower_engine::deploy::Layout { of read apply });
 members!(flower_engine::deploy::MigrationHistory { of_group is_empty version encode bundles });
-fields!(flower_engine::deploy::Deployment { hash: _, source: _, manifest: _, revision: _, index_names: _, generation: _ });
+fields!(flower_engine::deploy::Deployment { hash: _, source: _, manifest: _, revision: _, index_names: _, generation: _, planted: _ });
 members!(flower_engine::deploy::Deployment { fresh });
 fields!(flower_engine::deploy::PlannedDeployment { patch: _, hash: _, changes: _, changed: _, building: _ });
 variants!(flower_engine::deploy::DeployError { E::Refused {0: _} | E::Storage {0: _} });
