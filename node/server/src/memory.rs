@@ -203,6 +203,10 @@ impl Reservation {
         self.bytes
     }
 
+    pub fn account(&self) -> &Account {
+        &self.account
+    }
+
     /// Changes the size, whatever is free.
     pub fn set(&mut self, bytes: u64) {
         if bytes != self.bytes {

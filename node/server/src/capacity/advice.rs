@@ -74,7 +74,7 @@ mod tests {
             // Cold, not full.
             (1, 90_000, 10_000, 0, Some(1_024)),
             (24, 99_900, 100, 100, Some(1_024)),
-            (24, 100_000, 0, 0, Some(448)),
+            (24, 100_000, 0, 0, Some(384)),
         ] {
             let at = Mono(Duration::from_secs(hours * 3_600));
             let last = Sample {

@@ -201,7 +201,9 @@ impl Monitor {
             used = self.meter.unreclaimable_bytes(limit).ok_or_else(|| {
                 refusal("the node cannot measure its memory; restart it with the new limit".into())
             })?;
-            if used <= pressure::threshold(&plan) {
+            // Work that was admitted under the old limit may not have filled its reservation yet.
+            let is_overcommitted = self.group.env.memory().balance().excess() > 0;
+            if used <= pressure::threshold(&plan) && !is_overcommitted {
                 self.evict_file_cache(limit).await;
                 return Ok(());
             }

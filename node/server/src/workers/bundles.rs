@@ -17,6 +17,8 @@ pub(crate) struct Bundles {
     /// The source text by hash. Each isolate holds a reference to that of its bundle.
     sources: Mutex<BTreeMap<String, Arc<str>>>,
     is_replaced: OnceLock<ReplacementTest>,
+    /// Held by the thread that loads a bundle while memory is short.
+    pub(super) load_turn: Mutex<()>,
 }
 
 impl Bundles {

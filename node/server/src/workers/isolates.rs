@@ -17,10 +17,12 @@ use flower_engine::{
     jobs::{Due, Executed},
     js,
 };
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rand::{Rng, rngs::StdRng};
 
-use super::{Bundles, Purpose, Report, actions::Heaps, problems::internal, unloading::Unload};
+use super::{
+    Bundles, LOAD_FACTOR, Purpose, Report, actions::Heaps, problems::internal, unloading::Unload,
+};
 use crate::{
     env::{Clock, Mono},
     memory::Reservation,
@@ -289,13 +291,25 @@ impl Isolates {
         self.unload_replaced();
         self.bundles.share_source(&mut deployment);
         let hash = deployment.hash.clone();
-        let loaded = self.loading(|| load(deployment, &self.limits));
+        let loaded = self.loading(|| {
+            let _turn = self.load_turn();
+            load(deployment, &self.limits)
+        });
         let mut isolate = loaded.map_err(|why| {
             let detail = format!("cannot load deployment {hash} on this node: {why}");
             CallError::Refused(internal(detail))
         })?;
         isolate.seed_crypto(self.entropy());
         Ok(isolate)
+    }
+
+    /// Compiling briefly takes several times the memory of the result, and all threads do it after
+    /// a deployment. With little memory left they take turns, for a part of their time limit.
+    fn load_turn(&self) -> Option<MutexGuard<'_, ()>> {
+        let free = self.memory.account().balance().room_for(0);
+        let max_wait = Duration::from_millis(self.limits.wall_ms.saturating_mul(LOAD_FACTOR / 3));
+        let is_short = free < self.limits.heap_bytes;
+        is_short.then(|| self.bundles.load_turn.try_lock_for(max_wait))?
     }
 
     /// Runs `load` under the loading time limit; the call's own limit restarts afterwards.
