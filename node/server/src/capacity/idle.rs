@@ -3,6 +3,8 @@
 
 /// The samples between two decisions.
 const PERIOD_SAMPLES: u32 = 5;
+/// A release is repeated at this many samples, because it can miss a thread that waits for a CPU.
+const REPEATS: u32 = 2;
 /// A period with fewer calls than this has a light load.
 const LIGHT_CALLS: u64 = 1_000;
 
@@ -18,6 +20,7 @@ pub(super) struct Activity {
 #[derive(Default)]
 pub(super) struct ReleaseSchedule {
     samples: u32,
+    is_releasing: bool,
     calls_at_period_start: u64,
     at_last_release: Activity,
 }
@@ -27,11 +30,12 @@ impl ReleaseSchedule {
     pub fn observe(&mut self, activity: Activity) -> bool {
         self.samples = (self.samples + 1) % PERIOD_SAMPLES;
         if self.samples > 0 {
-            return false;
+            return self.is_releasing && self.samples <= REPEATS;
         }
         let before = std::mem::replace(&mut self.calls_at_period_start, activity.calls);
-        activity.calls.abs_diff(before) < LIGHT_CALLS
-            && std::mem::replace(&mut self.at_last_release, activity) != activity
+        self.is_releasing = activity.calls.abs_diff(before) < LIGHT_CALLS
+            && std::mem::replace(&mut self.at_last_release, activity) != activity;
+        self.is_releasing
     }
 }
 
@@ -40,16 +44,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_is_released_under_light_load_and_once_when_idle() {
+    fn memory_is_released_under_light_load_but_not_throughout_an_idle_period() {
         let mut schedule = ReleaseSchedule::default();
         let mut activity = Activity::default();
         for (calls, expected) in [
             (5_000, 0),
             (1, 1),
-            (1, 1),
-            (0, 0),
+            (1, 3),
+            (0, 2),
             (5_000, 0),
             (0, 1),
+            (0, 2),
             (0, 0),
         ] {
             activity.calls += calls;
