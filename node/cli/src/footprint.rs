@@ -33,11 +33,7 @@ fn text(report: &Report) -> String {
             now.cgroup_usage_bytes,
             now.limit_bytes,
         ),
-        (
-            "resident set",
-            now.resident_bytes,
-            plan(|p| p.limit_bytes),
-        ),
+        ("resident set", now.resident_bytes, plan(|p| p.limit_bytes)),
         (
             "  page cache of state.redb",
             Some(now.page_cache_bytes),
