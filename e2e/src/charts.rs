@@ -1,6 +1,8 @@
 //! Checks of the charts and the generated files without a cluster: drift, versions, lint, goldens
 //! and alert rules.
 
+pub mod packaging;
+
 use anyhow::{Context, Result, ensure};
 
 use crate::deploy::helm;

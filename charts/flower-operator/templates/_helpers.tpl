@@ -17,12 +17,13 @@ app.kubernetes.io/name: {{ include "flower-operator.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
+{{/* Flux appends +DIGEST to the version of a chart, which a label cannot hold. */}}
 {{- define "flower-operator.labels" -}}
 {{ include "flower-operator.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/component: operator
 app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_." }}
 {{- end -}}
 
 {{/* The IDs in podSecurityContext that are not null, as YAML lines. */}}
