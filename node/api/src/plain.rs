@@ -11,7 +11,7 @@ use serde::{
     Deserialize, Deserializer,
     de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor},
 };
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, value::RawValue};
 
 use crate::limits::ARGS_VALUES;
 
@@ -29,7 +29,14 @@ pub fn value(json: &str) -> serde_json::Result<Value> {
 /// # Errors
 /// As [`value`], and when there are more.
 pub fn value_within(json: &str, most: usize) -> serde_json::Result<Value> {
-    read(json, Any(&ValueBudget::new(most)))
+    read(json, Any::new(&ValueBudget::new(most)))
+}
+
+/// Like [`value_within`], but the outer `levels` do not count towards the limit on nesting.
+pub(crate) fn wrapped(json: &str, most: usize, levels: u8) -> serde_json::Result<Value> {
+    let budget = &ValueBudget::new(most);
+    let restart_in = Some(levels);
+    read(json, Any { budget, restart_in })
 }
 
 /// Parses a call's arguments. They may have [`ARGS_VALUES`] values, or more if the text is long
@@ -38,7 +45,11 @@ pub fn value_within(json: &str, most: usize) -> serde_json::Result<Value> {
 /// # Errors
 /// As [`value_within`].
 pub fn arguments(json: &str) -> serde_json::Result<Value> {
-    value_within(json, ARGS_VALUES.max(json.len() / 6))
+    value_within(json, max_values(json))
+}
+
+pub(crate) fn max_values(arguments: &str) -> usize {
+    ARGS_VALUES.max(arguments.len() / 6)
 }
 
 /// Parses an object.
@@ -46,7 +57,7 @@ pub fn arguments(json: &str) -> serde_json::Result<Value> {
 /// # Errors
 /// As [`value`], and for anything else.
 pub fn object(json: &str) -> serde_json::Result<Map<String, Value>> {
-    read(json, Fields(&ValueBudget::new(usize::MAX)))
+    read(json, Fields(Any::new(&ValueBudget::new(usize::MAX))))
 }
 
 /// Deserializes an optional field of any type, for `#[serde(default, deserialize_with = …)]`.
@@ -57,7 +68,7 @@ pub fn field<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Value>, D::Err
     struct SingleValue(Value);
     impl<'de> Deserialize<'de> for SingleValue {
         fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-            Any(&ValueBudget::new(usize::MAX))
+            Any::new(&ValueBudget::new(usize::MAX))
                 .deserialize(from)
                 .map(Self)
         }
@@ -95,14 +106,30 @@ impl ValueBudget {
 }
 
 #[derive(Clone, Copy)]
-struct Any<'a>(&'a ValueBudget);
+struct Any<'a> {
+    budget: &'a ValueBudget,
+    /// The levels after which a new parser takes over, which counts its depth from zero.
+    restart_in: Option<u8>,
+}
+
+impl<'a> Any<'a> {
+    fn new(budget: &'a ValueBudget) -> Self {
+        let restart_in = None;
+        Self { budget, restart_in }
+    }
+}
 
 impl<'de> DeserializeSeed<'de> for Any<'_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Value, D::Error> {
-        self.0.take()?;
-        from.deserialize_any(self)
+        if self.restart_in == Some(0) {
+            let json = <&RawValue>::deserialize(from)?;
+            return read(json.get(), Any::new(self.budget)).map_err(D::Error::custom);
+        }
+        self.budget.take()?;
+        let restart_in = self.restart_in.map(|levels| levels - 1);
+        from.deserialize_any(Self { restart_in, ..self })
     }
 }
 
@@ -150,11 +177,11 @@ impl<'de> Visitor<'de> for Any<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Value, A::Error> {
-        Fields(self.0).visit_map(fields).map(Value::Object)
+        Fields(self).visit_map(fields).map(Value::Object)
     }
 }
 
-struct Fields<'a>(&'a ValueBudget);
+struct Fields<'a>(Any<'a>);
 
 impl<'de> DeserializeSeed<'de> for Fields<'_> {
     type Value = Map<String, Value>;
@@ -174,7 +201,7 @@ impl<'de> Visitor<'de> for Fields<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Self::Value, A::Error> {
         let mut all = Map::new();
         while let Some(name) = fields.next_key()? {
-            all.insert(name, fields.next_value_seed(Any(self.0))?);
+            all.insert(name, fields.next_value_seed(self.0)?);
         }
         Ok(all)
     }

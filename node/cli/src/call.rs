@@ -5,7 +5,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::Args;
-use flower_api::wire::{Outcome, Problem, ReadClass, code, header};
+use flower_api::{
+    internal::wrapped,
+    wire::{Outcome, Problem, ReadClass, code, header},
+};
 use http::Method;
 use serde_json::{Value, json};
 
@@ -242,8 +245,9 @@ pub(super) fn result(response: &BufferedResponse) -> Result<Value, Failure> {
     } else {
         &response.body
     };
-    serde_json::from_slice(body)
-        .or_else(|_| serde_json::from_str(&well_formed(&String::from_utf8_lossy(body))))
+    let json = String::from_utf8_lossy(body);
+    wrapped::value(&json)
+        .or_else(|_| wrapped::value(&well_formed(&json)))
         .map_err(|e| {
             Failure::here(format!(
                 "the call succeeded, but its result cannot be shown: {e}"

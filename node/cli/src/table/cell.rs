@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use flower_api::manifest::FieldType;
+use flower_api::{manifest::FieldType, plain};
 use serde_json::Value;
 
 use super::types::is_optional;
@@ -50,9 +50,7 @@ pub(super) fn format(ty: &FieldType, value: Option<&Value>) -> String {
     match (ty.required(), value) {
         (FieldType::Json, _) => value.to_string(),
         // The import reads a union as JSON first, so the text "5" must keep its quotes.
-        (FieldType::Union { .. }, Value::String(text))
-            if serde_json::from_str::<Value>(text).is_ok() =>
-        {
+        (FieldType::Union { .. }, Value::String(text)) if plain::value(text).is_ok() => {
             value.to_string()
         }
         (FieldType::Text { .. }, Value::String(text)) if text.is_empty() && !is_optional(ty) => {

@@ -7,12 +7,16 @@ use flower_api::{
     admin::{ActiveDeployment, AdminError, Endpoint, path},
     manifest::Table,
     partitions::path::scoped,
+    plain,
     transport::AdminResponse,
     wire::{Outcome, ReadClass, code, header},
 };
 use http::{Method, StatusCode};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use serde_json::{Map, Value, json};
+use serde::{
+    Deserialize, Deserializer, Serialize,
+    de::{DeserializeOwned, Error},
+};
+use serde_json::{Map, Value, json, value::RawValue};
 
 use crate::{
     Failure, PartitionTarget,
@@ -47,8 +51,16 @@ pub(super) struct PageRequest<'a> {
 
 #[derive(Deserialize, Serialize)]
 pub(super) struct Page {
+    #[serde(deserialize_with = "rows")]
     pub rows: Vec<Map<String, Value>>,
     pub cursor: Option<String>,
+}
+
+/// Parses each row on its own and as the node does, so that every stored row can be read.
+fn rows<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Map<String, Value>>, D::Error> {
+    let rows = Vec::<&RawValue>::deserialize(from)?;
+    let parse = |row: &RawValue| plain::object(row.get()).map_err(D::Error::custom);
+    rows.into_iter().map(parse).collect()
 }
 
 /// The outcome of an insertion.

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use flower_api::{
+    internal::wrapped,
     limits::RECEIPT_RESULT_BYTES,
     manifest::{Function, FunctionKind, Manifest},
     plain,
@@ -114,7 +115,7 @@ pub(super) fn parse_args<'a>(
         ));
     }
     let refused = |detail: String| CallError::Refused(problem::invalid_args(detail));
-    let mut value = plain::arguments(args).map_err(|e| {
+    let mut value = wrapped::arguments(name, args).map_err(|e| {
         refused(format!(
             "could not parse the arguments of {name} as JSON: {e}"
         ))
@@ -229,7 +230,7 @@ fn checked_result(
     let Some(declared) = &function.returns else {
         return Ok(json);
     };
-    let mut value = plain::value(&json).map_err(|e| broken(name, e.to_string()))?;
+    let mut value = wrapped::value(&json).map_err(|e| broken(name, e.to_string()))?;
     let converted = types::normalize(declared, &mut value);
     let mut errors = Errors::default();
     types::check(declared, &value, "", &mut errors);

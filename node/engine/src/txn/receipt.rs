@@ -11,8 +11,8 @@ use std::{fmt, ops::Bound, str::FromStr};
 use bytes::Bytes;
 use flower_api::{
     PartitionId, Revision,
+    internal::wrapped,
     limits::{KEY_CHARS, RECEIPT_RESULT_BYTES},
-    plain,
     wire::{Outcome, Problem, code},
 };
 use serde::{Deserialize, Serialize};
@@ -137,7 +137,7 @@ impl Fingerprint {
         let mut hash = Sha256::new();
         hash.update((mutation.len() as u64).to_be_bytes());
         hash.update(mutation);
-        let mut value = plain::arguments(args)?;
+        let mut value = wrapped::arguments(mutation, args)?;
         value.sort_all_objects();
         let mut text = Vec::with_capacity(args.len());
         serde_json::to_writer(&mut text, &value)?;

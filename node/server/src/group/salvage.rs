@@ -111,7 +111,7 @@ fn is_garbled(space: Space, key: &[u8], value: &[u8]) -> bool {
     let body = value.get(size_of::<u64>()..).unwrap_or_default();
     space == Space::Data
         && key.ends_with(b"\0r")
-        && serde_json::from_slice::<serde_json::Value>(body).is_err()
+        && !str::from_utf8(body).is_ok_and(|json| flower_api::plain::value(json).is_ok())
 }
 
 impl View for Salvage {

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 use axum::response::Response;
 use flower_api::{
     backup::{path::FOLLOW, standby::Follow},
+    internal::wrapped,
     partitions::path::PARTITIONS,
     plain,
 };
@@ -88,7 +89,7 @@ impl Details {
         }
         // The first parse skips the rows, but unlike the function it rejects repeated fields.
         let parsed = serde_json::from_str(args)
-            .or_else(|_| plain::arguments(args).and_then(serde_json::from_value));
+            .or_else(|_| wrapped::arguments(function, args).and_then(serde_json::from_value));
         let Ok(TableArgs { table, writes }) = parsed else {
             return;
         };

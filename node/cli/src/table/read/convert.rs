@@ -1,6 +1,6 @@
 //! Converts cells and JSON values to declared types.
 
-use flower_api::manifest::FieldType;
+use flower_api::{manifest::FieldType, plain};
 use serde_json::{Number, Value};
 
 use super::{
@@ -140,7 +140,7 @@ impl<'a> Converter<'a> {
 
     /// Tries JSON, then plain text, then the spellings of each member.
     fn union_cell(&mut self, ty: &FieldType, members: &[FieldType], text: &str) -> Value {
-        let json = serde_json::from_str(text).ok();
+        let json = plain::value(text).ok();
         json.filter(|value| fits(ty, value))
             .unwrap_or_else(|| self.union(ty, members, unescape(text).into()))
     }
@@ -206,7 +206,7 @@ impl<'a> Converter<'a> {
             FieldType::Id { table } => self.references.translate(table, text),
             FieldType::OneOf { values } => Ok(choice(values, original).into()),
             FieldType::List { .. } | FieldType::Record { .. } => {
-                return match serde_json::from_str(text) {
+                return match plain::value(text) {
                     Ok(value @ (Value::Array(_) | Value::Object(_))) => self.coerce(ty, value),
                     _ => Err(format!("{} is not a JSON array or object", shown(text))),
                 };
@@ -238,7 +238,7 @@ fn choice<'a>(values: &'a [String], text: &'a str) -> &'a str {
 
 /// A cell of a `t.json()` field. Plain words are a string, but broken JSON is an error.
 fn json_or_text(text: &str) -> Result<Value, String> {
-    match serde_json::from_str(text) {
+    match plain::value(text) {
         Ok(value) => Ok(value),
         Err(_) if text.trim_start().starts_with(['{', '[', '"']) => Err(format!(
             "{} is not valid JSON; correct it, or write it as a JSON string",

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use serde::{
-    Deserializer,
+    Deserialize, Deserializer,
     de::{MapAccess, Visitor},
 };
 use serde_json::Value;
@@ -38,6 +38,10 @@ impl Record {
     }
 }
 
+/// A value exactly as it is written; `None` for null.
+#[derive(Deserialize)]
+struct Plain(#[serde(deserialize_with = "flower_api::plain::field")] Option<Value>);
+
 struct Members;
 
 impl<'de> Visitor<'de> for Members {
@@ -48,7 +52,11 @@ impl<'de> Visitor<'de> for Members {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+        let mut members = Vec::new();
+        while let Some((name, Plain(value))) = map.next_entry()? {
+            members.push((name, value.unwrap_or_default()));
+        }
+        Ok(members)
     }
 }
 
