@@ -6,6 +6,7 @@
 mod archives;
 mod budget;
 mod check;
+mod damage;
 mod download;
 pub(crate) mod grant;
 mod maintenance;
@@ -68,6 +69,7 @@ pub(crate) struct Files {
     random: Mutex<StdRng>,
     jobs: maintenance::Jobs,
     ownership: owner::Ownership,
+    damage: damage::KnownDamage,
 }
 
 impl Files {
@@ -91,6 +93,7 @@ impl Files {
             random: Mutex::new(group.env.seeds.child("files").rng()),
             jobs: maintenance::Jobs::default(),
             ownership: owner::Ownership::default(),
+            damage: damage::KnownDamage::default(),
         }))
     }
 

@@ -19,6 +19,7 @@ use tokio::sync::OnceCell;
 
 use super::{
     Files, Gateway, Rows,
+    damage::{Damage, Note, Notes},
     maintenance::{CONCURRENCY, Failure, Result, list},
     sources::{self, Sources},
     store::Store,
@@ -55,6 +56,7 @@ pub(super) struct Checker<'a> {
     depth: Depth,
     sources: Sources<'a>,
     other_folders: OnceCell<Vec<String>>,
+    damaged: OnceCell<Notes>,
     /// The hashes of the keys that it has looked up.
     seen: Mutex<BTreeSet<u64>>,
 }
@@ -73,6 +75,7 @@ impl<'a> Checker<'a> {
             depth,
             sources: Sources::new(files, store),
             other_folders: OnceCell::new(),
+            damaged: OnceCell::new(),
             seen: Mutex::default(),
         }
     }
@@ -269,23 +272,30 @@ impl<'a> Checker<'a> {
         let Some(size) = found.filter(|size| wanted.size.is_none_or(|known| known == *size)) else {
             return Ok(false);
         };
-        let Some(sha256) = wanted
-            .sha256
-            .filter(|_| self.depth == Depth::Contents && size > 0)
-        else {
+        let damage = Damage::new(self.files, self.store)?;
+        let notes = self.damaged.get_or_try_init(|| damage.list()).await?;
+        let is_verified = self.depth == Depth::Contents || notes.is_suspect(key);
+        let Some(sha256) = wanted.sha256.filter(|_| is_verified && size > 0) else {
             return Ok(true);
         };
         let mut hash = Context::new(&SHA256);
+        let mut note = None;
         for start in (0..size).step_by(RANGE_BYTES as usize) {
             let range = start..size.min(start + RANGE_BYTES);
             let _memory = self.files.reserve_turn(&range).await;
-            let (_, mut body) = self.store.read(key, range).await?;
+            let (entry, mut body) = self.store.read(key, range).await?;
+            note.get_or_insert_with(|| Note::of(key, &entry));
             while let Some(chunk) = body.next().await? {
                 hash.update(&chunk);
                 self.outcome.lock().verified_bytes += chunk.len() as u64;
             }
         }
-        Ok(hex::encode(hash.finish()) == sha256)
+        let is_sound = hex::encode(hash.finish()) == sha256;
+        match note.filter(|_| !is_sound) {
+            Some(note) => damage.record(&note).await,
+            None => damage.clear(notes, key).await?,
+        }
+        Ok(is_sound)
     }
 
     fn report_missing(&self, file: String) {

@@ -14,7 +14,9 @@ use serde_json::json;
 use tokio::sync::mpsc;
 
 use super::{
-    Files, Result, overloaded,
+    Files, Result,
+    damage::{Damage, Note},
+    overloaded,
     rows::{Access, FileCaller, Rows},
     sources,
     store::{self, Items, Store, StoreError},
@@ -67,10 +69,19 @@ struct Turn {
     _memory: Reservation,
 }
 
+/// The object that a download reads.
+struct Found {
+    key: String,
+    note: Note,
+    body: Items<Bytes>,
+}
+
 /// Moves bytes from the store to a reader.
 struct Pump {
     files: Arc<Files>,
     key: String,
+    /// To be recorded if the hash is wrong.
+    note: Note,
     /// The remaining bytes.
     range: Range<u64>,
     /// The hash so far and the expected one, if the whole file is read.
@@ -103,12 +114,13 @@ impl Files {
         let admitted = env.within(PATIENCE, admitted).await;
         let busy = || overloaded("too many downloads at once; retry shortly");
         let (slot, memory) = admitted.ok_or_else(busy)??;
-        let (key, body) = self.find(rows, file, &range).await?;
+        let Found { key, note, body } = self.find(rows, file, &range).await?;
         let (reader, chunks) = mpsc::channel(2);
         let length = range.end - range.start;
         let pump = Pump {
             files: self.clone(),
             key,
+            note,
             range,
             hash: (length == file.size).then(|| (Context::new(&SHA256), file.sha256.clone())),
             reader,
@@ -146,12 +158,7 @@ impl Files {
     }
 
     /// Opens this partition's copy of an object, or else the original, or another cluster's copy.
-    async fn find(
-        &self,
-        rows: &Rows,
-        file: &File,
-        range: &Range<u64>,
-    ) -> Result<(String, Items<Bytes>)> {
+    async fn find(&self, rows: &Rows, file: &File, range: &Range<u64>) -> Result<Found> {
         if let Some(own) = self.own_key(&rows.partition, &file.object)? {
             let store = self.store().await?;
             let mut keys = vec![own.clone(), file.object.clone()];
@@ -164,6 +171,15 @@ impl Files {
                 found = open_first(&store, keys, file, range).await?;
             }
             if let Some(found) = found {
+                let is_whole = range.end - range.start == file.size;
+                if Damage::new(self, &store)?
+                    .is_known(&found.note, is_whole)
+                    .await?
+                {
+                    self.group.file_metrics.missing.inc();
+                    let detail = "the bytes of this file are damaged; restore its object in the file store, and run `flower files check`";
+                    return Err(Problem::new(500, code::MISSING, "File damaged", detail).into());
+                }
                 return Ok(found);
             }
         }
@@ -182,10 +198,13 @@ async fn open_first(
     keys: Vec<String>,
     file: &File,
     range: &Range<u64>,
-) -> Result<Option<(String, Items<Bytes>)>> {
+) -> Result<Option<Found>> {
     for key in keys {
         match store.read(&key, range.clone()).await {
-            Ok((size, body)) if size == file.size => return Ok(Some((key, body))),
+            Ok((entry, body)) if entry.size == file.size => {
+                let note = Note::of(&key, &entry);
+                return Ok(Some(Found { key, note, body }));
+            }
             Err(error) if !error.is_not_found => return Err(error.into()),
             _ => {}
         }
@@ -247,6 +266,11 @@ impl Pump {
             if !self.is_intact(&slice) {
                 group.file_metrics.missing.inc();
                 error!(object = self.key, "the object of a file has changed");
+                // Before the download ends, because its client may ask any node for the rest.
+                let store = files.store().await?;
+                if let Ok(damage) = Damage::new(&files, &store) {
+                    damage.record(&self.note).await;
+                }
                 return Ok(false);
             }
             let metrics = &group.file_metrics;

@@ -75,6 +75,7 @@ pub(super) struct Entry {
     pub size: u64,
     /// When it was written, by the store's clock.
     pub modified_ms: u64,
+    pub etag: Option<String>,
 }
 
 impl From<ObjectMeta> for Entry {
@@ -83,6 +84,7 @@ impl From<ObjectMeta> for Entry {
             name: meta.location.filename().unwrap_or_default().to_owned(),
             size: meta.size,
             modified_ms: objects::modified_ms(&meta),
+            etag: meta.e_tag,
         }
     }
 }
@@ -168,8 +170,8 @@ impl Store {
         }
     }
 
-    /// The size of a whole object, and the bytes of a range that is not empty.
-    pub async fn read(&self, key: &str, range: Range<u64>) -> Result<(u64, Items<Bytes>)> {
+    /// The entry of an object, and the bytes of a range that is not empty.
+    pub async fn read(&self, key: &str, range: Range<u64>) -> Result<(Entry, Items<Bytes>)> {
         let path = self.path(key);
         let get = self.client.get(&path, Some(range));
         let found = self.request("read", key, SHORT, get).await?;
@@ -177,10 +179,10 @@ impl Store {
             why: format!("{key} is missing from the file store"),
             is_not_found: true,
         })?;
-        let size = found.meta.size;
+        let entry = Entry::from(found.meta.clone());
         let failed = self.client.failed("read", &path);
         let body = found.into_stream().map_err(failed);
-        Ok((size, self.items(key, body.boxed())))
+        Ok((entry, self.items(key, body.boxed())))
     }
 
     /// A whole small object; `None` only if it is certainly absent.
