@@ -3,6 +3,7 @@
 
 mod application;
 mod expired;
+mod unchanged;
 
 use std::{
     fs::File,
@@ -34,6 +35,7 @@ use super::{
     },
     print, progress, table,
 };
+pub(super) use unchanged::Unchanged;
 
 /// The initial number of rows whose derived values are evaluated per step.
 const BUILD_ROWS: u64 = 256;
@@ -75,12 +77,14 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
         return import.run(&args.at, output).await;
     }
     let mut file = opened(&args.file)?;
+    let unchanged = Unchanged::since_now(&file).map_err(|why| bad(&args.file, why))?;
     let whole = look(&args.file, &mut file)?;
     let (client, at) = args.at.client()?;
     let sender = Sender {
         client,
         at,
         import: whole.end.sha256.clone(),
+        unchanged,
         retry_limit: Duration::from_secs(args.timeout),
         bar: ProgressBar::new_spinner().with_style(style()),
     };
@@ -184,6 +188,7 @@ struct Sender {
     client: AdminClient,
     at: Endpoint,
     import: String,
+    unchanged: Unchanged,
     retry_limit: Duration,
     bar: ProgressBar,
 }
@@ -212,8 +217,14 @@ impl Sender {
             .map(|line| line.map(|line| line.trim_ascii().to_owned()))
             .filter(|line| !line.as_ref().is_ok_and(String::is_empty));
         let mut next = || lines.next().transpose().map_err(unread);
-        next()?;
-        let second = next()?.unwrap_or_default();
+        let second = next().and_then(|_| next());
+        if !self.unchanged.holds() {
+            return Err(bad(
+                path,
+                "the file changed after it was validated; nothing was written",
+            ));
+        }
+        let second = second?.unwrap_or_default();
         let bundle = if kind(second.as_bytes()) == "bundle" {
             second.as_str()
         } else {
@@ -223,7 +234,8 @@ impl Sender {
         let mut done = self.step(&begin, bundle).await?;
         let (mut page, mut seen) = (LineBatch::default(), 0);
         let mut first = bundle.is_empty().then(|| second.clone());
-        while let Some(line) = first.take().map_or_else(&mut next, |line| Ok(Some(line)))? {
+        while let Some(line) = first.take().map(Ok).or_else(|| next().transpose()) {
+            let line = line.or_else(|failure| self.check_file(&done).and(Err(failure)))?;
             let kind = kind(line.as_bytes());
             if kind == "root" && !done.all_built {
                 done = self.flush(&mut page, done).await?;
@@ -247,8 +259,21 @@ impl Sender {
         Ok(())
     }
 
+    /// Fails unless the lines that were read are those that were verified.
+    fn check_file(&self, done: &Imported) -> Result<(), Failure> {
+        if self.unchanged.holds() {
+            return Ok(());
+        }
+        Err(Failure::here(format!(
+            "the file changed after it was validated; {} of its original lines were written, and the \
+             import is unfinished. To resume it, put the original back and run the same command",
+            done.written.imported()
+        )))
+    }
+
     /// Sends a batch, and halves it if evaluating it exceeds the budget of one step.
     async fn flush(&self, page: &mut LineBatch, mut done: Imported) -> Result<Imported, Failure> {
+        self.check_file(&done)?;
         let page = std::mem::take(page);
         let mut waiting = vec![&page.lines[..]];
         while let Some(lines) = waiting.pop() {

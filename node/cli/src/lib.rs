@@ -143,7 +143,7 @@ enum Command {
     /// Import an export into an empty database, or a CSV or JSON file into a table.
     ///
     /// The whole file is validated before anything is written. To resume an interrupted import,
-    /// run the same command again.
+    /// run the same command again, with the flags that it has printed, if any.
     Import(Box<import::ImportArgs>),
     /// Check or sweep the file store.
     #[command(subcommand)]

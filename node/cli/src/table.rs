@@ -8,6 +8,7 @@ mod id_file;
 pub(super) mod import;
 pub mod read;
 mod remote;
+mod resume;
 mod types;
 mod upload;
 

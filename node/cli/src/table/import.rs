@@ -13,16 +13,22 @@ use super::{
     Remote, counted,
     id_file::{IdWriter, Origin},
     read::{Invalid, Options, Row, Rows, Source},
-    upload::{Report, Upload},
+    resume::Batch,
+    upload::{Report, Upload, Validated},
 };
 use crate::{
-    Failure, Output, PartitionTarget, expiry::ExpiryGuard, import::opened, print, progress,
+    Failure, Output, PartitionTarget,
+    expiry::ExpiryGuard,
+    import::{Unchanged, opened},
+    print, progress,
 };
 
 /// Further invalid rows are only counted.
 const ERRORS_SHOWN: usize = 10;
 /// Bounds the memory for finding duplicates within the file. The node finds any others.
 const UNIQUE_VALUES: usize = 500_000;
+/// The deepest value that a node stores in a field.
+const MAX_DEPTH: usize = 126;
 
 #[derive(Debug, Args)]
 #[group(requires = "table", multiple = true)]
@@ -34,6 +40,9 @@ pub(crate) struct WriteArgs {
     /// Insert the rows even if they were imported before, instead of resuming.
     #[arg(long)]
     again: bool,
+    /// Resume after this batch, which a stopped import names along with its line or item.
+    #[arg(long, value_name = "BATCH", overrides_with = "after_batch")]
+    after_batch: Option<Batch>,
     /// The node's FLOWER_LIMIT_RECORD, if it is not the default of 256Ki.
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     max_row_size: Option<u64>,
@@ -60,10 +69,23 @@ struct Counts {
 
 impl Import<'_> {
     pub async fn run(&self, at: &PartitionTarget, output: Output) -> Result<(), Failure> {
+        if self.write.after_batch.is_some() && !self.read.skips_start() {
+            return Err(self.rejected(
+                "--after-batch needs the --from-line or --from-item that was printed with it",
+            ));
+        }
         let file = opened(self.file)?;
+        let unchanged =
+            Unchanged::since_now(&file).map_err(|why| self.rejected(&why.to_string()))?;
         let remote = Remote::new(at)?.with_timeout(self.timeout);
         let table = remote.table(self.table).await?;
-        let (source, Counts { rows, expired }) = self.validate(&file, &table)?;
+        let validated = self.validate(&file, &table);
+        if !unchanged.holds() {
+            return Err(
+                self.rejected("the file changed while it was read; import it once it is complete")
+            );
+        }
+        let (source, Counts { rows, expired }) = validated?;
         for (table, path) in &self.read.map_ids {
             Origin::new(remote.partition(), table).check(path)?;
         }
@@ -75,9 +97,16 @@ impl Import<'_> {
         let mut report = Report::default();
         if !self.write.dry_run {
             let bar = progress::rows("importing", rows);
-            let rows = source.rows().map_err(|e| self.rejected(&e.to_string()))?;
+            let rows = Validated {
+                rows: source.rows().map_err(|e| self.rejected(&e.to_string()))?,
+                unread: rows,
+                file: unchanged,
+            };
             let mut upload = Upload::new(&remote, self.table, rows, self.write.again, bar);
-            if self.file != Path::new("-") && self.read.from_line.is_none() {
+            if let Some(batch) = &self.write.after_batch {
+                upload.continue_after(batch.clone());
+            }
+            if self.file != Path::new("-") && !self.read.skips_start() {
                 upload.guard_file(&self.file.canonicalize().unwrap_or(self.file.into()));
             }
             if let Some(path) = &self.read.save_ids {
@@ -167,6 +196,10 @@ impl Import<'_> {
     fn check_size(&self, row: &Row) -> Result<(), Invalid> {
         let limit = self.write.max_row_size.unwrap_or(limits::RECORD_BYTES);
         let size = row.json().len() as u64;
+        if depth(&row.value) > MAX_DEPTH + 1 {
+            let why = format!("a value is nested more than {MAX_DEPTH} levels deep");
+            return Err(Invalid::at(row.position, why));
+        }
         if size <= limit {
             return Ok(());
         }
@@ -199,6 +232,14 @@ impl Import<'_> {
                  imported; --again inserts all rows a second time"
             ),
         }
+    }
+}
+
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
+        _ => 0,
     }
 }
 

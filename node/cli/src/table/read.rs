@@ -311,7 +311,12 @@ impl Rows<'_> {
                            edit the file, or convert it to JSON Lines with `jq -c '.[]'`";
                 return Err(Invalid::at(line, why));
             }
-            if options.includes(line) {
+            if options.from_item.is_some() && position.item.is_none() {
+                return Err(Invalid::file(
+                    "--from-item needs a JSON array; use --from-line",
+                ));
+            }
+            if options.includes(line) && position.item >= options.from_item {
                 if let Ok(row) = &value {
                     references.check(row, &mut self.reference_warnings);
                 }

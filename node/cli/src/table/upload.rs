@@ -11,6 +11,8 @@
 //!
 //! A changed flag or an edit near the start of the file starts a new chain. To notice that, an
 //! import also leaves the receipt of an empty write under a key that derives from the file's path.
+//!
+//! Receipts expire. A stopped import therefore prints its position and its last batch as flags.
 
 use std::{cell::Cell, cmp::Reverse, collections::VecDeque, path::Path, time::Duration};
 
@@ -27,8 +29,9 @@ use super::{
     id_file::IdWriter,
     read::{Position, Rows},
     remote::{Inserted, PageRequest, Receipt, error_code, insertion},
+    resume::{self, Batch, KEY_PREFIX},
 };
-use crate::Failure;
+use crate::{Failure, import::Unchanged, print};
 
 /// Few enough that a receipt keeps all their ids.
 const BATCH_ROWS: usize = 1_000;
@@ -37,6 +40,7 @@ const BATCH_BYTES: usize = 256 << 10;
 const MIN_BATCH_BYTES: usize = 16 << 10;
 /// How long an interrupted import waits for the outcome of its last batch.
 const GRACE: Duration = Duration::from_secs(3);
+const ROLLED_BACK: &str = "a restore of the partition has rolled back some of these rows";
 const INVALID_ROW: &str = "fault:invalid-row";
 /// Errors that depend on the rows of a batch. Halving it avoids them or finds the row.
 const BATCH_ERRORS: [&str; 9] = [
@@ -57,6 +61,13 @@ pub(super) struct Report {
     pub already_imported: u64,
 }
 
+/// The rows of a file, as they are read for the second time.
+pub(super) struct Validated<'a> {
+    pub rows: Rows<'a>,
+    pub unread: u64,
+    pub file: Unchanged,
+}
+
 struct Pending {
     position: Position,
     json: String,
@@ -67,7 +78,7 @@ struct Pending {
 pub(super) struct Upload<'a> {
     remote: &'a Remote,
     table: &'a str,
-    rows: Rows<'a>,
+    input: Validated<'a>,
     bar: ProgressBar,
     /// Whether to disregard earlier imports of the same rows.
     again: bool,
@@ -76,12 +87,18 @@ pub(super) struct Upload<'a> {
     pending: VecDeque<Pending>,
     /// The current link of the chain of keys.
     link: String,
-    /// The key and revision of the last batch that was written.
-    previous: Option<(String, u64)>,
+    /// The last batch that was written.
+    previous: Option<Batch>,
+    /// The position after its last row.
+    next: Option<Position>,
+    /// Whether rows before that position have disappeared.
+    has_gap: bool,
+    /// Whether the receipts of an earlier run may have expired, until the user has been told.
+    may_repeat: bool,
     batch_rows: usize,
     /// Lowered when the node finds a batch too large.
     batch_bytes: usize,
-    /// Whether the outcome of the last batch is unknown.
+    /// Whether the next batch may have been written, by this run or an earlier one.
     in_doubt: bool,
     report: Report,
     id_writer: Option<IdWriter>,
@@ -91,20 +108,23 @@ impl<'a> Upload<'a> {
     pub fn new(
         remote: &'a Remote,
         table: &'a str,
-        rows: Rows<'a>,
+        input: Validated<'a>,
         again: bool,
         bar: ProgressBar,
     ) -> Self {
         Self {
             remote,
             table,
-            rows,
+            input,
             bar,
             again,
             file_key: None,
             pending: VecDeque::new(),
             link: String::new(),
             previous: None,
+            next: None,
+            has_gap: false,
+            may_repeat: !again,
             batch_rows: BATCH_ROWS,
             batch_bytes: BATCH_BYTES,
             in_doubt: false,
@@ -117,6 +137,12 @@ impl<'a> Upload<'a> {
     pub fn guard_file(&mut self, path: &Path) {
         let name = digest(self.table, &path.to_string_lossy());
         self.file_key = Some(format!("import-file-{name}"));
+    }
+
+    /// Continues the chain of keys after a batch that was written.
+    pub fn continue_after(&mut self, batch: Batch) {
+        self.link = digest(&batch.key, &batch.revision.to_string());
+        self.previous = Some(batch);
     }
 
     /// Saves the new id of every row, including those that an earlier run has written.
@@ -146,7 +172,10 @@ impl<'a> Upload<'a> {
         let Some(first) = self.pending.front() else {
             return Ok(());
         };
-        self.link = digest(self.table, &first.json);
+        match self.previous.clone() {
+            Some(batch) => self.check_still_written(&batch).await?,
+            None => self.link = digest(self.table, &first.json),
+        }
         let mut free_attempt = None;
         while !self.pending.is_empty() {
             if stop.get() {
@@ -158,12 +187,46 @@ impl<'a> Upload<'a> {
             };
             if self.done() == 0 {
                 self.check_new_file().await?;
+                self.warn_of_repeats().await?;
             } else if let Some(key) = self.file_key.take() {
                 let (key, _) = self.file_mark(&key).await?;
                 self.remote.insert(self.insertion(0), &key).await?;
             }
             self.fill(1)?;
         }
+        Ok(())
+    }
+
+    /// Fails if the rows up to the batch of `--after-batch` are known to be gone.
+    async fn check_still_written(&mut self, batch: &Batch) -> Result<(), Failure> {
+        let receipt = self.remote.receipt(&batch.key).await?;
+        self.may_repeat = receipt.is_none();
+        let why = if receipt.is_some_and(|receipt| receipt.result.is_none()) {
+            ROLLED_BACK
+        } else if self.table_is_empty().await? {
+            "the table is empty, so it lacks the earlier rows"
+        } else {
+            return Ok(());
+        };
+        self.has_gap = true;
+        Err(Failure::refused(why))
+    }
+
+    /// Without receipts, a first import cannot be told from a late repetition.
+    async fn warn_of_repeats(&mut self) -> Result<(), AdminError> {
+        if !std::mem::take(&mut self.may_repeat) || self.table_is_empty().await? {
+            return Ok(());
+        }
+        let warning = match self.previous {
+            Some(_) => "the receipts of the stopped import have expired, so this run repeats any rows that were written after that batch".to_owned(),
+            None => format!(
+                "{} already has rows. If an import of this file wrote some, and its receipts have \
+                 expired (after 24 hours by default), this run repeats them",
+                self.table
+            ),
+        };
+        self.bar
+            .suspend(|| print::error_line(format_args!("warning: {warning}")));
         Ok(())
     }
 
@@ -196,16 +259,26 @@ impl<'a> Upload<'a> {
 
     /// Adds the position and the way to resume to a failure.
     fn stopped(&self, failure: Failure) -> Failure {
-        let Some(Pending { position, .. }) = self.pending.front() else {
-            return failure;
-        };
         let done = counted(self.done(), "row");
-        let resume = match self.again && self.done() > 0 {
-            true => "run the command without --again",
-            false => "run the same command",
+        let Some(position) = self.pending.front().map(|row| row.position).or(self.next) else {
+            return failure.reworded(|why| format!("the import stopped after {done}: {why}"));
+        };
+        let resume = match &self.previous {
+            _ if self.has_gap => {
+                "run the command that began the import, without --again".to_owned()
+            }
+            Some(batch) => format!(
+                "run the same command with {}",
+                resume::flags(position, batch)
+            ),
+            None => "run the same command".to_owned(),
         };
         let advice = if self.in_doubt {
-            "The batch that starts there may have been written. ".to_owned()
+            format!(
+                "Rows from there on may have been written. If you resume after their receipts have \
+                 expired (24 hours by default), first look for them with `flower data {} --desc`.\n  ",
+                self.table
+            )
         } else if !BATCH_ERRORS.iter().any(|code| failure.is(code)) {
             String::new()
         } else if position.item.is_some() {
@@ -225,18 +298,40 @@ impl<'a> Upload<'a> {
         self.report.inserted + self.report.already_imported
     }
 
-    /// Reads ahead until this many batches are pending.
+    /// Reads ahead until this many batches are pending. Keeps no row of a file that has changed.
     fn fill(&mut self, batches: usize) -> Result<(), Failure> {
+        if self.input.unread == 0 {
+            return Ok(());
+        }
+        let before = self.pending.len();
+        let why = match self.read_ahead(batches) {
+            _ if !self.input.file.holds() => "the file changed after it was validated".to_owned(),
+            Ok(()) => return Ok(()),
+            Err(why) => format!("the file no longer reads as it was validated: {why}"),
+        };
+        self.pending.truncate(before);
+        Err(Failure::here(format!(
+            "{why}. The written rows are those of the original; put it back before you resume"
+        )))
+    }
+
+    fn read_ahead(&mut self, batches: usize) -> Result<(), String> {
+        let Validated { rows, unread, .. } = &mut self.input;
         let mut bytes: usize = self.pending.iter().map(|row| row.json.len()).sum();
-        while self.pending.len() < batches * BATCH_ROWS && bytes < batches * BATCH_BYTES {
-            let Some(row) = self.rows.next() else { break };
-            let row = row.map_err(|error| {
-                Failure::here(format!("the file changed after it was validated: {error}"))
-            })?;
-            let (position, json) = (row.position, row.json());
+        while *unread > 0
+            && self.pending.len() < batches * BATCH_ROWS
+            && bytes < batches * BATCH_BYTES
+        {
+            let row = rows.next().ok_or("it ends early")?;
+            let row = row.map_err(|error| error.to_string())?;
+            let json = row.json();
             bytes += json.len();
-            let id = self.rows.take_id();
-            self.pending.push_back(Pending { position, json, id });
+            *unread -= 1;
+            self.pending.push_back(Pending {
+                position: row.position,
+                json,
+                id: rows.take_id(),
+            });
         }
         Ok(())
     }
@@ -263,10 +358,11 @@ impl<'a> Upload<'a> {
             }
         }
         let free_attempt = receipts.len();
-        let at_start = self.done() == 0;
+        let at_start = self.previous.is_none();
         receipts.retain(|(_, receipt)| receipt.result.is_some());
         // If the table is empty, the rows of the earlier import have been deleted.
         if receipts.is_empty() || (at_start && (self.again || self.table_is_empty().await?)) {
+            self.in_doubt = false;
             return Ok(Some(free_attempt));
         }
         receipts.sort_by_key(|(_, receipt)| Reverse(receipt.revision));
@@ -274,6 +370,7 @@ impl<'a> Upload<'a> {
             let count = receipt.result.as_ref().map_or(0, Vec::len);
             match self.remote.insert(self.insertion(count), key).await {
                 Ok(inserted) => {
+                    self.in_doubt = true;
                     self.report.already_imported += count as u64;
                     self.advance(key, &inserted, count)?;
                     return Ok(None);
@@ -338,18 +435,21 @@ impl<'a> Upload<'a> {
 
     /// Fails if a restore has rolled back the previous batch. The new batch is then deleted, because
     /// a rerun would write it again under another key.
-    async fn check_no_gap(&self, key: &str, inserted: &Inserted) -> Result<(), Failure> {
-        const WHY: &str = "a restore of the partition has rolled back some of these rows";
+    async fn check_no_gap(&mut self, key: &str, inserted: &Inserted) -> Result<(), Failure> {
+        let remote = self.remote;
         let is_rolled_back = async |key: &str| {
-            let receipt = self.remote.receipt(key).await?;
+            let receipt = remote.receipt(key).await?;
             Ok::<_, AdminError>(receipt.is_some_and(|receipt| receipt.result.is_none()))
         };
-        let Some((previous, revision)) = &self.previous else {
+        let Some(previous) = &self.previous else {
             return Ok(());
         };
-        if inserted.revision == revision + 1 || !is_rolled_back(previous).await? {
+        if inserted.revision == previous.revision.saturating_add(1)
+            || !is_rolled_back(&previous.key).await?
+        {
             return Ok(());
         }
+        self.has_gap = true;
         let undo = async {
             match is_rolled_back(key).await? {
                 true => Ok(()),
@@ -363,9 +463,9 @@ impl<'a> Upload<'a> {
         Err(
             match (undo.await, inserted.ids.first(), inserted.ids.last()) {
                 (Err(error), Some(first), Some(last)) => Failure::from(error).reworded(|error| {
-                    format!("{WHY}. Delete the rows {first} to {last} first, which failed: {error}")
+                    format!("{ROLLED_BACK}. Delete the rows {first} to {last} first, which failed: {error}")
                 }),
-                _ => Failure::refused(WHY),
+                _ => Failure::refused(ROLLED_BACK),
             },
         )
     }
@@ -387,8 +487,14 @@ impl<'a> Upload<'a> {
 
     fn advance(&mut self, key: &str, inserted: &Inserted, count: usize) -> Result<(), Failure> {
         let rows = Vec::from_iter(self.pending.drain(..count.min(self.pending.len())));
-        self.link = digest(key, &inserted.revision.to_string());
-        self.previous = Some((key.to_owned(), inserted.revision));
+        self.continue_after(Batch {
+            key: key.to_owned(),
+            revision: inserted.revision,
+        });
+        self.next = rows.last().map(|Pending { position, .. }| Position {
+            line: position.line + u64::from(position.item.is_none()),
+            item: position.item.map(|item| item + 1),
+        });
         self.bar.set_position(self.done());
         let pairs = rows
             .iter()
@@ -400,7 +506,7 @@ impl<'a> Upload<'a> {
     }
 
     fn key(&self, attempt: usize) -> String {
-        format!("import-{}-{attempt}", self.link)
+        format!("{KEY_PREFIX}{}-{attempt}", self.link)
     }
 }
 

@@ -33,8 +33,11 @@ pub struct Options {
     #[arg(long, value_name = "LINE", value_delimiter = ',')]
     pub(super) skip_line: Vec<u64>,
     /// Leave out the rows above this line.
-    #[arg(long, value_name = "LINE")]
+    #[arg(long, value_name = "LINE", overrides_with = "from_line")]
     pub(in crate::table) from_line: Option<u64>,
+    /// Leave out the rows of a JSON array before this one, counted from 1.
+    #[arg(long, value_name = "NUMBER", overrides_with = "from_item")]
+    pub(super) from_item: Option<u64>,
     /// Import a row even if it looks like the total of the rows above.
     #[arg(long)]
     pub(super) keep_totals: bool,
@@ -67,6 +70,10 @@ pub struct Options {
 impl Options {
     pub(super) fn is_postgres(&self) -> bool {
         self.format == Some(Format::Postgres)
+    }
+
+    pub(in crate::table) fn skips_start(&self) -> bool {
+        self.from_line.is_some() || self.from_item.is_some()
     }
 
     pub(super) fn names(&self, line: u64) -> bool {
