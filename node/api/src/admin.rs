@@ -8,6 +8,7 @@ use crate::{
     backup::{self, Job, Restore, TakeBackup},
     capacity::{Compact, LowerMemory, Tune},
     ids::{ClusterId, GroupId, MemberId, Revision},
+    internal::moved,
     manifest::Manifest,
     partitions::{self, SetGroups},
     report::{BuildInfo, ConfigVersion, FailedBuildInfo, Identity, Report},
@@ -417,6 +418,15 @@ pub trait AdminApi: Send + Sync {
         _call: &backup::Schedules,
     ) -> Result<Done, AdminError> {
         Err(unsupported(at, backup::path::SCHEDULES))
+    }
+    /// Marks the leader's archive as one that the cluster leaves, or clears that mark.
+    #[doc(hidden)]
+    async fn mark_moved(
+        &self,
+        at: &Endpoint,
+        _call: &moved::MarkMoved,
+    ) -> Result<Done, AdminError> {
+        Err(unsupported(at, moved::PATH))
     }
     /// Starts or polls a restore, which takes the place of `bootstrap`.
     async fn restore(&self, at: &Endpoint, _call: &Restore) -> Result<Job, AdminError> {

@@ -13,6 +13,7 @@ pub use self::lineage::{Archive, Archives, Lineage, ListArchives, Source};
 use crate::{
     admin::Bootstrap,
     ids::{ClusterId, Revision},
+    internal::moved::Moved,
 };
 
 /// Longest backup name, in bytes.
@@ -361,6 +362,12 @@ pub struct BackupStatus {
     /// The promoted standby for which this group refuses mutations. Every member reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub superseded_by: Option<ClusterId>,
+    /// Present if this cluster has marked the leader's archive as one that it leaves.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub moved: Option<Moved>,
+    /// Present if this node follows an archive with that mark.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_moved: Option<Moved>,
     /// Missing or corrupt objects, and times that a wrong clock has made ambiguous.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

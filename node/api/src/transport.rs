@@ -14,6 +14,7 @@ use crate::{
         standby::{Follow, FollowerStatus},
     },
     capacity::{Compact, LowerMemory, Tune},
+    internal::moved,
     partitions::{self, SetGroups},
     report::{Identity, Report},
     wire::Problem,
@@ -252,6 +253,9 @@ impl<O: AdminTransport + ?Sized> AdminApi for O {
             call,
         )
         .await
+    }
+    async fn mark_moved(&self, at: &Endpoint, call: &moved::MarkMoved) -> Result<Done, AdminError> {
+        post_json(self, at, moved::PATH, TimeoutClass::Change, call).await
     }
     async fn restore(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
         post_json(self, at, backup::path::RESTORE, TimeoutClass::Change, call).await

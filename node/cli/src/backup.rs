@@ -2,6 +2,7 @@
 
 mod kept;
 mod keys;
+mod moved;
 mod period;
 mod prune;
 
@@ -60,6 +61,8 @@ enum Action {
     Keys(keys::KeysArgs),
     /// Accept mutations again after the promotion of a standby. Delete the standby first.
     CancelPromotion(AdminTarget),
+    /// Tell standbys that this archive ends. Run it before you change or remove FLOWER_BACKUP_URL.
+    MarkMoved(moved::MovedArgs),
 }
 
 #[derive(Debug, Args)]
@@ -87,6 +90,7 @@ pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failu
         Action::Verify(at) => (at, None, true),
         Action::Status(at) => return show_status(&at, output).await,
         Action::CancelPromotion(at) => return cancel_promotion(&at, output).await,
+        Action::MarkMoved(args) => return moved::mark(args, output).await,
         Action::List(store) => return list(&store, output).await,
         Action::Pin(args) => return kept::pin(args, output).await,
         Action::Release(args) => return kept::release(args, output).await,
@@ -239,6 +243,9 @@ async fn show_status(target: &AdminTarget, output: Output) -> Result<(), Failure
             "{:<15}cluster {standby}; mutations are refused",
             "Superseded by"
         ));
+    }
+    if let Some(moved) = &status.moved {
+        print::line(format!("{:<15}this cluster {moved}", "Marked"));
     }
     if let Some(gaps @ 1..) = status.gaps {
         print::line(format!(

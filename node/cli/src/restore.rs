@@ -281,6 +281,11 @@ async fn plan(
         && let Ok(archives) = lineage::read(&args.store.open()?, clock.wall_ms()).await
     {
         let own = archives.archives.iter().find(|one| one.cluster == source);
+        if let Some(moved) = own.and_then(|archive| archive.moved.as_ref()) {
+            plan.warnings.push(format!(
+                "cluster {source} {moved}, so this restore lacks any later writes"
+            ));
+        }
         if let Some(standby) = own.and_then(|one| one.superseded_by.as_ref()) {
             plan.warnings.push(format!(
                 "the standby cluster {standby} was promoted in place of {source} and may hold later writes"

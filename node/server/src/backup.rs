@@ -24,6 +24,7 @@ mod keys;
 mod leader;
 pub mod lineage;
 mod maintenance;
+mod moved;
 mod origin;
 mod partition;
 mod parts;
@@ -133,6 +134,7 @@ impl Backups {
             live_schedules: true,
             can_encrypt: true,
             follower: self.follower_status(),
+            source_moved: self.source_moved(),
             superseded_by: Successor::of(view).ok().flatten().map(|one| one.cluster),
             uploaded_bytes: self
                 .archive

@@ -149,6 +149,9 @@ pub struct Promotion {
     /// Do not wait for the source, and lose the writes that it has not archived.
     #[arg(long)]
     pub force: bool,
+    /// Force it although the source backs up elsewhere now, or not at all. Stop the source first.
+    #[arg(long, requires = "force")]
+    pub accept_moved_source: bool,
     /// Promote it. Without this flag, only the consequences are shown.
     #[arg(long)]
     pub yes: bool,

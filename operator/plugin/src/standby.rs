@@ -1,7 +1,7 @@
 //! `promote-standby`, and the lag that it and `status` show.
 
 use anyhow::{Context, Result, ensure};
-use flower_api::admin::AdminApi;
+use flower_api::{admin::AdminApi, internal::moved::Moved};
 use serde_json::json;
 
 use crate::{
@@ -38,17 +38,27 @@ pub fn lag(cluster: &Cluster) -> String {
     Vec::from_iter(lines).join("\n")
 }
 
-/// A line for each group, from its first pod. The status can be a minute old.
-async fn current_lag(cluster: &Cluster) -> Result<String> {
+/// What a standby has of its source.
+struct Progress {
+    /// A line for each group.
+    lag: String,
+    moved: Option<Moved>,
+}
+
+/// Asks the first pod of each group. The status can be a minute old.
+async fn current_progress(cluster: &Cluster) -> Result<Progress> {
     let tokens = cluster.tokens().await?;
     let mut lines = Vec::new();
+    let mut moved = None;
     for group in items(&cluster.status()["groups"]) {
         let number = &group["group"];
         let pod = format!("{}-g{number}-0", cluster.name);
         let admin = Admin::open(cluster, &tokens, &pod).await?;
         let report = admin.report(&admin.endpoint).await?;
-        let follower = report.backup.and_then(|backup| backup.follower);
-        let (revision, lag_ms) = follower
+        let backup = report.backup.unwrap_or_default();
+        moved = moved.or(backup.source_moved);
+        let (revision, lag_ms) = backup
+            .follower
             .and_then(|follower| follower.revision.zip(follower.lag_ms))
             .with_context(|| format!("{pod} has not caught up"))?;
         let seconds = lag_ms / 1_000;
@@ -56,7 +66,10 @@ async fn current_lag(cluster: &Cluster) -> Result<String> {
             "group {number}: {seconds} s behind now, with revision {revision}"
         ));
     }
-    Ok(lines.join("\n"))
+    Ok(Progress {
+        lag: lines.join("\n"),
+        moved,
+    })
 }
 
 /// Shows the consequences. With `--yes`, promotes the standby and waits until it serves.
@@ -77,15 +90,32 @@ pub async fn promote(cluster: &Cluster, args: &Promotion) -> Result<String> {
             "No acknowledged write is lost: the source stops accepting writes, and the standby waits for the last one.",
         ),
     };
-    let outdated = |error| format!("cannot read the current lag: {error:#}\n{}", lag(cluster));
-    let lag = current_lag(cluster).await.unwrap_or_else(outdated);
+    let outdated = |error| Progress {
+        lag: format!("cannot read the current lag: {error:#}\n{}", lag(cluster)),
+        moved: None,
+    };
+    let Progress { lag, moved } = current_progress(cluster).await.unwrap_or_else(outdated);
+    if let Some(moved) = moved {
+        let risk = format!(
+            "the source {moved}, so a promotion lacks its later writes and leaves it running"
+        );
+        ensure!(
+            args.accept_moved_source,
+            "nothing was changed: {risk}. Set spec.restore.store to the store that it backs up to, or stop it and pass --force --accept-moved-source"
+        );
+        eprintln!("warning: {risk}");
+    }
     eprintln!("{}\n{lag}\n{loss}", health::headline(&cluster.object));
     ensure!(
         args.yes,
         "nothing was changed; pass --yes to promote {name}"
     );
     let object = format!("flowerclusters.flowerdb.dev/{name}");
-    let patch = json!({ "spec": { "restore": { "standby": mode } } }).to_string();
+    let mut restore = json!({ "standby": mode });
+    if args.accept_moved_source {
+        restore["acceptMovedSource"] = json!(true);
+    }
+    let patch = json!({ "spec": { "restore": restore } }).to_string();
     cluster
         .kubectl
         .run(&["patch", &object, "--type=merge", "--patch", &patch])

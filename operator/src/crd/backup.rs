@@ -134,6 +134,10 @@ pub struct Restore {
     /// writes to the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<super::standby::StandbyMode>,
+    /// Lets `ForcePromote` proceed although the source has moved its backups elsewhere, or switched
+    /// them off. Its writes since then are lost, and the promotion does not stop it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_moved_source: bool,
 }
 
 /// What the cluster was restored from.

@@ -43,6 +43,7 @@ pub fn archive(name: &str, parent: Option<&str>) -> Archive {
         last_activity_ms: Some(10),
         active: false,
         superseded_by: None,
+        moved: None,
     }
 }
 

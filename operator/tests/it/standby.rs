@@ -6,6 +6,7 @@ use flower_api::{
         standby::{Cut, FollowerStatus, PromotionKind},
     },
     ids::{ClusterId, Revision},
+    internal::moved::Moved,
 };
 use flower_operator::{controller::preview, crd::standby::StandbyPhase};
 use serde_json::{Value, json};
@@ -460,6 +461,85 @@ async fn volumes_grow_for_a_standby_or_a_restore_that_does_not_fit() {
             }
         }
         env.run(5).await;
-        assert_eq!(env.volumes(), ["1536Mi elastic"; 3]);
+        assert_eq!(env.volumes(), ["2980Mi elastic"; 3]);
     }
+}
+
+fn moved_to(url: Option<&str>) -> Option<Moved> {
+    let to = url.map(str::to_owned);
+    Some(Moved { to })
+}
+
+async fn source() -> TestEnv {
+    let store = json!({ "url": "s3://bucket/shop", "secretName": "s3" });
+    let env = TestEnv::formed(json!({ "backup": { "store": store } })).await;
+    env.nodes.0.lock().archives = Some(Vec::new());
+    env
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_source_marks_its_archive_first_and_clears_that_once_all_pods_are_back() {
+    for (url, endpoint) in [
+        (Some("s3://bucket/new"), None),
+        (Some("s3://bucket/shop"), Some("https://other.example")),
+        (None, None),
+    ] {
+        let mut env = source().await;
+        let before = json!(env.object().spec.backup);
+        let store = json!({ "url": url, "endpoint": endpoint, "secretName": "s3" });
+        env.edit(|spec| spec["backup"] = json!(url.map(|_| json!({ "store": store }))));
+        env.run(1).await;
+        assert_eq!(env.nodes.0.lock().backup.moved, moved_to(url));
+        env.edit(|spec| spec["backup"] = before);
+        env.run(1).await;
+        assert_eq!(env.nodes.0.lock().backup.moved, moved_to(url));
+        env.settle().await;
+        assert_eq!(env.nodes.0.lock().backup.moved, None);
+        assert_eq!(env.calls("moved").len(), 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_credentials_mark_nothing_and_a_dead_store_does_not_prevent_a_move() {
+    let mut env = source().await;
+    env.nodes.0.lock().archives = None;
+    for (field, value) in [("secretName", "other"), ("url", "s3://bucket/new")] {
+        env.edit(|spec| spec["backup"]["store"][field] = json!(value));
+        env.settle().await;
+        assert!(env.is("Ready") && !env.is("Progressing"));
+        assert_eq!(env.published("MaintenanceFailed"), field == "url");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_moved_source_cuts_a_standby_off_until_a_forced_promotion_accepts_that() {
+    for first in ["Follow", "Promote"] {
+        let mut env = following().await;
+        set_mode(&env, first);
+        env.run(3).await;
+        env.others[0].nodes.0.lock().backup.source_moved = moved_to(Some("s3://bucket/new"));
+        env.run(1).await;
+        env.assert_holds("CutOff: the source has moved its backups to s3://bucket/new");
+        set_mode(&env, "ForcePromote");
+        groups(&env).for_each(|group| stop_at(group, 7));
+        env.run(5).await;
+        env.assert_holds("acceptMovedSource");
+        assert!(is_empty(&env) && !env.is("Ready"));
+        assert_eq!(promotion(&env).is_some(), first == "Promote");
+        env.edit(|spec| spec["restore"]["acceptMovedSource"] = json!(true));
+        env.run(5).await;
+        assert_eq!(env.status().standby.unwrap().phase, StandbyPhase::Promoted);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_archive_that_its_cluster_has_left_is_not_restored_automatically() {
+    let store = json!({ "url": "s3://bucket/shop", "secretName": "s3" });
+    let mut env = TestEnv::new(json!({ "backup": { "store": store, "autoRestore": true } }));
+    let mut left = archive("source", None);
+    left.moved = moved_to(None);
+    env.nodes.0.lock().archives = Some(vec![left]);
+    env.run(8).await;
+    env.assert_holds("cluster source has stopped backing up to this archive");
+    assert!(is_empty(&env));
 }

@@ -1,4 +1,4 @@
-//! Standbys whose source is replaced, and whose pods are evicted, too small or missing.
+//! Standbys whose source is replaced or moves its backups, and whose pods are evicted, too small or missing.
 
 use std::time::Duration;
 
@@ -30,6 +30,13 @@ pub const INCOMPLETE: Test = Test {
     name: "standby-incomplete",
     description: "a standby warns of plaintext backups, grows, and lets a pod be evicted; without that pod, Promote is refused and ForcePromote serves; Follow then changes nothing",
     run: |fixture| Box::pin(incomplete(fixture)),
+};
+
+/// The `standby-moved` test.
+pub const MOVED: Test = Test {
+    name: "standby-moved",
+    description: "a source that changes its backup URL cuts its standby off, which ForcePromote does not override; the standby follows again when the source returns, and takes over from one without backups only once that is accepted",
+    run: |fixture| Box::pin(moved(fixture)),
 };
 
 /// `autoRestore` waits 90 seconds for a silent source, and a standby a minute between listings.
@@ -134,6 +141,55 @@ async fn successor(fixture: Fixture) -> Result<String> {
     north.ready().await?;
     history.verify(&Caller::of(&north).await?).await?;
     north.shows("/standby/warnings", "seconds earlier").await
+}
+
+async fn moved(fixture: Fixture) -> Result<String> {
+    let server = S3::s3s().await?;
+    let (sites, east) = start(fixture, &server).await?;
+    let west = follow(&sites, "west", &east).await?;
+    east.change(json!({"backup": sites.archive("elsewhere")}))
+        .await?;
+    let cause = "has moved its backups to s3://backups/elsewhere";
+    reported(&west, "Ready", "CutOff", cause).await?;
+    step("the move", east.ready()).await?;
+    let force = "promote-standby --force --yes --timeout=3m";
+    let refusal = command(&west, force)
+        .await
+        .err()
+        .context("the plugin promoted it")?;
+    ensure!(
+        format!("{refusal:#}").contains("--accept-moved-source"),
+        "{refusal:#}"
+    );
+    let mode = |mode: &str| json!({"restore": {"standby": mode}});
+    west.change(mode("ForcePromote")).await?;
+    wait_for("the operator has seen ForcePromote", || async {
+        let object = sites.fixture.get("FlowerCluster", &west.name).await?;
+        ensure!(
+            object["status"]["observedGeneration"] == object["metadata"]["generation"],
+            "not yet"
+        );
+        Ok(())
+    })
+    .await?;
+    reported(&west, "Ready", "CutOff", cause).await?;
+    west.shows("/standby/phase", "Following").await?;
+    west.change(mode("Follow")).await?;
+
+    reported(&east, "Archiving", "Archived", "").await?;
+    east.change(json!({"backup": sites.archive("east")}))
+        .await?;
+    step("the return", east.ready()).await?;
+    let history = write(&east, &west).await?;
+    following(&west).await?;
+
+    east.change(json!({"backup": null})).await?;
+    reported(&west, "Ready", "CutOff", "has stopped backing up").await?;
+    sites.delete(&east).await?;
+    command(&west, &format!("{force} --accept-moved-source")).await?;
+    west.ready().await?;
+    history.verify(&Caller::of(&west).await?).await?;
+    west.shows("/standby/warnings", "does not stop it").await
 }
 
 async fn incomplete(fixture: Fixture) -> Result<String> {

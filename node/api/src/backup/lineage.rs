@@ -3,7 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Store, Window};
-use crate::ids::{ClusterId, Revision};
+use crate::{
+    ids::{ClusterId, Revision},
+    internal::moved::Moved,
+};
 
 /// Lists the archives under a URL. The request fails unless the whole listing succeeds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +52,9 @@ pub struct Archive {
     /// The standby that was promoted in its place.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub superseded_by: Option<ClusterId>,
+    /// Present if the cluster has gone on without this archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved: Option<Moved>,
 }
 
 /// The response to [`ListArchives`].
@@ -133,6 +139,7 @@ mod tests {
             last_activity_ms: Some(last_ms),
             active: false,
             superseded_by: None,
+            moved: None,
         }
     }
 

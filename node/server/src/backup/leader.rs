@@ -13,6 +13,7 @@ use super::{
     format::Manifest,
     kept::keeper::Keeper,
     maintenance::{Maintenance, no_snapshot},
+    moved::MovedMark,
     probe::Probe,
     schedules::Scheduler,
 };
@@ -25,6 +26,7 @@ pub(super) struct Leader {
     pub scheduler: Arc<Scheduler>,
     pub maintenance: Maintenance,
     pub promotions: PromotionWatch,
+    pub moved: MovedMark,
     pub keeper: Arc<Keeper>,
     probe: Probe,
     copier: Option<Copier>,
@@ -39,6 +41,7 @@ impl Leader {
         Self {
             maintenance: Maintenance::new(&base, &scheduler),
             promotions: PromotionWatch::new(&base),
+            moved: MovedMark::new(&base),
             probe: Probe::new(&base),
             copier: second_store.map(|store| Copier::new(&base, &keeper, store)),
             scheduler,
@@ -67,6 +70,7 @@ impl Leader {
             self.scheduler.run(),
             self.keeper.run().boxed(),
             copy.boxed(),
+            self.moved.run().boxed(),
             base.archiver.keep_watching_clock()
         );
     }
@@ -113,6 +117,7 @@ impl Leader {
             schedules: self.scheduler.stored_change(),
             unarchived_ms: Some(unarchived_ms),
             kept: self.keeper.status(),
+            moved: self.moved.get(),
             copy: self.copier.as_ref().map(Copier::status),
             error: errors.into_iter().flatten().next(),
             ..BackupStatus::default()

@@ -11,6 +11,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use super::{
     catalog::{self, Catalog, Document},
     format::ORIGIN,
+    moved,
     origin::Origin,
     promotion::Promotions,
     store::Folder,
@@ -59,6 +60,7 @@ async fn describe(root: &Folder, cluster: ClusterId, now_ms: u64) -> Result<Arch
         superseded_by: promotion
             .filter(|one| !one.cancelled)
             .map(|one| one.standby),
+        moved: moved::read(root, &cluster).await?,
         groups: groups.len() as u32,
         cluster,
         restored_from: None,

@@ -23,6 +23,7 @@ use flower_api::{
         Restore, Restored, Target,
         standby::{Follow, FollowerStatus},
     },
+    internal::moved::Moved,
     partitions::MAX_GROUPS,
     wire::{self, Problem},
 };
@@ -48,6 +49,8 @@ pub(super) struct Standby {
     status: Mutex<FollowerStatus>,
     /// Whether the error in the status is that another standby has precedence.
     has_rival: AtomicBool,
+    /// The mark of the archive that the replica has its state from.
+    source_moved: Mutex<Option<Moved>>,
     /// Locked only on the disk thread.
     replica: Arc<Mutex<Option<Replica>>>,
     stop: CancellationToken,
@@ -69,6 +72,11 @@ impl Standby {
         let mut status = self.status.lock().clone();
         let now_ms = self.env.clock.wall_ms();
         status.lag_ms = status.time_ms.map(|ms| now_ms.saturating_sub(ms));
+        if let Some(moved) = &*self.source_moved.lock() {
+            status.warnings.push(format!(
+                "the source {moved}; a promotion lacks its later writes, and does not stop it"
+            ));
+        }
         status
     }
 }
@@ -102,6 +110,7 @@ impl Backups {
                 call: watch::Sender::new(call.clone()),
                 status: Mutex::default(),
                 has_rival: false.into(),
+                source_moved: Mutex::default(),
                 replica: Arc::default(),
                 stop: CancellationToken::new(),
                 stopped: CancellationToken::new(),
@@ -121,6 +130,11 @@ impl Backups {
 
     pub(super) fn follower_status(&self) -> Option<FollowerStatus> {
         self.standby.lock().as_ref().map(|one| one.status())
+    }
+
+    pub(super) fn source_moved(&self) -> Option<Moved> {
+        let standby = self.standby.lock().clone()?;
+        standby.source_moved.lock().clone()
     }
 
     /// Responds to another group's follower.

@@ -6,7 +6,7 @@ use axum::{
     response::Response,
     routing::{get, post},
 };
-use flower_api::{backup::path, clock};
+use flower_api::{backup::path, clock, internal::moved};
 
 use super::{
     Frontend,
@@ -25,6 +25,7 @@ pub(super) fn routes() -> Router<Frontend> {
     Router::new()
         .route(path::BACKUP, post(backup))
         .route(path::SCHEDULES, post(schedules))
+        .route(moved::PATH, post(mark_moved))
         .route(path::PIN, post(pin))
         .route(path::RELEASE, post(release))
         .route(path::KEPT, get(kept))
@@ -48,6 +49,14 @@ async fn backup(State(frontend): State<Frontend>, request: Request) -> Response 
 async fn schedules(State(frontend): State<Frontend>, request: Request) -> Response {
     handle_on_leader(frontend, request, BODY, |node, bytes, _| async move {
         node.backups.set_schedules(body::json(&bytes)?)?;
+        Ok(node.group.done())
+    })
+    .await
+}
+
+async fn mark_moved(State(frontend): State<Frontend>, request: Request) -> Response {
+    handle_on_leader(frontend, request, BODY, |node, bytes, _| async move {
+        node.backups.mark_moved(body::json(&bytes)?).await?;
         Ok(node.group.done())
     })
     .await

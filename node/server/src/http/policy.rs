@@ -110,6 +110,7 @@ const ROUTES: &[(&str, &str, Allowed, Logged)] = &[
     ("POST",  "/v1/admin/backup",                     Admins,   Always),
     ("POST",  "/v1/admin/groups/*/backup",            Admins,   Always),
     ("POST",  "/v1/admin/backup/schedules",           Admins,   Always),
+    ("POST",  "/v1/admin/backup/moved",               Admins,   Always),
     ("POST",  "/v1/admin/backup/pin",                 Admins,   Always),
     ("POST",  "/v1/admin/backup/release",             Admins,   Always),
     ("POST",  "/v1/admin/archives",                   Admins,   IfNamed),

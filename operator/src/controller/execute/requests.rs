@@ -3,6 +3,7 @@
 use flower_api::{
     admin::{AdminError, Done},
     backup::{Job, TakeBackup},
+    internal::moved::MarkMoved,
     partitions::{CanaryList, InspectCanaries, Shrink, StartCanaries, path},
 };
 use futures::future::join_all;
@@ -16,13 +17,14 @@ use super::{
     restore,
 };
 use crate::{
+    conditions::Reason,
     context::Ctx,
     controller::{
         build::Kind,
         observe::{self, groups::Group},
         plan::cluster::{ClusterRequest, ClusterState, Inspection},
     },
-    crd::WhenDeleted,
+    crd::{FlowerCluster, WhenDeleted},
     error::Error,
 };
 
@@ -73,6 +75,12 @@ pub(in crate::controller) async fn send(
             let request = |group| back_up(ctx, group, name.clone());
             responses.backups = Some(join_all(state.groups.iter().map(request)).await);
         }
+        ClusterRequest::MarkMoved(calls) => {
+            let requests = (calls.iter())
+                .map(|(index, call)| mark_moved(ctx, &state.object, &state.groups[*index], call));
+            join_all(Vec::from_iter(requests)).await;
+            responses.has_marked = true;
+        }
         ClusterRequest::ListStores => {
             responses.stores = Some(observe::archives::of_standby(ctx, first).await);
         }
@@ -82,6 +90,31 @@ pub(in crate::controller) async fn send(
         }
     }
     Ok(())
+}
+
+/// A failure is only a warning.
+async fn mark_moved(ctx: &Ctx, object: &FlowerCluster, group: &Group, call: &MarkMoved) {
+    let leader = (group.view.as_ref())
+        .and_then(|view| observe::reach(ctx, &group.cluster, &group.observed, view.leader_ordinal));
+    let Some((admin, at)) = leader else { return };
+    let why = match admin.mark_moved(&at, call).await {
+        Ok(_) => return,
+        Err(error) if observe::is_unsupported(&error) => {
+            "the running version does not support it".to_owned()
+        }
+        Err(error) => error.to_string(),
+    };
+    let note = match call.moved {
+        Some(_) => format!(
+            "cannot mark the archive that this cluster leaves, so do not promote a standby that still follows it: {why:.700}"
+        ),
+        None => format!(
+            "cannot clear the mark of a move from the archive, so its standbys stay cut off: {why:.700}"
+        ),
+    };
+    ctx.events
+        .warning(object, Reason::MaintenanceFailed, &note)
+        .await;
 }
 
 /// Asks for the canaries one by one if they cannot all be inspected.

@@ -37,6 +37,11 @@ pub(crate) fn source(
             "the standby cluster {standby} was promoted in place of cluster {id}, so this archive is outdated; recreate this FlowerCluster as a standby of that cluster. To restore the archive anyway, {BY_HAND}"
         ));
     }
+    if let Some(moved) = &newest.moved {
+        return unknown(format!(
+            "cluster {id} {moved}, so this archive may be outdated; set spec.backup.store to its last store. To restore the archive anyway, {BY_HAND}"
+        ));
+    }
     if newest.active {
         return Err(Hold::new(
             Reason::SourceActive,
@@ -74,10 +79,19 @@ pub(crate) fn ignored_archives(listing: &Archives, own: &ClusterId) -> Option<St
     })
 }
 
-/// A warning for a restore of a cluster that another one has continued.
+/// A warning for a restore of a cluster that another one, or another archive, has continued.
 pub(crate) fn superseded(listing: &Archives, source: &ClusterId) -> Option<String> {
     let listing = with_failbacks(listing);
-    let newest = last_successor(&listing, source)?;
+    let Some(newest) = last_successor(&listing, source) else {
+        let mut archives = listing.archives.iter();
+        let moved = archives
+            .find(|archive| archive.cluster == *source)?
+            .moved
+            .as_ref()?;
+        return Some(format!(
+            "cluster {source} {moved}, so this restore lacks any later writes"
+        ));
+    };
     Some(format!(
         "cluster {source} was restored before and continued as cluster {newest}, whose later writes this restore lacks; to recover them, start over with spec.restore.clusterId set to {newest}"
     ))

@@ -25,6 +25,7 @@ use crate::{
     crd::standby::{StandbyGroup, StandbyMode, StandbyPhase, StandbyStatus},
 };
 
+pub(super) mod moved;
 pub(in crate::controller) mod readiness;
 mod source;
 
@@ -186,7 +187,11 @@ fn decide(
             .iter()
             .map(|one| one.as_ref().ok().cloned().unwrap_or_default()),
     );
-    let mismatch = source::outdated(state, status, &followers).or_else(|| mismatch(&followers));
+    // The cut of a planned promotion shows that the source has stopped, with every write archived.
+    let has_stopped = mode == StandbyMode::Promote && Cut::revisions(&followers).is_some();
+    let mismatch = source::outdated(state, status, &followers)
+        .or_else(|| moved::hold(state, mode).filter(|_| !has_stopped))
+        .or_else(|| mismatch(&followers));
     let refusal = readiness::refusal(&state.groups, mode, status);
     let is_able = mismatch.is_none() && refusal.is_none() && followers.iter().all(can_be_forced);
     let silence =
@@ -220,7 +225,12 @@ fn decide(
         plan.events.extend(plan.status.standby.as_ref().map(event));
         plan.is_partial = true;
     }
-    obstacle.unwrap_or_else(|| match mode {
+    obstacle.unwrap_or_else(|| progress(mode, &followers))
+}
+
+/// The hold of a standby that nothing obstructs.
+fn progress(mode: StandbyMode, followers: &[FollowerStatus]) -> Hold {
+    match mode {
         StandbyMode::Follow => {
             let source = followers[0]
                 .source
@@ -234,14 +244,14 @@ fn decide(
         }
         _ => {
             let waiting = (0..)
-                .zip(&followers)
+                .zip(followers)
                 .find_map(|(group, one)| Some(format!("group {group}: {}", one.waiting.as_ref()?)));
             Hold::new(
                 Reason::Promoting,
                 waiting.unwrap_or("applying the last writes".to_owned()),
             )
         }
-    })
+    }
 }
 
 /// Why these followers cannot form the source's cluster.
@@ -350,7 +360,11 @@ fn is_due(status: &StandbyStatus, now: Timestamp) -> bool {
 fn warnings(followers: &[FollowerStatus]) -> Vec<String> {
     let mut all = Vec::new();
     for (group, follower) in followers.iter().enumerate() {
-        all.extend(follower.warnings.iter().cloned());
+        for warning in &follower.warnings {
+            if !all.contains(warning) {
+                all.push(warning.clone());
+            }
+        }
         all.extend(
             follower
                 .waiting

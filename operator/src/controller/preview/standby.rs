@@ -26,6 +26,13 @@ pub(super) fn describe(
         if let Some(mode) = mode(new).filter(|new| mode(old) != Some(*new)) {
             promotion(mode, effects);
         }
+        let restore = wanted.spec.restore.as_ref();
+        if mode(new) == Some(StandbyMode::ForcePromote)
+            && restore.is_some_and(|restore| restore.accept_moved_source)
+        {
+            let message = "takes over even if the source backs up elsewhere; its writes since then are lost, and it is not stopped";
+            effects.add(DataAtRisk, message);
+        }
     } else if let (Some(old), Some(new)) = (&old.backup, &new.backup)
         && old.location.store.url != new.location.store.url
     {

@@ -15,6 +15,7 @@ use flower_api::{
     },
     capacity::{Compact, Tune},
     ids::Revision,
+    internal::moved::MarkMoved,
     partitions::{self, SetGroups},
     report::{ConfigVersion, Configuration, Identity, Report},
     wire::{self, Problem},
@@ -291,6 +292,17 @@ impl AdminApi for Fake {
         self.change(at, "schedules".to_owned(), |group, at| {
             assert!(group.backup.live_schedules && group.leader.as_deref() == Some(at));
             group.backup.schedules = Some(call.clone());
+            Ok(Done {
+                configuration: None,
+            })
+        })
+    }
+    async fn mark_moved(&self, at: &Endpoint, call: &MarkMoved) -> Result<Done, AdminError> {
+        if self.0.lock().archives.is_none() {
+            return Err(refuse(backup::STORE_UNAVAILABLE, "503 Slow Down"));
+        }
+        self.change(at, format!("moved {:?}", call.moved), |group, _| {
+            group.backup.moved.clone_from(&call.moved);
             Ok(Done {
                 configuration: None,
             })

@@ -1,6 +1,9 @@
 //! Carries out the steps that [`decide`] chooses, and publishes the end of each round.
 
-use std::sync::{Arc, atomic::Ordering::Relaxed};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
 use flower_api::{ClusterId, GroupId, Revision, backup::standby::Follow};
@@ -18,7 +21,7 @@ use super::{
 };
 use crate::{
     backup::{
-        catalog,
+        catalog, moved,
         promotion::{Promotions, Rival},
     },
     consensus::Consensus,
@@ -26,10 +29,15 @@ use crate::{
     users::tokens::Tokens,
 };
 
+/// How often it looks whether the source has left the archive.
+const MARK_INTERVAL: Duration = Duration::from_secs(5);
+
 pub(super) struct Follower {
     standby: Arc<Standby>,
     reader: Reader,
     memory: Memory,
+    /// When the next look for that mark is due, unless the request is no longer this one.
+    mark_due: Option<(Mono, Follow)>,
 }
 
 fn observe<T>(slot: &mut Option<Result<T, Failure>>, result: Result<T>) {
@@ -46,6 +54,7 @@ impl Follower {
             standby: standby.clone(),
             reader: Reader::new(standby, consensus, Peers::new(&standby.env, tokens)),
             memory: Memory::default(),
+            mark_due: None,
         }
     }
 
@@ -83,6 +92,7 @@ impl Follower {
             };
             if let Some(report) = report {
                 let pause = report.pause;
+                self.read_mark(&call, report.has_caught_up).await;
                 self.publish(&call, report);
                 self.standby.env.within(pause, calls.changed()).await;
             }
@@ -139,6 +149,26 @@ impl Follower {
                 Step::Finish(report) => return report,
             }
         }
+    }
+
+    /// A known mark stays until the replica has caught up with an archive that has none, because
+    /// the replica also outlasts a change to a store that is wrong or down.
+    async fn read_mark(&mut self, call: &Follow, has_caught_up: bool) {
+        let is_recent = |(due, last): &(Mono, Follow)| self.now() < *due && last == call;
+        if self.reader.cursor.is_none() || self.mark_due.as_ref().is_some_and(is_recent) {
+            return;
+        }
+        let reader = &mut self.reader;
+        let read = async {
+            let source = reader.cursor()?.source.clone();
+            moved::read(&reader.root(call).await?, &source).await
+        };
+        if let Some(Ok(moved)) = self.standby.env.within(moved::STORE_LIMIT, read).await
+            && (moved.is_some() || has_caught_up)
+        {
+            *self.standby.source_moved.lock() = moved;
+        }
+        self.mark_due = Some((self.now() + MARK_INTERVAL, call.clone()));
     }
 
     fn publish(&self, call: &Follow, report: Report) {
