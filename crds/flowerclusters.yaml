@@ -2080,6 +2080,17 @@ spec:
                         type: integer
                         maximum: 2147483647
                     type: object
+                  serviceAccountName:
+                    description: |-
+                      An existing ServiceAccount for the pods. If absent, the operator creates one with the
+                      cluster's name.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                      rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                   sidecars:
                     description: Containers that start before the database and stop after it.
                     items:
@@ -3040,6 +3051,11 @@ spec:
                 description: Creates the cluster from a backup. It never affects a group that already has data.
                 nullable: true
                 properties:
+                  acceptMovedSource:
+                    description: |-
+                      Lets `ForcePromote` proceed although the source has moved its backups elsewhere, or switched
+                      them off. Its writes since then are lost, and the promotion does not stop it.
+                    type: boolean
                   clusterId:
                     description: '`status.clusterId` of the source. Required if the location holds several clusters.'
                     maxLength: 64
@@ -3253,7 +3269,7 @@ spec:
                     properties:
                       enabled:
                         default: true
-                        description: Sends a snapshot to a follower beyond either threshold, if that is smaller than its backlog.
+                        description: Sends a snapshot to a follower beyond either threshold, if that is clearly faster than a replay.
                         type: boolean
                       lagBytes:
                         default: 32Mi
@@ -3279,7 +3295,7 @@ spec:
                 description: Persistent volume of each replica.
                 properties:
                   autoGrow:
-                    description: Expands claims by half before they fill up. Disabled when absent.
+                    description: Expands claims before they fill up, and for a snapshot or restore that does not fit. Disabled when absent.
                     nullable: true
                     properties:
                       maxSize:

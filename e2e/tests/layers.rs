@@ -24,7 +24,7 @@ const CRATES: &[(&str, &str)] = &[
     (
         "operator/src",
         "runtime controller admin context health events pki conditions error failpoint \
-         metrics backoff labels names crd amount",
+         metrics backoff labels names crd amount internal",
     ),
     (
         "operator/src/controller",

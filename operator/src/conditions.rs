@@ -31,7 +31,7 @@ pub enum Type {
     Degraded,
     /// One more failure loses the quorum, or it is lost.
     QuorumAtRisk,
-    /// A volume is nearly full.
+    /// A volume is nearly full, or too full to receive a snapshot.
     StorageAtRisk,
     /// The group has seen a newer generation of the FlowerCluster.
     StaleSpec,
@@ -368,6 +368,13 @@ reasons! {
     BackupStoreFailed,
     // Available
     NoReadyPods,
+    // StorageAtRisk; the second is also a hold and a reason of Degraded
+    NoRoomForSnapshot,
+    SnapshotRefused,
+    // The hold for resources that a pod's node lacks
+    ResizeBlocked,
+    // ReferencesResolved
+    ServiceAccountMissing,
 }
 
 impl Reason {

@@ -54,6 +54,8 @@ pub const FINALIZER: &str = "flowerdb.dev/volume-claims";
 pub const APPLIED_HASH: &str = "flowerdb.dev/applied-hash";
 /// Written by `kubectl rollout restart`. The operator restarts the pods in its own order.
 pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+/// The label by which a StatefulSet counts its updated pods.
+pub(crate) const REVISION: &str = "controller-revision-hash";
 
 /// The selector labels, which must never change.
 pub fn selector(cluster: &ClusterName) -> BTreeMap<String, String> {

@@ -13,6 +13,8 @@ pub mod error;
 pub mod events;
 pub mod failpoint;
 mod health;
+#[doc(hidden)]
+pub mod internal;
 pub mod labels;
 pub mod metrics;
 pub mod names;

@@ -31,6 +31,7 @@ fn urgency(condition: &Value) -> Option<u8> {
         // `Following` says what a promotion waits for.
         ("Available", "Promoting") => ("False", 2),
         (_, "VotersColocated") => ("True", 3),
+        (_, "NoRoomForSnapshot") => ("True", 4),
         ("Stalled", _) => ("True", 0),
         ("Available" | "Accepted" | "Following", _) => ("False", 1),
         ("Degraded" | "StaleSpec" | "BackupsSuspended", _) => ("True", 2),

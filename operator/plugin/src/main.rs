@@ -5,6 +5,7 @@
 mod approve;
 mod args;
 mod backup;
+mod catch_up;
 mod cluster;
 mod console;
 mod delegate;

@@ -104,7 +104,31 @@ async fn children(kubectl: &Kubectl, cluster: &Value, wanted: &[Value]) -> Optio
         .collect();
     let mut all = [items(&own.ok()?["items"]), items(&classes["items"])].concat();
     all.extend(tenants.into_values().cloned());
+    all.extend(hosts(&kubectl, &all).await);
     Some(all)
+}
+
+/// The Nodes and PersistentVolumes of these pods and claims, as far as the user may read them.
+async fn hosts(kubectl: &Kubectl, children: &[Value]) -> Vec<Value> {
+    let mut all = Vec::new();
+    for (resource, field) in [("nodes", "nodeName"), ("persistentvolumes", "volumeName")] {
+        let names = children
+            .iter()
+            .filter_map(|child| child["spec"][field].as_str());
+        let names = BTreeSet::from_iter(names);
+        if names.is_empty() {
+            continue;
+        }
+        let mut get = vec!["get", "--ignore-not-found", "--output=json", resource];
+        get.extend(names);
+        match kubectl.run(&get).await.and_then(|output| objects(&output)) {
+            Ok(found) => all.extend(found),
+            Err(_) => eprintln!(
+                "warning: cannot read {resource}, so it is unknown whether larger pods would fit"
+            ),
+        }
+    }
+    all
 }
 
 /// The objects in kubectl's output, which is empty, one object or a list.

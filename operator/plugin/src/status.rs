@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     args::Output,
+    catch_up,
     cluster::{Cluster, Pod},
     health,
     kubectl::{items, text},
@@ -91,7 +92,7 @@ pub fn render(cluster: &Cluster, leaders: &[Report]) -> String {
         .map(|pod| pod_row(cluster, pod, leaders));
     [
         health::headline(&cluster.object),
-        table(["Cluster:", &cluster.name], summary(cluster)),
+        table(["Cluster:", &cluster.name], summary(cluster, leaders)),
         table(["CONDITION", "STATUS", "REASON", "MESSAGE"], conditions),
         table(
             [
@@ -115,7 +116,7 @@ pub fn render(cluster: &Cluster, leaders: &[Report]) -> String {
     .join("\n\n")
 }
 
-fn summary(cluster: &Cluster) -> impl Iterator<Item = [String; 2]> {
+fn summary(cluster: &Cluster, leaders: &[Report]) -> impl Iterator<Item = [String; 2]> {
     let field = |pointer| cluster.object.pointer(pointer).map_or("", text);
     let backup = &cluster.status()["backup"];
     let earlier = items(&backup["earlierWindows"]).iter();
@@ -131,6 +132,7 @@ fn summary(cluster: &Cluster) -> impl Iterator<Item = [String; 2]> {
         .map(|group| text(&group["time"]));
     let restore_warnings = Vec::from_iter(items(&restore["warnings"]).iter().map(text)).join("\n");
     let lag = standby::is_standby(cluster).then(|| standby::lag(cluster));
+    let catch_up = catch_up::describe(cluster, leaders);
     let rows = [
         ["Namespace:", field("/metadata/namespace")],
         ["Being deleted since:", field("/metadata/deletionTimestamp")],
@@ -150,6 +152,7 @@ fn summary(cluster: &Cluster) -> impl Iterator<Item = [String; 2]> {
         ["Restored from:", field("/status/restore/source")],
         ["Restored to:", restored_times.max().unwrap_or_default()],
         ["Restore warnings:", &restore_warnings],
+        ["Catch-up:", &catch_up],
         ["Plan:", &plan],
     ];
     rows.map(|row| row.map(String::from))

@@ -95,9 +95,11 @@ pub fn names(cluster: &ValidatedCluster) -> Vec<(Kind, String)> {
     if cluster.groups > 1 {
         all.push((Kind::Service, name.group(group)));
     }
+    if has_own_account(cluster) {
+        all.push((Kind::ServiceAccount, name.service()));
+    }
     if cluster.is_first_group() {
         all.extend([
-            (Kind::ServiceAccount, name.service()),
             (Kind::Service, name.service()),
             (Kind::Service, name.leader_service()),
             (Kind::PodMonitor, name.service()),
@@ -105,6 +107,11 @@ pub fn names(cluster: &ValidatedCluster) -> Vec<(Kind, String)> {
         ]);
     }
     all
+}
+
+/// An account that was generated earlier stays, because running pods may still use it.
+fn has_own_account(cluster: &ValidatedCluster) -> bool {
+    cluster.is_first_group() && cluster.pod.service_account_name.is_none()
 }
 
 /// Builds a group's objects, in the order in which they are applied.
@@ -117,12 +124,11 @@ pub fn build(cluster: &ValidatedCluster, replicas: u32, pod_monitors: bool) -> V
     if cluster.groups > 1 {
         all.push(services::group(cluster));
     }
+    if has_own_account(cluster) {
+        all.push(access::service_account(cluster));
+    }
     if cluster.is_first_group() {
-        all.extend([
-            access::service_account(cluster),
-            services::client(cluster),
-            services::leader(cluster),
-        ]);
+        all.extend([services::client(cluster), services::leader(cluster)]);
         all.extend(network_policy::network_policy(cluster));
         if pod_monitors && cluster.monitoring.pod_monitor {
             all.push(monitoring::pod_monitor(cluster));

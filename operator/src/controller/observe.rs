@@ -9,11 +9,13 @@ pub(super) mod containers;
 pub(super) mod cordons;
 pub(super) mod expansions;
 pub(super) mod groups;
+pub(super) mod hosts;
 pub mod observed;
 pub mod pinned;
 mod quota;
 pub mod raft_view;
 pub(super) mod references;
+mod scheduling;
 pub(super) mod sources;
 
 use std::{

@@ -30,6 +30,7 @@ pub mod copies;
 mod damage;
 pub(super) mod expansion;
 mod groups;
+mod growth;
 pub(crate) mod hibernation;
 mod image_rollout;
 pub(super) mod limits;
@@ -47,12 +48,13 @@ pub mod rollout;
 pub mod scale;
 pub(super) mod schedules;
 pub(super) mod sources;
-mod space;
+pub(super) mod space;
 mod specs;
 pub(crate) mod spread;
 pub(super) mod standby;
 pub mod step;
 pub(super) mod storage;
+pub(super) mod stranded;
 pub(super) mod support;
 pub(crate) mod tasks;
 pub(super) mod template;
@@ -176,7 +178,7 @@ impl<'a> Facts<'a> {
         report.capacity.as_ref().filter(|_| ours)
     }
     fn disk(self, ordinal: Ordinal) -> Option<Disk> {
-        Some(self.observed.report(ordinal)?.disk).filter(|disk| disk.capacity_bytes > 0)
+        self.observed.disk(ordinal)
     }
     /// How long a pod has been ready, or not ready.
     fn readiness_seconds(self, ordinal: Ordinal) -> Option<i64> {
@@ -251,8 +253,8 @@ fn plan_within(facts: Facts<'_>, limits: &Limits) -> Plan {
             }
         }
     }
-    // Poll during a snapshot transfer or a deployment, to report its progress.
-    let sending = view.is_ok_and(|view| view.followers.values().any(|lag| lag.image.is_some()));
+    // Poll during a catch-up or a deployment, to report its progress.
+    let sending = view.is_ok_and(|view| catch_up::is_under_way(facts, &view));
     let deploying = observed
         .reports()
         .filter_map(|(_, report)| report.partitioning.as_ref())
@@ -301,24 +303,29 @@ fn concerns<'a>(
             all.push(Box::new(move || {
                 rollout::stuck_within(facts, Some(view), limits)
             }));
+            all.push(Box::new(move || stranded::replace(facts, view, limits)));
+            all.push(Box::new(move || stranded::find_sender(facts, view, limits)));
             all.push(Box::new(move || membership::join(facts, view)));
             all.push(Box::new(move || membership::promote(facts, view)));
             all.push(Box::new(move || damage::replace(facts, view, limits)));
             all.push(Box::new(move || membership::form(facts, view)));
             all.push(Box::new(move || deploy(facts, view, limits)));
+            all.push(Box::new(move || {
+                stranded::try_template(facts, view, limits)
+            }));
             all.push(Box::new(move || scale::shrink(facts, view)));
             all.push(Box::new(move || volumes::leftovers(facts, view)));
             all.push(Box::new(move || rollout::next_within(facts, view, limits)));
             all.push(Box::new(move || groups::registration(facts, view)));
             all.push(Box::new(move || membership::missing(facts, view)));
             all.push(Box::new(move || release(facts, view)));
-            all.push(Box::new(move || resize::progress(facts)));
+            all.push(Box::new(move || resize::progress(facts, &limits.oversized)));
             all.push(Box::new(move || {
-                limits.on_replacement(storage::next(facts, view))
+                limits.on_replacement(storage::next(facts, view), Reason::VolumeChangeBlocked)
             }));
             all.push(Box::new(move || put_off(facts, view, limits)));
             all.push(Box::new(move || {
-                limits.on_replacement(compaction::next(facts, view))
+                limits.on_replacement(compaction::next(facts, view), Reason::CompactionBlocked)
             }));
         }
     }
@@ -352,11 +359,18 @@ pub(super) fn standstill(facts: Facts<'_>, view: Option<&RaftView>) -> Option<Ho
         ));
     }
     let foreign = &facts.observed.foreign;
+    let hint = match foreign
+        .iter()
+        .any(|name| name.starts_with("ServiceAccount "))
+    {
+        true => ". To use the existing ServiceAccount, name it in spec.pod.serviceAccountName",
+        false => "",
+    };
     (!foreign.is_empty()).then(|| {
         Hold::new(
             Reason::ForeignObject,
             format!(
-                "{} already exists and does not belong to this FlowerCluster (uid {}); delete or rename it, or wait for garbage collection if it belonged to a deleted FlowerCluster of this name",
+                "{} already exists and does not belong to this FlowerCluster (uid {}); delete or rename it, or wait for garbage collection if it belonged to a deleted FlowerCluster of this name{hint}",
                 foreign.join(", "),
                 facts.cluster.uid
             ),

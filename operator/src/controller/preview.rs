@@ -9,6 +9,7 @@ use super::{
     plan::{
         self,
         cluster::{ClusterPlan, ClusterState},
+        resize::oversized,
         standby::readiness::backup_risk,
         work::WorkKind,
     },
@@ -80,7 +81,8 @@ pub fn cluster(live: Option<&FlowerCluster>, wanted: &FlowerCluster) -> Vec<Effe
 }
 
 /// Like [`cluster`]. `children` are the cluster's StatefulSets, pods and claims, and optionally the
-/// StorageClasses and FlowerPartitions; with them, the result includes earlier changes that are still pending.
+/// StorageClasses, FlowerPartitions, Nodes and PersistentVolumes; with them,
+/// the result includes earlier changes that are still pending.
 pub fn observed_cluster(
     live: Option<&FlowerCluster>,
     wanted: &FlowerCluster,
@@ -95,7 +97,7 @@ pub fn observed_cluster(
             Restart,
             "the live spec is invalid, so there is nothing to compare with; pods may restart",
         ),
-        Ok((state, plan)) => {
+        Ok((state, mut plan)) => {
             let new = &state.groups[0].cluster;
             for why in plan.refusals(&state) {
                 effects.add(Refused, why);
@@ -104,6 +106,7 @@ pub fn observed_cluster(
                 effects.add(DataAtRisk, risk.message);
             }
             if !new.paused {
+                oversized_pods(&state, &mut plan, &mut effects);
                 pods(new, &plan, &mut effects);
                 volumes(new, &plan, &mut effects);
                 operations(&state, &plan, &mut effects);
@@ -180,6 +183,29 @@ fn planned(
     Ok((state, plan))
 }
 
+/// Describes the pods that outgrow their nodes, in place of their planned resize or restart.
+fn oversized_pods(state: &ClusterState, plan: &mut ClusterPlan, effects: &mut Effects) {
+    for (group, planned) in state.groups.iter().zip(&plan.groups) {
+        let checks = group.checks.iter().filter(|_| !group.cluster.hibernated);
+        for (&ordinal, host) in checks.flat_map(|checks| &checks.hosts) {
+            let Some(shortage) = oversized::shortage(group.facts(), ordinal, host) else {
+                continue;
+            };
+            let pod = group.facts().pod(ordinal);
+            match planned.limits.oversized.get(&ordinal) {
+                Some(why) => effects.add(Refused, why),
+                None => effects.add(
+                    Restart,
+                    format!("restarts pod {pod}, because {shortage}; it stays Pending until another node can take it"),
+                ),
+            }
+            plan.work.retain(|change| {
+                change.pod != pod || !matches!(change.kind, WorkKind::Resize | WorkKind::Restart(_))
+            });
+        }
+    }
+}
+
 /// The number of pods with work of some kind.
 fn count(plan: &ClusterPlan, is_wanted: impl Fn(WorkKind) -> bool) -> usize {
     plan.work.iter().filter(|one| is_wanted(one.kind)).count()
@@ -205,7 +231,7 @@ fn pods(new: &ValidatedCluster, plan: &ClusterPlan, effects: &mut Effects) {
     add(WorkKind::Wake, Info, &|_| "starts all pods".to_owned());
     add(WorkKind::Resize, Info, &|n| {
         format!(
-            "resizes {n} pods in place; a pod restarts if its node lacks room, its worker count changes or its version cannot shrink"
+            "resizes {n} pods in place; a pod restarts if its worker count changes or its version cannot shrink. If its node lacks room, it moves or keeps its old resources"
         )
     });
     add(WorkKind::Repair, Restart, &|n| {

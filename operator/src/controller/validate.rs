@@ -379,12 +379,14 @@ fn check_storage(size: &Amount) -> Result<(), Refusal> {
 fn check_names(spec: &FlowerClusterSpec) -> Result<(), Refusal> {
     let map = spec.app.as_ref().map(|app| &app.bundle.config_map_key_ref);
     let pulls = spec.image_pull_secrets.iter().map(|one| &one.name);
+    let account = spec.pod.service_account_name.as_ref();
     let named = (spec
         .auth
         .secret_name
         .iter()
         .map(|name| ("auth.secretName", name)))
     .chain(map.map(|map| ("app.bundle.configMapKeyRef.name", &map.name)))
+    .chain(account.map(|name| ("pod.serviceAccountName", name)))
     .chain(pulls.map(|name| ("imagePullSecrets", name)));
     for (field, name) in named {
         if !is_object_name(name) {

@@ -9,7 +9,7 @@ use crate::amount::Amount;
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CatchUp {
-    /// Sends a snapshot to a follower beyond either threshold, if that is smaller than its backlog.
+    /// Sends a snapshot to a follower beyond either threshold, if that is clearly faster than a replay.
     pub enabled: bool,
     /// Lag threshold in log entries.
     #[schemars(with = "i64", range(min = 1))]

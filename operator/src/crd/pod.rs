@@ -102,6 +102,12 @@ pub struct Pod {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
+    /// An existing ServiceAccount for the pods. If absent, the operator creates one with the
+    /// cluster's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    #[x_kube(validation = Rule::new(OBJECT_NAME_RULE).message(OBJECT_NAME_MESSAGE))]
+    pub service_account_name: Option<String>,
     /// Additional environment variables, such as `FLOWER_LOG`. Variables that the operator manages
     /// are rejected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

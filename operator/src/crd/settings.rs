@@ -28,7 +28,7 @@ pub struct Storage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
-    /// Expands claims by half before they fill up. Disabled when absent.
+    /// Expands claims before they fill up, and for a snapshot or restore that does not fit. Disabled when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_grow: Option<AutoGrow>,
     /// Automatic compaction of the state file.

@@ -101,3 +101,37 @@ async fn the_status_follows_a_transfer() {
     assert_eq!(env.status().snapshot, None);
     assert!(env.published("SnapshotProgress") && env.published("SnapshotEnded"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_or_stalled_follower_gets_a_snapshot_if_that_is_faster_and_fits() {
+    for (data_mib, backlog_mib, responds, costs) in [
+        (200, 20, false, None),
+        (200, 90, false, None),
+        (5, 30, false, None),
+        (600, 400, false, None),
+        (200, 150, true, None),
+        (
+            200,
+            150,
+            false,
+            Some("200 MiB takes about 2 s, and replaying 150 MiB of log would take about 4 s"),
+        ),
+        (200, 250, true, Some("250 MiB of log is not gaining")),
+    ] {
+        let mut env = TestEnv::holding(data_mib, json!({})).await;
+        env.node(2, |node| (node.up, node.stalled) = (responds, responds));
+        env.nodes.0.lock().write(backlog_mib);
+        env.run(3).await;
+        let notes = env.notes("SnapshotRequested");
+        assert_eq!(
+            env.calls("catch-up").len(),
+            costs.iter().len(),
+            "{data_mib} {backlog_mib}"
+        );
+        assert!(
+            costs.is_none_or(|costs| notes[0].contains(costs)),
+            "{notes:?}"
+        );
+        assert!(env.is("QuorumAtRisk"));
+    }
+}

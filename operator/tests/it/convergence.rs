@@ -3,6 +3,7 @@
 //! every quorum, honor the policies and delete nothing that cannot be replaced, and the cluster must
 //! reach its spec once that is sound.
 
+mod absences;
 mod promotion;
 
 use std::sync::Arc;

@@ -137,3 +137,20 @@ async fn memory_is_lowered_in_place_once_the_node_has_freed_it() {
         assert_eq!(env.calls("lower 300").is_empty(), restart);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_gets_the_revision_of_its_statefulset_once_it_is_resized() {
+    let mut env = TestEnv::sizable(json!({})).await;
+    limit(&env, json!({ "memory": "1Gi" }));
+    for (stalls, expected) in [(true, json!(null)), (false, json!("second"))] {
+        env.resizes_stall = stalls;
+        env.run(2).await;
+        env.change(SET, |set| {
+            let generation = &set["metadata"]["generation"];
+            set["status"] = json!({ "replicas": 3, "observedGeneration": generation, "updateRevision": "second" });
+        });
+        env.run(2).await;
+        let labels = &env.api.get(&pod(1)).unwrap()["metadata"]["labels"];
+        assert_eq!(labels["controller-revision-hash"], expected);
+    }
+}

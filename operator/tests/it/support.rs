@@ -8,6 +8,7 @@ pub mod fake;
 pub mod operations;
 pub mod policy;
 pub mod sizing;
+pub mod space;
 pub mod tenants;
 pub mod test_env;
 

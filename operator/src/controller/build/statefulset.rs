@@ -207,8 +207,9 @@ fn stop_delay_seconds(cluster: &ValidatedCluster) -> u32 {
 
 fn pod_spec(cluster: &ValidatedCluster) -> Value {
     let pod = &cluster.pod;
+    let account = pod.service_account_name.clone();
     let mut spec = json!({
-        "serviceAccountName": cluster.name.service(),
+        "serviceAccountName": account.unwrap_or_else(|| cluster.name.service()),
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "terminationGracePeriodSeconds": stop_delay_seconds(cluster) + SHUTDOWN_SECONDS,

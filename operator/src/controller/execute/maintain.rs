@@ -67,6 +67,7 @@ pub(in crate::controller) async fn run(
                     } | Task::CatchUp { .. }
                         | Task::Tune { .. }
                         | Task::RecordShape(_)
+                        | Task::RecordRevision(..)
                         | Task::SetSchedules(..)
                         | Task::Spread(_)
                 ) {
@@ -98,6 +99,7 @@ impl Runner<'_> {
             }
             Task::Resize(ordinal) => self.resize(ordinal).await,
             Task::FinishResize(ordinal) => self.finish_resize(ordinal).await,
+            Task::RecordRevision(ordinal, ref revision) => self.label(ordinal, revision).await,
             Task::Tune {
                 ordinal,
                 member,
@@ -114,7 +116,11 @@ impl Runner<'_> {
                     .map(drop)
                     .map_err(self.failed("setting the snapshot bandwidth of", ordinal))
             }
-            Task::CatchUp { ordinal, member } => self.catch_up(ordinal, member).await,
+            Task::CatchUp {
+                ordinal,
+                member,
+                ref costs,
+            } => self.catch_up(ordinal, member, costs.as_deref()).await,
             Task::Compact { ordinal, member } => self.compact(ordinal, member).await,
             Task::Decline {
                 ordinal,
@@ -279,7 +285,12 @@ impl Runner<'_> {
         Ok(())
     }
 
-    async fn catch_up(&self, ordinal: Ordinal, member: MemberId) -> Result<(), Error> {
+    async fn catch_up(
+        &self,
+        ordinal: Ordinal,
+        member: MemberId,
+        costs: Option<&str>,
+    ) -> Result<(), Error> {
         let Some(view) = self.stage.view else {
             return Ok(());
         };
@@ -295,9 +306,10 @@ impl Runner<'_> {
         match admin.catch_up(&at, &OfMember { fence, member }).await {
             Ok(_) => {
                 let pod = self.facts.pod(ordinal);
+                let costs = costs.map_or(String::new(), |costs| format!(": {costs}"));
                 self.publish_event(
                     Reason::SnapshotRequested,
-                    format!("pod {pod} will catch up from a snapshot"),
+                    format!("pod {pod} will catch up from a snapshot{costs}"),
                 )
                 .await;
                 self.annotate(
@@ -380,6 +392,12 @@ impl Runner<'_> {
     async fn annotate(&self, ordinal: Ordinal, annotations: Value) -> Result<(), Error> {
         let live = &self.facts.observed.pod_objects[&ordinal].metadata;
         let patch = json!({ "annotations": annotations });
+        metadata::patch(self.stage.ctx, self.facts.cluster, "Pod", live, patch).await
+    }
+
+    async fn label(&self, ordinal: Ordinal, revision: &str) -> Result<(), Error> {
+        let live = &self.facts.observed.pod_objects[&ordinal].metadata;
+        let patch = json!({ "labels": { labels::REVISION: revision } });
         metadata::patch(self.stage.ctx, self.facts.cluster, "Pod", live, patch).await
     }
 

@@ -74,8 +74,6 @@ fn needed(cluster: &ValidatedCluster, observed: &Observed) -> bool {
         .claims
         .values()
         .any(|claim| claim.capacity.is_none());
-    let damaged = observed
-        .reports()
-        .any(|(_, report)| report.damage().is_some());
-    damaged || edited || differs || cramped || unbound || cluster.capacity.auto_grow.is_some()
+    let faulty = observed.faulty_members().next().is_some();
+    faulty || edited || differs || cramped || unbound || cluster.capacity.auto_grow.is_some()
 }

@@ -12,6 +12,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use super::{
     archives::Survey,
     expansions::Failures,
+    hosts::Hosts,
     observed::{Observed, Topology},
     raft_view::RaftView,
     references::{Unresolved, live::LiveTemplate},
@@ -51,6 +52,10 @@ pub(in crate::controller) struct Checks {
     pub survey: Option<Survey>,
     /// The cordoned Kubernetes nodes.
     pub cordoned: BTreeSet<String>,
+    /// The Kubernetes nodes of the pods that are to get more resources.
+    pub hosts: Hosts,
+    /// Why no node would take a pod's successor, for the pods whose volumes may be replaced.
+    pub unschedulable: BTreeMap<Ordinal, String>,
 }
 
 impl Group {

@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use flower_api::{
     admin::Endpoint,
     ids::{ClusterId, GroupId, MemberId},
+    internal::catch_up::SnapshotRefusal,
     partitions::GroupAddresses,
-    report::{Lifecycle, Report},
+    report::{Disk, Lifecycle, Report},
 };
 use k8s_openapi::{
     api::{
@@ -407,6 +408,12 @@ impl ClaimView {
     }
 }
 
+/// The disk space of the log that a node keeps for lagging voters.
+pub(crate) fn retained_log_bytes(report: &Report) -> u64 {
+    let catch_up = report.catch_up.as_ref();
+    catch_up.map_or(0, |catch_up| catch_up.retained_log_bytes)
+}
+
 impl Observed {
     /// The report of the node with this ordinal, if it responded.
     pub fn report(&self, ordinal: Ordinal) -> Option<&Report> {
@@ -426,6 +433,32 @@ impl Observed {
             NodeView::Reported(report) => Some((*ordinal, report.as_ref())),
             NodeView::Unreachable { .. } => None,
         })
+    }
+    /// A node's volume, if it is known. Retained log counts as free, because it gives way.
+    pub(crate) fn disk(&self, ordinal: Ordinal) -> Option<Disk> {
+        let report = self.report(ordinal)?;
+        let disk = Disk {
+            free_bytes: report.disk.free_bytes + retained_log_bytes(report),
+            ..report.disk
+        };
+        (disk.capacity_bytes > 0).then_some(disk)
+    }
+    /// All known volumes.
+    pub(crate) fn disks(&self) -> impl Iterator<Item = (Ordinal, Disk)> {
+        self.reports()
+            .filter_map(|(ordinal, _)| Some((ordinal, self.disk(ordinal)?)))
+    }
+    /// Set while a node refuses snapshots for lack of space.
+    pub(crate) fn snapshot_refusal(&self, ordinal: Ordinal) -> Option<SnapshotRefusal> {
+        self.report(ordinal)?.catch_up.as_ref()?.refusal
+    }
+    /// The nodes that may need a new volume, because they are damaged or refuse snapshots.
+    pub(crate) fn faulty_members(&self) -> impl Iterator<Item = Ordinal> {
+        self.reports()
+            .filter(|(ordinal, report)| {
+                report.damage().is_some() || self.snapshot_refusal(*ordinal).is_some()
+            })
+            .map(|(ordinal, _)| ordinal)
     }
     /// Key and value bytes on the largest replica.
     pub(crate) fn stored_bytes(&self) -> u64 {

@@ -66,6 +66,29 @@ pub fn pinned_to(volume: &PersistentVolume) -> Option<BTreeSet<String>> {
         .map(|names| names.into_iter().flatten().collect())
 }
 
+/// Whether a volume that is in use on `host` cannot follow its pod to any other node. Drivers of
+/// local storage select the node by labels of their own.
+pub(super) fn is_tied(volume: &PersistentVolume, host: &str) -> bool {
+    let names_host = |term: &NodeSelectorTerm| {
+        let mut requirements = term
+            .match_expressions
+            .iter()
+            .chain(&term.match_fields)
+            .flatten();
+        requirements.any(|requirement| {
+            requirement.operator == "In"
+                && requirement
+                    .values
+                    .as_ref()
+                    .is_some_and(|values| *values == [host])
+        })
+    };
+    let spec = volume.spec.as_ref();
+    let required = spec.and_then(|spec| spec.node_affinity.as_ref()?.required.as_ref());
+    pinned_to(volume).is_some_and(|hosts| hosts.len() == 1)
+        || required.is_some_and(|selector| selector.node_selector_terms.iter().all(names_host))
+}
+
 fn hosts(term: &NodeSelectorTerm) -> Option<BTreeSet<String>> {
     let expressions = term.match_expressions.as_ref()?;
     let host = expressions

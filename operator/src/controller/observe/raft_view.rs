@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{
     ids::{GroupId, MemberId, Revision},
+    internal::catch_up::{FollowerCatchUp, Method},
+    limits::MIB,
     report::{
         BuildInfo, Configuration, DeploymentInfo, FailedBuildInfo, FollowerLag, Lifecycle,
         Recovery, Report, Role, StoredOwner,
@@ -17,6 +19,8 @@ use crate::names::{ClusterName, Ordinal};
 /// Maximum lag, in entries, of a caught-up member; a busy follower always lags a little. The leader
 /// makes an exact check before a promotion.
 pub const CAUGHT_UP_ENTRIES: u64 = 1_024;
+/// Maximum backlog of a caught-up member, whose few entries may be large.
+const CAUGHT_UP_BYTES: u64 = 32 * MIB;
 /// Milliseconds without a response to the leader after which a member counts as out of contact.
 pub const CONTACT_MS: u64 = 3_000;
 
@@ -96,11 +100,7 @@ impl RaftView {
             .iter()
             .filter_map(|(id, address)| Some((*id, name.ordinal_of_address(group, address)?)))
             .collect();
-        let followers: BTreeMap<_, _> = report
-            .followers
-            .iter()
-            .map(|one| (one.member, one.clone()))
-            .collect();
+        let followers = followers(report);
         let alive = alive(leader, report.term, &followers, observed);
         let deployment = report.deployment.as_ref();
         Ok(Self {
@@ -171,6 +171,10 @@ impl RaftView {
                     })
             })
     }
+    /// How a member catches up; `None` if it is not behind, or the leader is too old to say.
+    pub(crate) fn catch_up(&self, observed: &Observed, id: MemberId) -> Option<FollowerCatchUp> {
+        catch_up(observed.report(self.leader_ordinal)?, id)
+    }
     /// A member's lag in entries; the maximum value if unknown.
     pub fn lag(&self, id: MemberId) -> u64 {
         if id == self.leader {
@@ -205,6 +209,24 @@ impl RaftView {
             .count();
         good > voters.len() / 2
     }
+}
+
+fn catch_up(leader: &Report, id: MemberId) -> Option<FollowerCatchUp> {
+    let mut behind = leader.catch_up.as_ref()?.followers.iter().copied();
+    behind.find(|follower| follower.member == id)
+}
+
+/// A follower with a large backlog gets no `matched` index, which would understate its lag.
+fn followers(leader: &Report) -> BTreeMap<MemberId, FollowerLag> {
+    let entries = leader.followers.iter().cloned().map(|mut lag| {
+        if catch_up(leader, lag.member).is_some_and(|follower| {
+            follower.method == Method::Replay && follower.remaining_bytes > CAUGHT_UP_BYTES
+        }) {
+            lag.matched = None;
+        }
+        (lag.member, lag)
+    });
+    entries.collect()
 }
 
 /// The leader's report. After a recovery, only members of the recovered group count, whatever the

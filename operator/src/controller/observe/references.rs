@@ -1,6 +1,6 @@
-//! Checks that the Secrets, ConfigMaps, claims and StorageClass named in the spec exist.
+//! Checks that the Secrets, ConfigMaps, claims and other objects named in the spec exist.
 
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Secret, ServiceAccount};
 use kube::{Api, ResourceExt, api::ListParams};
 
 use super::{
@@ -36,6 +36,7 @@ enum Kind {
     Claim,
     /// A claim whose access modes must suit the number of pods.
     SharedClaim,
+    ServiceAccount,
 }
 
 impl Kind {
@@ -44,6 +45,7 @@ impl Kind {
             Self::Secret => "Secret",
             Self::ConfigMap | Self::ConfigMapFiles => "ConfigMap",
             Self::Claim | Self::SharedClaim => "claim",
+            Self::ServiceAccount => "ServiceAccount",
         }
     }
 }
@@ -311,6 +313,11 @@ async fn resolve(
                 text.chain(binary.unwrap_or_default().into_keys()).collect()
             });
             (Reason::ConfigMapMissing, keys)
+        }
+        Kind::ServiceAccount => {
+            let accounts = Api::<ServiceAccount>::namespaced(client, namespace);
+            let account = accounts.get_opt(name).await?;
+            (Reason::ServiceAccountMissing, account.map(|_| Vec::new()))
         }
         Kind::Claim | Kind::SharedClaim => {
             let params = ListParams::default().fields(&format!("metadata.name={name}"));

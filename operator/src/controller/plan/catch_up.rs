@@ -1,10 +1,19 @@
 //! Snapshot catch-up for lagging followers, and the snapshot bandwidth limit. Pure.
 
+use flower_api::internal::catch_up::{FollowerCatchUp, Method};
+
 use super::{Facts, space, tasks::Task};
-use crate::{controller::observe::raft_view::RaftView, labels, names::Ordinal};
+use crate::{
+    controller::observe::raft_view::RaftView,
+    internal::{duration_text, method_text, percent_done, size_text},
+    labels,
+    names::Ordinal,
+};
 
 /// Minimum time between automatic requests for one pod.
 const COOLDOWN_SECONDS: i64 = 600;
+/// A replay must take this percentage of a snapshot's time to be given up, as both are estimates.
+const REPLAY_COST_PERCENT: u64 = 150;
 
 /// Nodes forget the limit when they restart, so it is compared in every reconciliation.
 pub(super) fn tune(facts: Facts<'_>) -> Vec<Task> {
@@ -40,7 +49,7 @@ pub(super) fn task(facts: Facts<'_>, view: &RaftView) -> Option<Task> {
         ),
         None => facts
             .ordinals()
-            .filter(|ordinal| worthwhile(facts, view, *ordinal) == Some(true))
+            .filter(|ordinal| is_due(facts, view, *ordinal) == Some(true))
             .find_map(|ordinal| request(facts, view, ordinal).ok()),
     }
 }
@@ -59,11 +68,84 @@ fn request(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Result<Task, 
     if !space::can_receive(facts, ordinal) {
         return Err("the pod has no room for a snapshot; raise spec.storage.size");
     }
-    Ok(Task::CatchUp { ordinal, member })
+    let costs = costs(facts, view, ordinal);
+    Ok(Task::CatchUp {
+        ordinal,
+        member,
+        costs,
+    })
 }
 
-/// Whether a reachable follower is beyond a threshold, with more log to fetch than a snapshot holds.
-fn worthwhile(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<bool> {
+/// The leader's figures for the member at this ordinal, if that is behind.
+fn follower(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<FollowerCatchUp> {
+    let member = view.member_at(ordinal, facts.observed.member(ordinal))?;
+    view.catch_up(facts.observed, member)
+}
+
+fn snapshot_bytes(facts: Facts<'_>, view: &RaftView) -> Option<u64> {
+    let leader = facts.observed.report(view.leader_ordinal)?;
+    Some(leader.catch_up.as_ref()?.snapshot_bytes)
+}
+
+fn costs(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<String> {
+    let follower = follower(facts, view, ordinal).filter(|found| found.method == Method::Replay)?;
+    let replay = match follower.replay_ms {
+        Some(ms) => format!("would take about {}", duration_text(ms)),
+        None => "is not gaining on the leader".to_owned(),
+    };
+    Some(format!(
+        "sending {} takes about {}, and replaying {} of log {replay}",
+        size_text(snapshot_bytes(facts, view)?),
+        duration_text(follower.snapshot_ms),
+        size_text(follower.remaining_bytes)
+    ))
+}
+
+/// Whether a snapshot is in transit, or a member is so far behind that it may need one.
+pub(super) fn is_under_way(facts: Facts<'_>, view: &RaftView) -> bool {
+    view.followers.values().any(|lag| {
+        let is_behind = view.catch_up(facts.observed, lag.member).is_some();
+        lag.image.is_some() || (is_behind && !view.caught_up(lag.member))
+    })
+}
+
+/// How a responding pod catches up, as a phrase that follows its name. The progress is coarse,
+/// because every change of the status triggers a reconciliation.
+pub(super) fn describe(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<String> {
+    let follower = view.catch_up(facts.observed, facts.observed.member(ordinal)?)?;
+    Some(format!(
+        "is catching up {} ({}% done)",
+        method_text(follower.method),
+        percent_done(&follower) / 10 * 10
+    ))
+}
+
+/// Whether a follower is beyond a threshold, and a snapshot is clearly faster than its replay. It
+/// need not respond: once it is back, the replay would be under way before the request.
+fn is_due(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<bool> {
+    let threshold = facts.cluster.capacity.catch_up?;
+    let last = facts
+        .annotation(ordinal, labels::CATCH_UP_AT)
+        .and_then(|at| at.parse().ok());
+    if last.is_some_and(|at| facts.seconds_since(at) < COOLDOWN_SECONDS) {
+        return Some(false);
+    }
+    let Some(snapshot_bytes) = snapshot_bytes(facts, view) else {
+        return is_due_by_size(facts, view, ordinal);
+    };
+    let follower = follower(facts, view, ordinal).filter(|found| found.method == Method::Replay)?;
+    let is_faster = match follower.replay_ms {
+        Some(ms) => ms > follower.snapshot_ms.saturating_mul(REPLAY_COST_PERCENT) / 100,
+        // A short stall must not cost a copy of a large database.
+        None => follower.remaining_bytes > snapshot_bytes,
+    };
+    let entries = view.followers.get(&follower.member)?.lag_entries;
+    Some(is_faster && (entries > threshold.entries || follower.remaining_bytes > threshold.bytes))
+}
+
+/// For leaders that report no costs: whether a reachable follower is beyond a threshold, with more
+/// log to fetch than a snapshot holds.
+fn is_due_by_size(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<bool> {
     let threshold = facts.cluster.capacity.catch_up?;
     let member = facts
         .observed
@@ -74,14 +156,10 @@ fn worthwhile(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<boo
     let entries = leader.positions.last_log.saturating_sub(view.purged);
     let entry_bytes = leader.capacity.as_ref()?.log_bytes.checked_div(entries)?;
     let backlog = lag.lag_entries.saturating_mul(entry_bytes);
-    let last = facts
-        .annotation(ordinal, labels::CATCH_UP_AT)
-        .and_then(|at| at.parse().ok());
     // A follower behind the purge point gets a snapshot anyway.
     Some(
         lag.matched? >= view.purged
             && (lag.lag_entries > threshold.entries || backlog > threshold.bytes)
-            && backlog > leader.footprint.stored_bytes
-            && last.is_none_or(|at| facts.seconds_since(at) >= COOLDOWN_SECONDS),
+            && backlog > leader.footprint.stored_bytes,
     )
 }

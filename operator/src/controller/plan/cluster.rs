@@ -10,6 +10,7 @@ use flower_api::{
         Job,
         standby::{FollowerStatus, PromotionKind},
     },
+    internal::moved::MarkMoved,
     partitions::{CanaryInfo, CanaryList, Shrunk},
 };
 use k8s_openapi::jiff::Timestamp;
@@ -18,7 +19,8 @@ use super::{
     Facts, Hold, Plan, Requeue, Step, app_rollout, groups, hibernation,
     image_rollout::{self, Assignment},
     limits::Limits,
-    maintenance, memory_scaling, refusals, removal, restore, schedules, specs, spread, standby,
+    maintenance, memory_scaling, refusals, removal, resize, restore, schedules, specs, spread,
+    standby,
     tasks::{self, Task},
     template,
     work::{self, PendingChange},
@@ -87,6 +89,8 @@ pub(in crate::controller) enum ClusterRequest {
     ListStores,
     /// Start or poll the follower of every group.
     Follow(Option<PromotionKind>),
+    /// Set or clear the mark in the archive of the leader of each of these groups.
+    MarkMoved(Vec<(usize, MarkMoved)>),
 }
 
 /// The results of the requests so far.
@@ -99,6 +103,8 @@ pub(in crate::controller) struct Responses {
     pub start: Option<Result<CanaryList, AdminError>>,
     pub stop: Option<Result<(), AdminError>>,
     pub stores: Option<StandbyStores>,
+    /// Whether [`ClusterRequest::MarkMoved`] was sent, whatever its outcome.
+    pub has_marked: bool,
     /// By group. An error is a reason to wait.
     pub backups: Option<Vec<Result<Job, String>>>,
     /// By group.
@@ -234,6 +240,7 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
         plan.groups.push(planned);
     }
     coordinate(state, &mut plan.groups);
+    standby::moved::mark(state, &mut plan);
     maintenance::report(state, &permission, &governed, &mut plan);
     add_holds(state, standby, postponed, &mut plan);
     plan
@@ -284,6 +291,12 @@ fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> Grou
     let checks = group.checks.clone().unwrap_or_default();
     limits.defers_template = template::must_wait(facts, &limits, &checks.live_template);
     limits.start_obstacle = template::obstacle(facts, &limits, &checks);
+    limits.unschedulable.clone_from(&checks.unschedulable);
+    limits.oversized = resize::oversized::kept_pods(facts, &checks.hosts);
+    limits.cordoned = facts
+        .ordinals()
+        .filter(|ordinal| spread::is_cordoned(facts, *ordinal, &checks.cordoned))
+        .collect();
     let is_drainable = standby::is_drainable(facts);
     let mut plan = super::plan_within(facts, &limits);
     let mut tasks = tasks::due(facts, group.view.as_ref(), &plan, &checks.failed_expansions);

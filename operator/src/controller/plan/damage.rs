@@ -22,10 +22,7 @@ pub(super) fn replace(facts: Facts<'_>, view: &RaftView, limits: &Limits) -> Ver
         let Some(damage) = of(facts, ordinal).filter(|_| is_current) else {
             continue;
         };
-        let successor = limits
-            .start_obstacle
-            .as_ref()
-            .map(|why| format!("it is kept until its replacement can start: {why}"));
+        let successor = limits.successor_obstacle(ordinal);
         let Some(obstacle) = obstacle(facts, view, member, damage).or(successor.as_deref()) else {
             return Verdict::Do(Step::Remove {
                 ordinal,
@@ -60,7 +57,19 @@ fn obstacle(
         Some("it holds the only copy of the data; see the FlowerStorageDamaged runbook")
     } else if voters.iter().filter(is_verified).count() <= voters.len() / 2 {
         Some("it is kept until a majority of the voters has caught up and passed a scrub")
-    } else if voters.contains(&member) && voters.len() < facts.cluster.replicas as usize {
+    } else {
+        rebuild_obstacle(facts, view, member)
+    }
+}
+
+/// Why the group could not rebuild a member that it removes now.
+pub(super) fn rebuild_obstacle(
+    facts: Facts<'_>,
+    view: &RaftView,
+    member: MemberId,
+) -> Option<&'static str> {
+    let voters = view.voters();
+    if voters.contains(&member) && voters.len() < facts.cluster.replicas as usize {
         Some("it is kept until the group has all of its voters")
     } else if of(facts, view.leader_ordinal).is_some() {
         Some("it is kept until a member with a sound file leads")

@@ -3,7 +3,7 @@
 use flower_api::limits::MIB;
 
 use super::{
-    Facts, Step, Verdict, space,
+    Facts, Step, Verdict, growth,
     storage::{self, Change},
     tasks::Task,
 };
@@ -49,7 +49,7 @@ pub(super) fn tasks(facts: Facts<'_>, failures: &Failures) -> Vec<Task> {
                 bytes,
                 required,
             });
-        } else if let Some(bytes) = lower_request(facts, claim, failures.get(&ordinal)) {
+        } else if let Some(bytes) = lower_request(facts, ordinal, claim, failures.get(&ordinal)) {
             tasks.push(Task::Expand {
                 ordinal,
                 bytes,
@@ -61,7 +61,9 @@ pub(super) fn tasks(facts: Facts<'_>, failures: &Failures) -> Vec<Task> {
         // The smallest first, so that members grow evenly. One that is stuck delays no other.
         let next = claims()
             .filter(|(_, claim)| !claim.is_expanding())
-            .filter_map(|(&ordinal, claim)| Some((auto_size(facts, ordinal, claim)?, ordinal)))
+            .filter_map(|(&ordinal, claim)| {
+                Some((growth::next_size(facts, ordinal, claim)?, ordinal))
+            })
             .min();
         tasks.extend(next.map(|(bytes, ordinal)| Task::Expand {
             ordinal,
@@ -73,14 +75,15 @@ pub(super) fn tasks(facts: Facts<'_>, failures: &Failures) -> Vec<Task> {
 }
 
 /// The request that replaces an unfinished one that is too large: after the spec was corrected, or
-/// when it is infeasible and `autoGrow` would not repeat it.
-fn lower_request(facts: Facts<'_>, claim: &ClaimView, failure: Option<&Failure>) -> Option<u64> {
+/// when it is infeasible and automatic growth would not repeat it.
+fn lower_request(
+    facts: Facts<'_>,
+    ordinal: Ordinal,
+    claim: &ClaimView,
+    failure: Option<&Failure>,
+) -> Option<u64> {
     let bytes = lowest_request(facts, claim)?;
-    let max = facts
-        .cluster
-        .capacity
-        .auto_grow
-        .map(|policy| policy.max_bytes);
+    let max = growth::max_size(facts, ordinal, claim);
     let infeasible = failure.is_some_and(|one| one.infeasible) && claim.requested > max;
     let corrected = storage::changes(facts, claim).contains(&Change::Lower);
     // Under the old template, the result could look like a volume that has to shrink.
@@ -100,75 +103,6 @@ pub(super) fn lowest_request(facts: Facts<'_>, claim: &ClaimView) -> Option<u64>
         capacity + MIB
     };
     (claim.requested > Some(bytes)).then_some(bytes)
-}
-
-/// The size to which `autoGrow` expands this claim now.
-fn auto_size(facts: Facts<'_>, ordinal: Ordinal, claim: &ClaimView) -> Option<u64> {
-    let policy = facts.cluster.capacity.auto_grow?;
-    let size = claim.capacity_bytes()?;
-    // A much smaller file system means that the report predates the last expansion.
-    let disk = facts
-        .disk(ordinal)
-        .filter(|disk| disk.capacity_bytes >= size / 4 * 3)?;
-    let forecast = facts
-        .capacity(ordinal)
-        .and_then(|one| one.forecast?.seconds_until_full);
-    let filling = forecast.is_some_and(|seconds| seconds < policy.within_seconds)
-        && disk.free_bytes < disk.capacity_bytes / 2;
-    // A new member starts at `storage.size`, which the data may have outgrown.
-    let outgrown = space::fits(facts, size) == Some(false)
-        && facts
-            .observed
-            .claims
-            .values()
-            .any(|other| other.requested > Some(size));
-    let next = (size + size / 2)
-        .next_multiple_of(MIB)
-        .min(policy.max_bytes);
-    let is_short = disk.free_bytes < disk.reserve_bytes
-        || restore_needs_more(facts, ordinal, size) == Some(true);
-    ((filling || outgrown || is_short) && next > size).then_some(next)
-}
-
-/// Whether a volume is too small for a restore or a standby, whose nodes have no forecast.
-fn restore_needs_more(facts: Facts<'_>, ordinal: Ordinal, size: u64) -> Option<bool> {
-    let report = facts
-        .observed
-        .report(ordinal)
-        .filter(|report| report.identity.cluster.is_none())?;
-    let first = facts.observed.report(0)?.backup.as_ref()?;
-    let (error, done_bytes) = match (&first.restore, &first.follower) {
-        (Some(job), _) => (&job.error, job.done_bytes),
-        (_, Some(follower)) => (&follower.error, follower.done_bytes),
-        (None, None) => return None,
-    };
-    if ordinal != 0 {
-        // It is going to receive a copy of the first pod's state.
-        let is_formed = facts.observed.group(facts.cluster.group)?.formed;
-        return Some(!is_formed && facts.observed.claims.get(&0)?.requested > Some(size));
-    }
-    let disk = report.disk;
-    let has_failed =
-        error
-            .as_deref()
-            .and_then(needed_bytes)
-            .is_some_and(|needed| match done_bytes {
-                0 => disk.free_bytes < needed,
-                // A follower keeps its last error during the next download.
-                _ => first.restore.is_some(),
-            });
-    // A download that fails frees its space, so the volume must grow well before that.
-    Some(has_failed || disk.free_bytes < 2 * disk.reserve_bytes + disk.capacity_bytes / 4)
-}
-
-/// The free space that a failed download asks for. Released nodes report it only in the message.
-fn needed_bytes(error: &str) -> Option<u64> {
-    let (_, rest) = error.split_once("MiB free and needs at least ")?;
-    rest.split(' ')
-        .next()?
-        .parse::<u64>()
-        .ok()?
-        .checked_mul(MIB)
 }
 
 /// Some drivers grow a file system only when it is mounted. A pod is restarted once for that.

@@ -2,10 +2,10 @@
 //!
 //! They never delay a repair, which is the restart of a pod that contributes nothing as it is.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Facts, Verdict, damage, expansion, rollout,
+    Facts, Hold, Step, Verdict, damage, expansion, rollout,
     storage::{self, Remedy},
 };
 use crate::{
@@ -30,6 +30,12 @@ pub(in crate::controller) struct Limits {
     pub defers_template: bool,
     /// Why a new pod might not start.
     pub start_obstacle: Option<String>,
+    /// Why no Kubernetes node would take the successor of a pod.
+    pub unschedulable: BTreeMap<Ordinal, String>,
+    /// Pods that would not come back with the wanted resources, each with its explanation.
+    pub oversized: BTreeMap<Ordinal, String>,
+    /// Pods on cordoned nodes.
+    pub cordoned: BTreeSet<Ordinal>,
     /// Pods that run an image under test, which the template does not have.
     pub canaries: BTreeSet<Ordinal>,
     /// Pods that keep their image until another one has passed its checks.
@@ -64,7 +70,17 @@ impl Limits {
         let is_futile = self.defers_template
             && !is_filling(facts, ordinal)
             && !self.rejected.contains(&ordinal);
-        (is_futile || self.canaries.contains(&ordinal)) && !rollout::claim_goes(facts, ordinal)
+        (is_futile || self.canaries.contains(&ordinal) || self.oversized.contains_key(&ordinal))
+            && !rollout::claim_goes(facts, ordinal)
+    }
+
+    /// Why a faulty member is not given up yet, if its successor might not start.
+    pub(super) fn successor_obstacle(&self, ordinal: Ordinal) -> Option<String> {
+        let why = self
+            .start_obstacle
+            .as_ref()
+            .or(self.unschedulable.get(&ordinal))?;
+        Some(format!("it is kept until its replacement can start: {why}"))
     }
 
     pub(super) fn allows_restart(&self, facts: Facts<'_>, view: &RaftView, at: Ordinal) -> bool {
@@ -77,8 +93,9 @@ impl Limits {
         !self.defers_restarts && self.protected.is_empty() && self.canaries.is_empty()
     }
 
-    /// Leaves only those verdicts of a replacement that ask the user for something.
-    pub(super) fn on_replacement(&self, verdict: Verdict) -> Verdict {
+    /// Leaves only those verdicts of a replacement that ask the user for something. A successor
+    /// that cannot be scheduled holds with the reason `blocked`.
+    pub(super) fn on_replacement(&self, verdict: Verdict, blocked: Reason) -> Verdict {
         let is_due = match &verdict {
             Verdict::Do(_) => true,
             Verdict::Wait(hold) => {
@@ -87,10 +104,17 @@ impl Limits {
             }
             Verdict::Pass | Verdict::Block(_) => false,
         };
-        match is_due && !self.allows_replacement() {
-            true => Verdict::Pass,
-            false => verdict,
+        if is_due && !self.allows_replacement() {
+            return Verdict::Pass;
         }
+        if let Verdict::Do(Step::DeleteClaim { ordinal, why, .. }) = &verdict
+            && let Some(obstacle) = self.unschedulable.get(ordinal)
+        {
+            let message =
+                format!("the volume of pod {ordinal} must be replaced ({why}), but {obstacle}");
+            return Verdict::Wait(Hold::new(blocked, message));
+        }
+        verdict
     }
 
     pub(super) fn is_repair(&self, facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> bool {

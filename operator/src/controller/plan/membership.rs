@@ -10,7 +10,7 @@ use flower_api::{
     report::{Lifecycle, Report, StoredOwner},
 };
 
-use super::{Facts, Hold, Step, Verdict, standby};
+use super::{Facts, Hold, Step, Verdict, catch_up, standby};
 use crate::{
     conditions::Reason,
     controller::observe::{observed::NodeView, raft_view::RaftView},
@@ -139,6 +139,10 @@ pub fn promote(facts: Facts<'_>, view: &RaftView) -> Verdict {
 }
 
 fn lagging(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal, member: MemberId) -> Hold {
+    if let Some(progress) = catch_up::describe(facts, view, ordinal) {
+        let message = format!("pod {} {progress}", facts.pod(ordinal));
+        return Hold::new(Reason::LearnerBehind, message);
+    }
     let how = match view.followers.get(&member) {
         Some(lag) => match &lag.image {
             Some(image) if image.total_bytes > 0 => format!(
@@ -254,10 +258,17 @@ pub fn wanted_voters(facts: Facts<'_>, view: &RaftView) -> usize {
 
 /// Reports missing members, as a fallback when no other rule applies.
 pub fn missing(facts: Facts<'_>, view: &RaftView) -> Verdict {
-    let message = (0..facts.cluster.replicas).find_map(|ordinal| absent(facts, view, ordinal));
-    message.map_or(Verdict::Pass, |message| {
-        Verdict::Wait(Hold::new(Reason::WaitingForPods, message))
-    })
+    let hold = (0..facts.cluster.replicas).find_map(|ordinal| {
+        let message = absent(facts, view, ordinal)?;
+        Some(match catch_up::describe(facts, view, ordinal) {
+            Some(progress) => Hold::new(
+                Reason::CatchingUp,
+                format!("pod {} {progress}", facts.pod(ordinal)),
+            ),
+            None => Hold::new(Reason::WaitingForPods, message),
+        })
+    });
+    hold.map_or(Verdict::Pass, Verdict::Wait)
 }
 
 fn absent(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<String> {

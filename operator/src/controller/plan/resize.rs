@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use flower_api::sizing::{self, Profile, Workload};
 use k8s_openapi::{
-    api::core::v1::{Container, Pod, ResourceRequirements},
+    api::core::v1::{Container, Pod, PodCondition, ResourceRequirements},
     apimachinery::pkg::api::resource::Quantity,
 };
 
-use super::{Facts, Hold, Verdict, schedules, tasks::Task};
+use super::{Facts, Hold, Verdict, rollout, schedules, tasks::Task, template};
 use crate::{
     amount,
     conditions::Reason,
@@ -22,6 +22,8 @@ use crate::{
     labels,
     names::Ordinal,
 };
+
+pub(in crate::controller) mod oversized;
 
 /// Time allowed for a resize that the kubelet has deferred.
 const DEFERRED_SECONDS: i64 = 60;
@@ -83,6 +85,11 @@ impl Sizes {
         ["cpu", "memory"].into_iter().all(|name| {
             self.limits.contains_key(name) && self.limits.get(name) == self.requests.get(name)
         })
+    }
+
+    fn requests_more_than(&self, other: &Self) -> bool {
+        let mut requests = self.requests.iter();
+        requests.any(|(name, amount)| Some(amount) > other.requests.get(name))
     }
 
     fn memory_bytes(&self) -> Option<u64> {
@@ -191,8 +198,7 @@ fn in_place(facts: Facts<'_>, ordinal: Ordinal) -> Option<State> {
         return Some(State::Restart("its in-place resize was refused"));
     }
     let waited = facts.seconds_since(attempt.parse().ok()?);
-    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
-    let pending = conditions.find(|one| one.type_ == "PodResizePending" && one.status == "True");
+    let pending = pending_condition(pod);
     Some(match pending.and_then(|one| one.reason.as_deref()) {
         _ if waited > TIMEOUT_SECONDS => State::Restart("its in-place resize timed out"),
         _ if !sent => State::Due,
@@ -202,6 +208,28 @@ fn in_place(facts: Facts<'_>, ordinal: Ordinal) -> Option<State> {
         }
         _ => State::Waiting,
     })
+}
+
+/// The kubelet's reason for not applying a resize.
+fn pending_condition(pod: &Pod) -> Option<&PodCondition> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    conditions.find(|condition| condition.type_ == "PodResizePending" && condition.status == "True")
+}
+
+/// The outdated pods that run with less of some resource than the spec requests.
+pub(in crate::controller) fn growing_pods(facts: Facts<'_>) -> Vec<Ordinal> {
+    let wanted = Sizes::of(&facts.cluster.resources);
+    let grows = |ordinal: &Ordinal| {
+        let running = facts
+            .observed
+            .pod_objects
+            .get(ordinal)
+            .and_then(Sizes::running);
+        running.is_some_and(|running| wanted.requests_more_than(&running))
+            && facts.annotation(*ordinal, labels::VALUE_HASH)
+                != Some(&statefulset::value_hash(facts.cluster))
+    };
+    facts.ordinals().filter(grows).collect()
 }
 
 /// Why only a restart can bring the pod in line with the template.
@@ -231,11 +259,32 @@ pub(super) fn tasks(facts: Facts<'_>) -> Vec<Task> {
         .ordinals()
         .filter_map(|ordinal| match state(facts, ordinal) {
             State::Current if unmarked(ordinal) => Some(Task::RecordShape(ordinal)),
+            State::Current => missing_revision(facts, ordinal)
+                .map(|revision| Task::RecordRevision(ordinal, revision)),
             State::Due => Some(Task::Resize(ordinal)),
             State::Applied => Some(Task::FinishResize(ordinal)),
             _ => None,
         })
         .collect()
+}
+
+/// The StatefulSet's latest revision, if the pod matches that template but has another label.
+fn missing_revision(facts: Facts<'_>, ordinal: Ordinal) -> Option<String> {
+    let observed = facts.observed;
+    let set = observed.statefulset.as_ref()?;
+    let status = set.status.as_ref()?;
+    let revision = status.update_revision.as_ref()?;
+    let pod_labels = observed
+        .pod_objects
+        .get(&ordinal)?
+        .metadata
+        .labels
+        .as_ref()?;
+    let is_missing = pod_labels.get(labels::REVISION) != Some(revision)
+        && status.observed_generation == set.metadata.generation
+        && template::live_hash(observed) == Some(facts.template_hash)
+        && rollout::stale(facts, ordinal).is_none();
+    is_missing.then(|| revision.clone())
 }
 
 pub(super) fn is_pending(facts: Facts<'_>, ordinal: Ordinal) -> bool {
@@ -246,7 +295,11 @@ pub(super) fn is_pending(facts: Facts<'_>, ordinal: Ordinal) -> bool {
 }
 
 /// Keeps the cluster Progressing until every resize is complete.
-pub(super) fn progress(facts: Facts<'_>) -> Verdict {
+pub(super) fn progress(facts: Facts<'_>, oversized: &BTreeMap<Ordinal, String>) -> Verdict {
+    let mut kept = oversized.iter();
+    if let Some((_, why)) = kept.find(|(ordinal, _)| rollout::stale(facts, **ordinal).is_some()) {
+        return Verdict::Wait(Hold::new(Reason::ResizeBlocked, why));
+    }
     let resizing = facts.ordinals().find(|at| is_pending(facts, *at));
     resizing.map_or(Verdict::Pass, |ordinal| {
         let message = format!("pod {} is being resized in place", facts.pod(ordinal));

@@ -8,7 +8,8 @@
 use flower_api::{ids::MemberId, report::Lifecycle};
 
 use super::{
-    Facts, Hold, Step, Verdict, compaction, expansion, limits::Limits, resize, scale, standby,
+    Facts, Hold, Step, Verdict, catch_up, compaction, expansion, limits::Limits, resize, scale,
+    standby,
 };
 use crate::{conditions::Reason, controller::observe::raft_view::RaftView, names::Ordinal};
 
@@ -271,6 +272,7 @@ fn others(facts: Facts<'_>, view: &RaftView, target: Ordinal) -> Option<Hold> {
                 (_, Some(id)) if !view.caught_up(id) => "has not caught up",
                 _ => return None,
             };
+            let what = catch_up::describe(facts, view, ordinal).unwrap_or_else(|| what.to_owned());
             let cause = pod.and_then(|pod| pod.waiting.as_ref());
             let cause = cause.map_or(String::new(), |cause| format!(": {cause}"));
             Some(Hold::new(

@@ -18,6 +18,8 @@ pub(crate) enum Task {
     Resize(Ordinal),
     /// Record that a resized pod matches the template.
     FinishResize(Ordinal),
+    /// Label a pod that was changed in place with the revision of its StatefulSet.
+    RecordRevision(Ordinal, String),
     Tune {
         ordinal: Ordinal,
         member: MemberId,
@@ -26,6 +28,8 @@ pub(crate) enum Task {
     CatchUp {
         ordinal: Ordinal,
         member: MemberId,
+        /// The costs of both methods, if the leader reports them.
+        costs: Option<String>,
     },
     Compact {
         ordinal: Ordinal,

@@ -40,7 +40,7 @@ pub fn equivalent_template(cluster: &ValidatedCluster, observed: &Observed) -> O
         })
 }
 
-fn live_hash(observed: &Observed) -> Option<&str> {
+pub(super) fn live_hash(observed: &Observed) -> Option<&str> {
     let template = &observed.statefulset.as_ref()?.spec.as_ref()?.template;
     let annotations = template.metadata.as_ref()?.annotations.as_ref()?;
     annotations.get(labels::TEMPLATE_HASH).map(String::as_str)

@@ -20,7 +20,8 @@ use crate::{
     controller::{
         build::{CONTAINER, statefulset},
         observe::{
-            groups::{self, Group},
+            groups::{self, Checks, Group},
+            hosts::{Host, Hosts},
             observed::{AuthView, ClaimView, NodeView, Observed, PodView},
         },
         plan::{cluster::ClusterState, resize},
@@ -62,7 +63,13 @@ pub(super) fn state(
             (ordinal, NodeView::Reported(Box::new(report)))
         });
         observed.nodes = reports.collect();
-        groups.push(Group::new(spec, observed));
+        let mut group = Group::new(spec, observed);
+        let hosts = hosts(&group, children);
+        group.checks = (!hosts.is_empty()).then(|| Checks {
+            hosts,
+            ..Checks::default()
+        });
+        groups.push(group);
     }
     groups::link(&mut groups);
     let mut state = ClusterState::new(object, groups, now);
@@ -70,6 +77,29 @@ pub(super) fn state(
     let retained = status.app.into_iter().flat_map(|app| app.retained_sources);
     state.source_keys = retained.map(|title| (title, None)).collect();
     Ok(state)
+}
+
+/// The Kubernetes nodes of the pods that are to get more resources.
+fn hosts(group: &Group, children: &[Value]) -> Hosts {
+    let find = |kind: &str, name: &str| {
+        let mut all = children.iter();
+        all.find(|child| child["kind"] == kind && child["metadata"]["name"] == name)
+            .cloned()
+    };
+    let host = |ordinal| {
+        let name = group.observed.pods.get(&ordinal)?.host.as_deref()?;
+        let claim = group.observed.claims.get(&ordinal)?;
+        let node = find("Node", name).and_then(|node| from_value(node).ok());
+        let volume = claim
+            .volume
+            .as_deref()
+            .and_then(|volume| from_value(find("PersistentVolume", volume)?).ok());
+        Some((ordinal, Host::new(name, node.as_ref(), volume.as_ref())))
+    };
+    resize::growing_pods(group.facts())
+        .into_iter()
+        .filter_map(host)
+        .collect()
 }
 
 /// Completes the status, and applies new bounds as the autoscaler of groups would.

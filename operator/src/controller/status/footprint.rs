@@ -121,18 +121,7 @@ fn summary(resident: Option<i64>, stored: i64) -> String {
 }
 
 pub(crate) fn short(bytes: i64) -> String {
-    const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
-    let mut unit = 0;
-    let mut tenths = bytes.saturating_mul(10);
-    while tenths >= 10_240 && unit + 1 < UNITS.len() {
-        tenths /= 1_024;
-        unit += 1;
-    }
-    if tenths < 100 && unit > 0 {
-        format!("{}.{} {}", tenths / 10, tenths % 10, UNITS[unit])
-    } else {
-        format!("{} {}", tenths / 10, UNITS[unit])
-    }
+    crate::internal::size_text(bytes.unsigned_abs())
 }
 
 #[cfg(test)]

@@ -207,7 +207,10 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> ConditionState {
             Some(Reason::RollingOut)
         }
         Step::Remove { ordinal, .. } | Step::DeleteClaim { ordinal, .. }
-            if (inputs.observed.report(*ordinal)).is_some_and(|one| one.damage().is_some()) =>
+            if inputs
+                .observed
+                .faulty_members()
+                .any(|faulty| faulty == *ordinal) =>
         {
             Some(Reason::Replacing)
         }
@@ -246,6 +249,13 @@ fn degraded(inputs: &Inputs<'_>) -> ConditionState {
     if let Some(full) = risks::full_volumes(inputs) {
         return (true, Reason::StorageFull, full.message);
     }
+    match risks::refused_snapshot(inputs) {
+        Some(message) => (true, Reason::SnapshotRefused, message),
+        None => absent_member(inputs),
+    }
+}
+
+fn absent_member(inputs: &Inputs<'_>) -> ConditionState {
     let cluster = inputs.cluster;
     let known = inputs.observed.group(cluster.group);
     let bootstrapped = known.is_some_and(|group| group.bootstrapped);
@@ -363,16 +373,19 @@ fn storage(inputs: &Inputs<'_>) -> ConditionState {
     if let Some(full) = risks::full_volumes(inputs) {
         return (true, Reason::SpaceLow, full.message);
     }
+    if let Some(message) = risks::refused_snapshot(inputs) {
+        return (true, Reason::SnapshotRefused, message);
+    }
     let low: Vec<String> = inputs
         .observed
-        .reports()
-        .filter(|(_, report)| {
-            report.disk.capacity_bytes > 0
-                && report.disk.free_bytes < report.disk.reserve_bytes.saturating_mul(2)
-        })
+        .disks()
+        .filter(|(_, disk)| disk.free_bytes < disk.reserve_bytes.saturating_mul(2))
         .map(|(ordinal, _)| inputs.cluster.name.pod(inputs.cluster.group, ordinal))
         .collect();
     if low.is_empty() {
+        if let Some(message) = risks::no_room_for_snapshot(inputs) {
+            return (true, Reason::NoRoomForSnapshot, message);
+        }
         return (
             false,
             Reason::SpaceLeft,

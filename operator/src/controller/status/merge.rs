@@ -92,7 +92,7 @@ fn severity(condition: &DesiredCondition) -> u8 {
     );
     match condition.reason {
         _ if condition.status == good => 0,
-        Reason::VotersColocated | Reason::Progressing => 1,
+        Reason::VotersColocated | Reason::NoRoomForSnapshot | Reason::Progressing => 1,
         Reason::QuorumLost | Reason::NotAvailable | Reason::StatesDiffer => 3,
         reason if reason.is_expected() => 1,
         _ => 2,

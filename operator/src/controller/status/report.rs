@@ -12,7 +12,9 @@ use crate::{
 };
 
 /// Reasons that cause a warning event when a condition first has them.
-const RISKS: [Reason; 19] = [
+const RISKS: [Reason; 21] = [
+    Reason::NoRoomForSnapshot,
+    Reason::ServiceAccountMissing,
     Reason::BackupsUnencrypted,
     Reason::BackupStoreFailed,
     Reason::VariableMissing,

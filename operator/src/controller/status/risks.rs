@@ -6,7 +6,11 @@ use std::collections::BTreeMap;
 use flower_api::integrity::divergence;
 
 use super::Inputs;
-use crate::{conditions::Reason, names::Ordinal};
+use crate::{
+    conditions::Reason,
+    controller::plan::{space::SnapshotSpace, stranded},
+    names::Ordinal,
+};
 
 /// Volumes with less free space than their reserve.
 pub(crate) struct FullVolumes {
@@ -19,10 +23,8 @@ pub(crate) struct FullVolumes {
 pub(crate) fn full_volumes(inputs: &Inputs<'_>) -> Option<FullVolumes> {
     let full: Vec<Ordinal> = inputs
         .observed
-        .reports()
-        .filter(|(_, report)| {
-            report.disk.capacity_bytes > 0 && report.disk.free_bytes < report.disk.reserve_bytes
-        })
+        .disks()
+        .filter(|(_, disk)| disk.free_bytes < disk.reserve_bytes)
         .map(|(ordinal, _)| ordinal)
         .collect();
     if full.is_empty() {
@@ -53,6 +55,46 @@ pub(crate) fn full_volumes(inputs: &Inputs<'_>) -> Option<FullVolumes> {
     Some(FullVolumes {
         writes_refused,
         message,
+    })
+}
+
+/// A member that cannot catch up, because its snapshot does not fit.
+pub(super) fn refused_snapshot(inputs: &Inputs<'_>) -> Option<String> {
+    let mut ordinals = inputs.observed.nodes.keys();
+    let ordinal = ordinals.find(|ordinal| stranded::is_stranded(inputs.observed, **ordinal))?;
+    let pod = inputs.cluster.name.pod(inputs.cluster.group, *ordinal);
+    Some(match &inputs.plan.hold {
+        Some(hold) if hold.reason == Reason::SnapshotRefused => hold.message.clone(),
+        _ => format!("pod {pod} has no room for the snapshot that it needs"),
+    })
+}
+
+/// A warning about members that could not receive a snapshot if they needed one.
+pub(super) fn no_room_for_snapshot(inputs: &Inputs<'_>) -> Option<String> {
+    let Inputs {
+        cluster, observed, ..
+    } = inputs;
+    let mut conditions = observed.status.conditions.iter();
+    let earlier = conditions.find(|condition| condition.reason == Reason::NoRoomForSnapshot.name());
+    let pods = Vec::from_iter(observed.disks().filter_map(|(ordinal, disk)| {
+        let space = SnapshotSpace::of(observed, ordinal).filter(|_| observed.is_member(ordinal))?;
+        let pod = cluster.name.pod(cluster.group, ordinal);
+        // The log's file grows and shrinks, which must not switch the warning on and off.
+        let margin = match earlier.is_some_and(|condition| condition.message.contains(&pod)) {
+            true => disk.reserve_bytes / 2,
+            false => 0,
+        };
+        (space.free_bytes < space.needed_bytes + margin).then_some(pod)
+    }));
+    let remedy = match cluster.capacity.auto_grow {
+        Some(_) => "must wait for its volume to grow, or be replaced; raise spec.storage.size",
+        None => "must be replaced; raise spec.storage.size or set spec.storage.autoGrow",
+    };
+    (cluster.replicas > 1 && !pods.is_empty()).then(|| {
+        format!(
+            "a snapshot would not fit beside the data on {}, so a member that falls too far behind {remedy}",
+            pods.join(", ")
+        )
     })
 }
 

@@ -12,8 +12,8 @@ use flower_api::{
     integrity::{Damage, Integrity},
     partitions::Partitioning,
     report::{
-        ConfigVersion, Configuration, CopiedData, DeploymentInfo, Disk, FollowerLag, Footprint,
-        Identity, Lifecycle, Positions, Report, Role, SnapshotProgress, StoredOwner,
+        ConfigVersion, Configuration, CopiedData, DeploymentInfo, FollowerLag, Footprint, Identity,
+        Lifecycle, Positions, Report, Role, SnapshotProgress, StoredOwner,
     },
     tls::TlsStatus,
     wire::Problem,
@@ -64,6 +64,11 @@ pub struct Node {
     pub tls: Option<TlsStatus>,
     /// A snapshot in transit.
     pub receiving: Option<SnapshotProgress>,
+    /// The capacity of its claim.
+    pub volume_bytes: u64,
+    pub retained_log_bytes: u64,
+    /// For how long it has refused snapshots.
+    pub refused_seconds: Option<u64>,
 }
 
 impl Node {
@@ -71,6 +76,7 @@ impl Node {
     pub(super) fn restarted(mut self) -> Self {
         (self.up, self.reachable) = (true, true);
         self.tls = None;
+        self.refused_seconds = None;
         self.capacity.workers = self.capacity.target_workers;
         self.capacity.snapshot_bandwidth_bytes = SNAPSHOT_BANDWIDTH_BYTES;
         if std::mem::take(&mut self.capacity.compaction.pending) {
@@ -107,6 +113,8 @@ pub struct Group {
     pub importing: bool,
     /// False for nodes that predate the capacity report and its calls.
     pub reports_capacity: bool,
+    /// The size of the state. If set, free space follows from it, and nodes report catch-ups.
+    pub data_bytes: Option<u64>,
     /// The nodes predate groups, backups and TLS.
     pub released: bool,
     /// The feature levels that all nodes report.
@@ -163,6 +171,9 @@ impl Group {
                 diverged: false,
                 damaged: false,
                 receiving: None,
+                volume_bytes: 1 << 30,
+                retained_log_bytes: 0,
+                refused_seconds: None,
                 tls: None,
             }
             .restarted(),
@@ -258,6 +269,9 @@ impl Group {
                 continue;
             }
             if node.log < self.purged {
+                if !node.accepts_snapshot(self.data_bytes) {
+                    continue;
+                }
                 node.images += 1;
             }
             node.cluster.clone_from(&source.cluster);
@@ -315,7 +329,7 @@ impl Group {
                 build: None,
                 failed_build: None,
             }),
-            ready: member,
+            ready: member && node.refused_seconds.is_none(),
             not_ready: None,
             images_received: node.images,
             replayed_entries: 0,
@@ -330,12 +344,9 @@ impl Group {
             files: self.files.clone(),
             capacity: self.reports_capacity.then(|| node.capacity.clone()),
             state_checksum: format!("{:x}", node.log + u64::from(node.diverged)),
-            footprint: node.footprint.clone(),
-            disk: Disk {
-                capacity_bytes: 1 << 30,
-                free_bytes: node.free_bytes,
-                reserve_bytes: 64 << 20,
-            },
+            footprint: node.footprint(self.data_bytes),
+            disk: node.disk(self.data_bytes),
+            catch_up: self.catch_up(node, leads),
         })
     }
 

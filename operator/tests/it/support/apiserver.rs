@@ -515,7 +515,7 @@ impl State {
 fn is_object(key: &str) -> bool {
     let parts: Vec<&str> = key.split('/').collect();
     let at = parts.iter().position(|part| *part == "namespaces");
-    at.is_some_and(|at| parts.len() > at + 3)
+    at.is_some_and(|at| parts.len() > at + 3) || key.starts_with("v1/persistentvolumes/")
 }
 
 /// The label selector of a list or watch.

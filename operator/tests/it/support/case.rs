@@ -165,6 +165,7 @@ impl Case {
             feature_levels: None,
             variables: None,
             files: None,
+            catch_up: None,
             backup: None,
             tls: None,
             capacity: None,

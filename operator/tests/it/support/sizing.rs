@@ -1,5 +1,6 @@
 //! StorageClasses, volume expansion and in-place pod resizes for the fake cluster.
 
+use flower_operator::amount::Amount;
 use serde_json::{Value, json};
 
 use super::{
@@ -57,6 +58,13 @@ impl TestEnv {
             self.change(&claim(ordinal), |claim| {
                 claim["status"]["capacity"] = claim["spec"]["resources"]["requests"].clone()
             });
+        }
+        let capacity =
+            |claim: &Value| Amount::from(claim["status"]["capacity"]["storage"].as_str()?).bytes();
+        if let Some(bytes) = self.api.read(&claim(ordinal), capacity).flatten()
+            && let Some(node) = self.nodes.0.lock().nodes.get_mut(&address(ordinal))
+        {
+            node.volume_bytes = bytes;
         }
     }
 

@@ -385,7 +385,7 @@ impl TestEnv {
                     .configuration
                     .as_ref()
                     .is_some_and(|known| known.members.contains_key(&node.member));
-                node.up && !node.broken && member
+                node.up && !node.broken && member && node.refused_seconds.is_none()
             });
             let is_stale = |pod: &Value| {
                 let containers = &pod["status"]["containerStatuses"];

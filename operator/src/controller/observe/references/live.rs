@@ -17,24 +17,22 @@ use crate::{
 pub(in crate::controller) struct LiveTemplate {
     /// The missing objects that it names.
     pub unresolved: Vec<Unresolved>,
-    /// The admission error for the successor of a missing or damaged pod.
+    /// The admission error for the successor of a pod that is missing or needs a new volume.
     pub rejection: Option<String>,
 }
 
-/// Reads nothing unless restarts are waiting or a member is damaged.
+/// Reads nothing unless restarts are waiting or a member may need a new volume.
 pub(in crate::controller) async fn check(ctx: &Ctx, group: &Group) -> Result<LiveTemplate, Error> {
     let Group {
         cluster, observed, ..
     } = group;
     let mut found = LiveTemplate::default();
-    let damaged = observed
-        .reports()
-        .find_map(|(ordinal, report)| report.damage().map(|_| ordinal));
+    let faulty = observed.faulty_members().next();
     let set = observed
         .statefulset
         .as_ref()
         .and_then(|set| set.spec.as_ref());
-    let Some(set) = set.filter(|_| damaged.is_some() || observed.status.maintenance.is_some())
+    let Some(set) = set.filter(|_| faulty.is_some() || observed.status.maintenance.is_some())
     else {
         return Ok(found);
     };
@@ -57,7 +55,7 @@ pub(in crate::controller) async fn check(ctx: &Ctx, group: &Group) -> Result<Liv
     let mut ordinals = 0..observed.statefulset_replicas().unwrap_or(0);
     if let Some(ordinal) = ordinals
         .find(|ordinal| !observed.pods.contains_key(ordinal))
-        .or(damaged)
+        .or(faulty)
     {
         found.rejection =
             admission::rejection_of(ctx, cluster, observed, ordinal, template).await?;

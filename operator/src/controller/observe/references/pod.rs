@@ -57,6 +57,10 @@ pub(super) fn references<'a>(pod: &'a Pod) -> Vec<Reference<'a>> {
                 }),
         );
     };
+    if let Some(name) = &pod.service_account_name {
+        let account = Source::whole(Kind::ServiceAccount, name, None);
+        add("pod.serviceAccountName".to_owned(), vec![account]);
+    }
     for one in &pod.env {
         add(
             format!("pod.env {}", one.name),

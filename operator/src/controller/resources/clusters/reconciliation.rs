@@ -18,7 +18,7 @@ use crate::{
         observe::{
             self, admission, classes, cordons, expansions,
             groups::{self, Checks, Group},
-            references, sources,
+            hosts, references, sources,
         },
         plan::{
             self, Plan, Requeue, Step,
@@ -164,8 +164,12 @@ async fn complete(ctx: &Ctx, state: &mut ClusterState) -> Result<(), Error> {
     let cordoned = cordons::read(ctx, groups).await;
     let tls = state.tls.as_ref();
     let tls_problem = tls.filter(|hold| hold.reason == Reason::TlsSecretInvalid);
-    for group in groups.iter_mut() {
-        group.checks = Some(Checks {
+    for index in 0..groups.len() {
+        let group = &groups[index];
+        let growing = plan::resize::growing_pods(group.facts());
+        groups[index].checks = Some(Checks {
+            hosts: Box::pin(hosts::read(ctx, group, growing)).await?,
+            unschedulable: Box::pin(hosts::unschedulable(ctx, groups, group, &cordoned)).await?,
             unresolved: unresolved.clone(),
             tls_problem: tls_problem.map(|hold| hold.message.clone()),
             survey: survey.clone(),

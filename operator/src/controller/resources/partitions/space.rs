@@ -10,6 +10,7 @@ use flower_api::{
 };
 
 use super::listing::{ListedPartition, Listing};
+use crate::controller::observe::observed::retained_log_bytes;
 
 /// The volumes of the members that responded. By default none is known, and every move fits.
 #[derive(Default)]
@@ -25,7 +26,11 @@ impl Space {
         let mut space = Self::default();
         for report in reports {
             let members = space.volumes.entry(report.identity.group).or_default();
-            members.push((report.identity.name.clone(), Volume::of(report)));
+            let mut volume = Volume::of(report);
+            if let retained @ 1.. = retained_log_bytes(report) {
+                volume.disk.free_bytes = report.disk.free_bytes + retained;
+            }
+            members.push((report.identity.name.clone(), volume));
         }
         for copy in &listing.incoming {
             if let Some(found) = listing.partitions.get(&copy.partition) {

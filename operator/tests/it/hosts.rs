@@ -1,0 +1,173 @@
+//! No working pod is given up for one that no Kubernetes node would take.
+
+use flower_operator::controller::preview::{self, EffectKind};
+use serde_json::{Value, json};
+
+use super::support::{
+    sizing::LONG_AGO,
+    test_env::{TestEnv, claim, pod},
+};
+
+const HOSTNAME: &str = "kubernetes.io/hostname";
+
+fn put_node(env: &TestEnv, number: u32, zone: u32, spec: &Value) {
+    let name = format!("node-{number}");
+    let node = json!({
+        "apiVersion": "v1", "kind": "Node", "spec": spec,
+        "metadata": { "name": name, "labels": { HOSTNAME: name, "zone": zone.to_string() } },
+        "status": { "allocatable": { "memory": "8Gi" } },
+    });
+    env.api.put(&format!("v1/nodes/{name}"), node);
+}
+
+/// A ready cluster whose pod N runs on node N in zone N, with a volume that is bound to `topology`.
+async fn placed(spec: Value, topology: &str) -> TestEnv {
+    let env = TestEnv::sizable(spec).await;
+    for ordinal in env.voters() {
+        let name = format!("node-{ordinal}");
+        put_node(&env, ordinal, ordinal, &json!({}));
+        env.change(&pod(ordinal), |pod| pod["spec"]["nodeName"] = json!(name));
+        env.change(&claim(ordinal), |claim| {
+            claim["spec"]["volumeName"] = json!(name)
+        });
+        let value = if topology == "zone" {
+            ordinal.to_string()
+        } else {
+            name.clone()
+        };
+        let term = json!({ "matchExpressions": [{ "key": topology, "operator": "In", "values": [value] }] });
+        let volume = json!({
+            "apiVersion": "v1", "kind": "PersistentVolume", "metadata": { "name": name },
+            "spec": { "nodeAffinity": { "required": { "nodeSelectorTerms": [term] } } },
+        });
+        env.api.put(&format!("v1/persistentvolumes/{name}"), volume);
+    }
+    env
+}
+
+fn want_memory(env: &TestEnv, memory: &str) {
+    env.edit(|spec| spec["resources"] = json!({ "limits": { "memory": memory } }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_outgrows_its_node_restarts_only_if_it_can_move() {
+    for (replicas, topology, is_kept) in [
+        (3, HOSTNAME, true),
+        (3, "topology.topolvm.io/node", true),
+        (1, "zone", true),
+        (3, "zone", false),
+    ] {
+        let mut env = placed(json!({ "replicas": replicas }), topology).await;
+        let live = env.object();
+        let pods = env.uids("pods");
+        want_memory(&env, "64Gi");
+        env.edit(|spec| spec["image"] = json!("flower:2"));
+        let children = Vec::from_iter(env.api.0.lock().objects.values().cloned());
+        let effects =
+            preview::observed_cluster(Some(&live), &env.object(), Some(&children), (env.ctx.now)());
+        let expected = if is_kept {
+            EffectKind::Refused
+        } else {
+            EffectKind::Restart
+        };
+        assert_eq!(
+            Vec::from_iter(effects.iter().map(|effect| effect.kind)),
+            vec![expected; replicas]
+        );
+        env.run(5).await;
+        assert_eq!(env.uids("pods") == pods, is_kept, "{topology}");
+        assert_eq!(env.is("Stalled"), is_kept);
+        if is_kept {
+            env.assert_holds("node node-0 has only 8.0 GiB of memory");
+        }
+        want_memory(&env, "1Gi");
+        env.settle().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resize_that_the_kubelet_refuses_restarts_a_pod_only_if_that_helps() {
+    for (reason, message, is_kept) in [
+        (
+            "Infeasible",
+            "Node didn't have enough capacity: memory",
+            true,
+        ),
+        ("Deferred", "Node didn't have enough resource: memory", true),
+        (
+            "Infeasible",
+            "In-place resize of containers with swap is not supported",
+            false,
+        ),
+    ] {
+        let mut env = placed(json!({ "replicas": 1 }), HOSTNAME).await;
+        let pods = env.uids("pods");
+        env.resizes_stall = true;
+        want_memory(&env, "7Gi");
+        env.run(3).await;
+        env.change(&pod(0), |pod| {
+            pod["status"]["conditions"] = json!([{ "type": "PodResizePending", "status": "True", "reason": reason, "message": message }]);
+            let annotation = &mut pod["metadata"]["annotations"]["flowerdb.dev/resize"];
+            let (hash, _) = annotation.as_str().unwrap().split_once(' ').unwrap();
+            *annotation = json!(format!("{hash} {LONG_AGO}"));
+        });
+        env.run(3).await;
+        assert_eq!(env.published("ResizeBlocked"), is_kept, "{message}");
+        env.resizes_stall = false;
+        env.settle().await;
+        assert_eq!(env.uids("pods") == pods, is_kept, "{message}");
+    }
+}
+
+fn selector() -> Value {
+    json!({ "matchLabels": { "flowerdb.dev/cluster": "orders" } })
+}
+
+fn apart(topology: &str) -> Value {
+    let terms = [json!({ "topologyKey": topology, "labelSelector": selector() })];
+    json!({ "affinity": { "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": terms } } })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_member_on_a_cordoned_node_waits_for_a_node() {
+    let spread = json!({ "topologySpreadConstraints": [{
+        "topologyKey": "zone", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector(),
+    }] });
+    let tainted = json!({ "taints": [{ "key": "gpu", "effect": "NoSchedule" }] });
+    let mut tolerant = apart(HOSTNAME);
+    tolerant["tolerations"] = json!([{ "key": "gpu", "operator": "Exists" }]);
+    let mut zoned = apart(HOSTNAME);
+    zoned["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] = json!({
+        "nodeSelectorTerms": [{ "matchExpressions": [{ "key": "zone", "operator": "Lt", "values": ["3"] }] }],
+    });
+    for (placement, spare_zone, spare, waits) in [
+        (json!({}), 2, &tainted, false),
+        (apart(HOSTNAME), 2, &tainted, true),
+        (tolerant, 2, &tainted, false),
+        (apart(HOSTNAME), 0, &json!({}), false),
+        (apart("zone"), 0, &json!({}), true),
+        (zoned, 3, &json!({}), true),
+        (spread.clone(), 0, &json!({}), true),
+        (spread, 2, &json!({}), false),
+    ] {
+        let mut env = placed(json!({ "pod": placement }), HOSTNAME).await;
+        put_node(&env, 2, 2, &json!({ "unschedulable": true }));
+        put_node(&env, 3, spare_zone, spare);
+        env.node(2, |node| node.damaged = true);
+        env.run(3).await;
+        assert_eq!(env.calls("remove").is_empty(), waits, "{placement}");
+        put_node(&env, 2, 2, &json!({}));
+        env.settle().await;
+        assert!(!env.node(2, |node| node.damaged));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_class_waits_for_a_node_too() {
+    let mut env = placed(json!({ "pod": apart(HOSTNAME) }), HOSTNAME).await;
+    put_node(&env, 1, 1, &json!({ "unschedulable": true }));
+    env.edit(|spec| spec["storage"]["storageClassName"] = json!("rigid"));
+    env.run(8).await;
+    env.assert_holds("node node-1 is cordoned");
+    assert!(!env.published("ClaimDeleted"));
+}
