@@ -769,12 +769,14 @@ class Client {
       throw new TypeError("watch(name, args, onValue): onValue must be a function");
     }
     const { onError } = checkOptions("watch", options, ["onError"]);
+    const wasClosed = this.#closing.signal.aborted;
     try {
+      if (wasClosed) throw this.#closing.signal.reason;
       return this.#watcher.add({ name, args: encodeArgs(name, args ?? {}), onValue, onError });
     } catch (error) {
       // Reported like arguments that the node rejects: later, and not after the watch is stopped.
       const timer = setTimeout(() => {
-        if (this.#closing.signal.aborted) return;
+        if (this.#closing.signal.aborted && !wasClosed) return;
         if (onError) onError(error, { revision: this.revision });
         else complain({}, `watched query ${name} failed`, error);
       }, 0);

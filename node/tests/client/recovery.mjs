@@ -137,4 +137,12 @@ await test("a completion without an acknowledgement commits and is reported", as
   assert.deepEqual(await service.query("history", { doc: "forgetful" }), ["done"]);
 });
 
+await test("a watch on a closed client reports that", async (t) => {
+  const db = client(t, { token: secret("client") });
+  db.close();
+  db.watch("history", {}, assert.fail, { onError: assert.fail })();
+  const error = await new Promise((onError) => db.watch("history", {}, assert.fail, { onError }));
+  assert.equal(error.code, "closed");
+});
+
 service.close();
