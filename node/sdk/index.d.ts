@@ -525,6 +525,11 @@ export interface Context extends FileMethods {
   verifyPassword(password: string, hash: string): Promise<boolean>;
   /** Deletes a partition and all its data, and returns false if it does not exist. It needs `managesPartitions`. */
   deletePartition(name: string): Promise<boolean>;
+  /** Changes these limits of a partition; null removes one. Returns false if it had them already. It needs `managesPartitions`. */
+  setQuota(
+    name: string,
+    quota: { storedBytes?: number | null; fileBytes?: number | null; callsPerSecond?: number | null; watches?: number | null },
+  ): Promise<boolean>;
   /** The names of all partitions but `_`, in order. It needs `managesPartitions`, and fails while a group is down. */
   listPartitions(): Promise<string[]>;
   /** The user whose token a request carries; null unless it is valid and grants this partition. */
@@ -535,7 +540,7 @@ export interface Context extends FileMethods {
 export interface RunOptions {
   /** The time limit of one run; 30,000 by default, and at most 600,000. */
   timeoutMs?: number;
-  /** Lets it create, list and delete partitions, and call functions in any partition. */
+  /** Lets it create, list and delete partitions, set their quotas, and call functions in any partition. */
   managesPartitions?: boolean;
   /** Fails, instead of warning, when a retry or a repeated `key` calls a mutation with different arguments. */
   strictRetries?: boolean;

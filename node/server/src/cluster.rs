@@ -35,6 +35,7 @@ use registration::Registrar;
 use restorer::Restorer;
 use validation::Validator;
 
+pub(crate) use admin::QuotaChange;
 pub(crate) use deploy::{DeployScope, Deployer};
 pub(crate) use restored::Loss;
 pub(crate) use restorer::Action as RestoreAction;

@@ -1,4 +1,4 @@
-//! `ctx.createPartition`, `ctx.deletePartition` and `ctx.listPartitions`.
+//! `ctx.createPartition`, `ctx.setQuota`, `ctx.deletePartition` and `ctx.listPartitions`.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -10,9 +10,9 @@ use flower_api::{
 use flower_engine::js::action::Failed;
 
 use super::{requests::Context, steps};
-use crate::cluster::groups::unavailable;
+use crate::cluster::{QuotaChange, groups::unavailable};
 
-/// The time limit for creating or deleting a partition.
+/// The time limit for creating, changing or deleting a partition.
 const LIMIT: Duration = Duration::from_secs(30);
 
 type Result<T, E = Box<Problem>> = std::result::Result<T, E>;
@@ -36,6 +36,16 @@ pub(super) async fn create(context: &Context, name: String, quota: Quota) -> Res
         context.warn(warning);
     }
     Ok(report.placement.changed)
+}
+
+/// Returns whether the partition had another quota.
+pub(super) async fn set_quota(context: &Context, name: &str, change: QuotaChange) -> Result<bool> {
+    context.check_grant()?;
+    context.check_partition()?;
+    let node = &context.actions.node;
+    let deadline = node.group.now() + LIMIT;
+    let placements = node.cluster.placements();
+    placements.change_quota(name, change, deadline).await
 }
 
 /// Returns whether it has deleted a partition. The outer error ends the action.

@@ -149,6 +149,7 @@ impl Pending {
                 Some(format!("mutation {}", call.name))
             }
             HostRequest::CreatePartition { .. } => Some("createPartition".to_owned()),
+            HostRequest::SetQuota { .. } => Some("setQuota".to_owned()),
             HostRequest::DeletePartition { .. } => Some("deletePartition".to_owned()),
             HostRequest::ListPartitions => Some("listPartitions".to_owned()),
             HostRequest::Query(call) => Some(format!("query {}", call.name)),
@@ -170,6 +171,7 @@ impl Pending {
         let kind = match request {
             HostRequest::Mutation(_)
             | HostRequest::CreatePartition { .. }
+            | HostRequest::SetQuota { .. }
             | HostRequest::DeletePartition { .. }
             | HostRequest::SaveStep { .. } => RequestKind::Write,
             HostRequest::File(ref file) if file.is_independent_write() => RequestKind::Write,

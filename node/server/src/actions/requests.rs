@@ -30,6 +30,7 @@ use super::{
     wire::{WireBody, WireResponse},
 };
 use crate::{
+    cluster::QuotaChange,
     env::Mono,
     workers::{Isolates, Placement},
 };
@@ -49,6 +50,10 @@ pub(super) enum HostRequest {
     CreatePartition {
         name: String,
         quota: Quota,
+    },
+    SetQuota {
+        name: String,
+        quota: QuotaChange,
     },
     DeletePartition {
         name: String,
@@ -207,7 +212,7 @@ impl Context {
     pub fn check_grant(&self) -> Result<(), Box<Problem>> {
         let why = || {
             format!(
-                "{} must declare managesPartitions: true to create or call other partitions",
+                "{} must declare managesPartitions: true to create or call other partitions, or to set quotas",
                 self.call.name
             )
         };
@@ -279,6 +284,9 @@ impl Context {
                 super::passwords::perform(&self, operation).await
             }
             HostRequest::CreatePartition { name, quota } => partitions::create(&self, name, quota)
+                .await
+                .map(Value::from),
+            HostRequest::SetQuota { name, quota } => partitions::set_quota(&self, &name, quota)
                 .await
                 .map(Value::from),
             HostRequest::DeletePartition { name } => {

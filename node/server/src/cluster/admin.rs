@@ -2,6 +2,7 @@
 
 mod creation;
 mod deletion;
+mod quota_change;
 
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ use super::{
 };
 use crate::{env::Mono, group::Group, net::problem::malformed};
 
+pub(crate) use quota_change::QuotaChange;
+
 /// How long a request waits for a move before it reports that the move continues.
 const MOVE_WAIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(50);
@@ -45,6 +48,8 @@ pub(crate) struct Placements<'a> {
 enum Limits {
     Files(Option<u64>),
     Others(Quota),
+    /// Some of the others.
+    Change(QuotaChange),
 }
 
 impl Limits {
@@ -52,6 +57,7 @@ impl Limits {
         let (file_bytes, others) = match self {
             Self::Files(bytes) => (bytes, old),
             Self::Others(quota) => (old.file_bytes, quota),
+            Self::Change(change) => (old.file_bytes, change.apply(old)),
         };
         Quota {
             file_bytes,
@@ -206,7 +212,9 @@ impl Placements<'_> {
         }
         let command = match limits {
             Limits::Files(bytes) => Command::SetFileQuota(partition.clone(), bytes),
-            Limits::Others(quota) => Command::SetQuota(partition.clone(), quota.into()),
+            Limits::Others(_) | Limits::Change(_) => {
+                Command::SetQuota(partition.clone(), quota.without_files().into())
+            }
         };
         self.cluster.run_in(group, command, deadline).await?;
         info!(%partition, ?quota, "quota set");

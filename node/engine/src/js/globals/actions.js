@@ -171,6 +171,15 @@
         if (typeof name !== "string") throw new TypeError("ctx.deletePartition() takes the partition's name");
         return ask({ op: "deletePartition", name });
       },
+      /** @type {(name: string, quota: unknown) => Promise<boolean>} */
+      async setQuota(name, quota) {
+        if (typeof name !== "string" || !quota) throw new TypeError("ctx.setQuota() takes the partition's name and the limits to change");
+        for (const [limit, value] of Object.entries(checked("setQuota", quota, ["storedBytes", "fileBytes", "callsPerSecond", "watches"]))) {
+          const isValid = value === null || (Number.isSafeInteger(value) && Number(value) >= 0);
+          if (!isValid) throw new TypeError(`ctx.setQuota(): ${limit} must be a whole number, or null for no limit`);
+        }
+        return ask({ op: "setQuota", name, quota });
+      },
       listPartitions: () => ask({ op: "listPartitions" }),
       /** @type {(request: Request, options?: unknown) => Promise<object | null>} */
       async authenticate(request, options = {}) {
