@@ -1,15 +1,17 @@
 //! Keeps this node's copy of the revocations up to date, and checks tokens and links against it.
 
-use std::time::Duration;
+mod file;
+
+use std::{io, path::PathBuf, sync::OnceLock, time::Duration};
 
 use flower_api::{access::forbidden, wire::Problem};
 use flower_engine::partition::Partition;
 use parking_lot::RwLock;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Mutex, Notify, watch};
 
 use super::Frontend;
 use crate::{
-    env::Env,
+    env::{Env, Fut},
     metrics::RevocationMetrics,
     service::Components,
     users::{
@@ -17,10 +19,16 @@ use crate::{
         revocations::{Kind, PAGE_ROWS, Position, Revocations},
     },
 };
+use file::RevocationFile;
 
 const INTERVAL: Duration = Duration::from_millis(400);
 /// The time limit for one page, and for a call's wait for the first copy.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// Each save writes the whole copy, so a large one is saved less often.
+const SAVED_BYTES_PER_SECOND: f64 = 500_000.0;
+const SAVE_RETRY: Duration = Duration::from_secs(10);
+/// The application can also arrive without a deployment in this node's log, as in a snapshot.
+const APPLICATION_CHECK: Duration = Duration::from_secs(5);
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
@@ -32,6 +40,12 @@ pub(super) struct RevocationFeed {
     needed: Notify,
     /// Whether the first attempt to load it has ended.
     has_tried: watch::Sender<bool>,
+    refreshing: Mutex<()>,
+    /// Notified when the copy needs saving.
+    changed: Notify,
+    file: OnceLock<RevocationFile>,
+    /// The id of the last row in the file.
+    saved: Mutex<String>,
 }
 
 impl RevocationFeed {
@@ -42,10 +56,14 @@ impl RevocationFeed {
             copy: RwLock::default(),
             needed: Notify::new(),
             has_tried: watch::Sender::new(false),
+            refreshing: Mutex::default(),
+            changed: Notify::new(),
+            file: OnceLock::new(),
+            saved: Mutex::default(),
         }
     }
 
-    /// Waits for the first attempt, so that a restart does not revive what was revoked.
+    /// Waits for the first attempt, which brings what was revoked while the node was down.
     pub async fn loaded(&self) {
         if !*self.has_tried.borrow() {
             self.needed.notify_one();
@@ -79,16 +97,11 @@ impl RevocationFeed {
     }
 
     async fn follow(&self, node: &Components) {
-        let mut last = String::new();
         let mut updated = self.env.clock.mono();
         let mut is_failing = false;
         loop {
-            let before = last.clone();
-            let result = self.update(node, &mut last).await;
+            let result = self.refresh(node).await;
             self.has_tried.send_replace(true);
-            if last != before {
-                node.watches.check_callers();
-            }
             let now = self.env.clock.mono();
             match &result {
                 Ok(()) => updated = now,
@@ -103,41 +116,78 @@ impl RevocationFeed {
         }
     }
 
-    /// Reads the rows after the id `last`, and advances it. If that row is gone, as after a restore,
-    /// others may be too, so all rows replace the copy.
-    async fn update(&self, node: &Components, last: &mut String) -> Result<()> {
-        if self.read_into(node, &self.copy, last).await? {
+    /// Runs beside [`Self::follow`], so that a slow disk delays no revocation.
+    async fn keep_saving(&self) {
+        loop {
+            self.changed.notified().await;
+            let pause = match self.save().await {
+                Ok(bytes) => Duration::from_secs_f64(bytes as f64 / SAVED_BYTES_PER_SECOND),
+                Err(error) => {
+                    warn!(%error, "cannot save revocations; after a restart, the latest need group 0");
+                    self.changed.notify_one();
+                    SAVE_RETRY
+                }
+            };
+            self.env.sleep(pause).await;
+        }
+    }
+
+    /// Returns the number of bytes that it has written.
+    async fn save(&self) -> io::Result<usize> {
+        let mut saved = self.saved.lock().await;
+        let last = self.last();
+        let Some(file) = self.file.get().filter(|_| last != *saved) else {
+            return Ok(0);
+        };
+        let bytes = self.copy.read().encode();
+        let size = bytes.len();
+        file.write(bytes).await?;
+        *saved = last;
+        Ok(size)
+    }
+
+    fn last(&self) -> String {
+        self.copy.read().last().to_owned()
+    }
+
+    /// Updates the copy, and ends the watches that it revokes.
+    async fn refresh(&self, node: &Components) -> Result<()> {
+        let _turn = self.refreshing.lock().await;
+        let before = self.last();
+        let result = self.update(node).await;
+        if self.last() != before {
+            node.watches.check_callers();
+            self.changed.notify_one();
+        }
+        result
+    }
+
+    /// Reads the rows after the copy's last. If that row is gone, as after a restore, others may be
+    /// too, so all rows replace the copy.
+    async fn update(&self, node: &Components) -> Result<()> {
+        if self.read_into(node, &self.copy).await? {
             return Ok(());
         }
         let replacement = RwLock::default();
-        let mut reached = String::new();
-        if self.read_into(node, &replacement, &mut reached).await? {
+        if self.read_into(node, &replacement).await? {
             *self.copy.write() = replacement.into_inner();
-            *last = reached;
         }
         Ok(())
     }
 
-    /// Returns false if the row `last` is gone.
-    async fn read_into(
-        &self,
-        node: &Components,
-        copy: &RwLock<Revocations>,
-        last: &mut String,
-    ) -> Result<bool> {
+    /// Returns false if the copy's last row is gone.
+    async fn read_into(&self, node: &Components, copy: &RwLock<Revocations>) -> Result<bool> {
         loop {
             let deadline = self.env.clock.mono() + PATIENCE;
-            let page = node.cluster.revocations(last, deadline).await?;
+            let last = copy.read().last().to_owned();
+            let page = node.cluster.revocations(&last, deadline).await?;
             let later = match page.split_first() {
                 _ if last.is_empty() => &page[..],
-                Some((first, later)) if first.id == *last => later,
+                Some((first, later)) if first.id == last => later,
                 _ => return Ok(false),
             };
             let dropped = copy.write().extend(later, self.env.clock.wall_ms());
             self.metrics.dropped.inc_by(dropped as u64);
-            if let Some(row) = later.last() {
-                last.clone_from(&row.id);
-            }
             if page.len() < PAGE_ROWS {
                 return Ok(true);
             }
@@ -146,6 +196,44 @@ impl RevocationFeed {
 }
 
 impl Frontend {
+    /// Reads the revocations that were saved in this directory, and saves later ones there.
+    pub(crate) async fn open_revocations(&self, directory: PathBuf) {
+        let feed = &self.0.revocations;
+        let file = feed
+            .file
+            .get_or_init(|| RevocationFile::new(&feed.env, directory));
+        match file.read().await {
+            Ok(copy) => *feed.copy.write() = copy,
+            Err(error) => {
+                warn!(%error, "cannot read the saved revocations; none apply until group 0 responds")
+            }
+        }
+        *feed.saved.lock().await = feed.last();
+    }
+
+    /// Saves the latest revocations before the node stops.
+    pub(crate) async fn save_revocations(&self) {
+        let feed = &self.0.revocations;
+        if let Some(Err(error)) = feed.env.within(PATIENCE, feed.save()).await {
+            warn!(%error, "cannot save revocations; after the restart, the latest need group 0");
+        }
+    }
+
+    /// For the test clock: resolves once everything that was revoked so far is refused.
+    #[doc(hidden)]
+    pub fn await_revocations(&self) -> Fut<'_, ()> {
+        Box::pin(async move {
+            let has_table =
+                matches!(self.rules(&Partition::ROOT), Ok(Some(rules)) if rules.has_revocations);
+            let Some(node) = self.running().filter(|_| has_table) else {
+                return;
+            };
+            while self.0.revocations.refresh(&node).await.is_err() {
+                self.0.env.sleep(INTERVAL).await;
+            }
+        })
+    }
+
     /// The feed sleeps until an application or a token needs it.
     pub(super) fn start_revocations(&self) {
         let frontend = self.clone();
@@ -167,6 +255,7 @@ impl Frontend {
                 biased;
                 () = feed.env.tasks.stopping() => {}
                 () = follow => {}
+                () = feed.keep_saving() => {}
             }
         });
     }
@@ -176,8 +265,12 @@ impl Frontend {
         let consensus = &node.group.consensus;
         let mut deployments = consensus.deployments();
         while !matches!(self.rules(&Partition::ROOT), Ok(Some(rules)) if rules.has_revocations) {
-            if deployments.changed().await.is_err() {
-                return false;
+            tokio::select! {
+                biased;
+                changed = deployments.changed() => if changed.is_err() {
+                    return false;
+                },
+                () = self.0.env.tick(APPLICATION_CHECK) => continue,
             }
             let index = *deployments.borrow_and_update();
             consensus.wait_applied(index, self.deadline()).await;
