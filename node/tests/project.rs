@@ -176,6 +176,17 @@ fn organizations_are_tenants() {
 }
 
 #[test]
+fn tenants_follow_changes_of_people_and_plans() {
+    node_test("tenants-changes.mjs");
+}
+
+#[test]
+#[ignore = "takes a minute; runs with --all"]
+fn large_tenants_are_copied_and_deleted_in_batches() {
+    node_test("tenants-large.mjs");
+}
+
+#[test]
 fn access_to_tenants_agrees_with_a_model() {
     node_test("tenants-model.mjs");
 }
@@ -299,6 +310,26 @@ fn backup_commands_warn_and_bulk_writes_wait_for_the_archiver() {
 #[test]
 fn a_superseded_cluster_calls_no_other_service() {
     node_test("superseded.mjs");
+}
+
+#[test]
+fn a_standby_notices_that_its_source_has_left_the_archive() {
+    node_test("moved-archive.mjs");
+}
+
+#[test]
+fn files_that_are_known_to_be_damaged_are_refused() {
+    files_test("files-damaged.mjs");
+}
+
+#[test]
+fn the_deepest_rows_can_be_read() {
+    node_test("deep-rows.mjs");
+}
+
+#[test]
+fn stopped_imports_say_how_to_resume() {
+    node_test("import-resume.mjs");
 }
 
 #[test]

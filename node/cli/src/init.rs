@@ -42,15 +42,19 @@ const LOGINS: Files = embed!(
         "test/app.test.ts"
     ]
 );
-/// With `--tenants`, these replace the files of [`LOGINS`].
+/// With `--tenants`, these replace or join the files of [`LOGINS`].
 const TENANTS: Files = embed!(
     "init/tenants/",
     ".template",
     [
+        "tsconfig.json",
         "src/app.ts",
         "src/auth.ts",
+        "src/page.ts",
         "src/schema.ts",
-        "test/app.test.ts"
+        "test/app.test.ts",
+        "web/index.html",
+        "web/main.js"
     ]
 );
 /// Kept if they exist, as they do in most new repositories.
@@ -82,14 +86,21 @@ const PACKAGES: Files = embed!(
         "auth/package.json",
         "auth/adapter.js",
         "auth/api.js",
+        "auth/backend.js",
         "auth/client.d.ts",
         "auth/client.js",
         "auth/credentials.js",
+        "auth/deletions.js",
+        "auth/edits.js",
         "auth/index.d.ts",
         "auth/index.js",
+        "auth/invitations.js",
+        "auth/keys.js",
         "auth/limits.js",
         "auth/links.js",
         "auth/mail.js",
+        "auth/member-copy.js",
+        "auth/member-rules.js",
         "auth/members.js",
         "auth/node.js",
         "auth/notes.js",
@@ -99,6 +110,7 @@ const PACKAGES: Files = embed!(
         "auth/revocations.js",
         "auth/rows.js",
         "auth/secrets.js",
+        "auth/sessions.js",
         "auth/store.js",
         "auth/tables.js",
         "auth/tenants.js",
@@ -170,12 +182,16 @@ pub(super) fn init(args: InitArgs, output: Output) -> Result<(), Failure> {
     }
     let dir = std::path::absolute(&dir).unwrap_or(dir);
     let dir = dir.display();
+    let page = match tenants {
+        true => "\nThen open http://127.0.0.1:7700/app",
+        false => "",
+    };
     print::line(match sdk_only {
         true => format!(
             "Wrote {VENDOR} in {dir}. In that directory, run:\n  npm install ./{VENDOR} ./{VENDOR}/client"
         ),
         false => format!(
-            "Created a project in {dir}. In that directory, run:\n  npm install\n  npm test\n  npm run dev"
+            "Created a project in {dir}. In that directory, run:\n  npm install\n  npm test\n  npm run dev{page}"
         ),
     });
     Ok(())

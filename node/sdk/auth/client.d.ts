@@ -10,3 +10,14 @@ export function sessionToken(
   url?: string,
   options?: { fetch?: (url: string, init: RequestInit) => Promise<Response> },
 ): (request?: { refresh?: boolean }) => Promise<string | null>;
+
+/** Types the fields that an organization has as a tenant: `organizationClient({ schema: tenantSchema })`. */
+export const tenantSchema: {
+  organization: {
+    additionalFields: {
+      partition: { type: "string"; required: true; input: false };
+      partitionState: { type: "string"; required: true; input: false };
+      deleteAt: { type: "date"; required: false; input: false };
+    };
+  };
+};

@@ -53,6 +53,25 @@ export interface TenantOptions {
   invitationPage?: string;
   /** The partition of an organization from before this option, if it has one. Never use a field that users can edit. */
   existingPartition?(organization: { id: string } & Record<string, unknown>): string | undefined;
+  /** Keeps a copy of each organization's members in the table `authTenantMember` of its partition. */
+  members?: boolean;
+}
+
+/** An organization that an action manages. The plugin's hooks do not run for these methods. */
+export interface ManagedOrganization {
+  id: string;
+  name: string;
+  slug: string;
+  /** Null only for an organization from before the option `tenants`, until a member opens it. */
+  partition: string | null;
+  /** Replaces a member's roles. It throws for an unknown role or member, and if no owner would remain. */
+  setRole(userId: string, role: string | string[]): Promise<void>;
+  /** Returns false if the user is not a member. It throws if no owner would remain. */
+  removeMember(userId: string): Promise<boolean>;
+  /** Ends the members' access, and starts the grace period. */
+  delete(): Promise<void>;
+  /** Returns false if the grace period has ended. */
+  cancelDeletion(): Promise<boolean>;
 }
 
 /** The options that Flower adds. */
@@ -89,6 +108,8 @@ export interface Logins<Api = Auth["api"]> {
   authTenants: Action;
   /** Calls better-auth's server API. Outside partition `_`, the action needs `managesPartitions`. */
   authApi<Result>(ctx: Context, use: (api: Api) => Result | Promise<Result>): Promise<Result>;
+  /** Opens a tenant's organization without a session, or throws. Outside partition `_`, the action needs `managesPartitions`. */
+  manageOrganization(ctx: Context, which: { id: string } | { partition: string }): Promise<ManagedOrganization>;
   /** Returns a rule that holds for a member with one of these roles in the partition of the call. */
   hasRole(...roles: string[]): (caller: Caller | null) => boolean;
   /** An `allow` rule for partition `_`, which stops holding as soon as the token's session is revoked. */
@@ -107,4 +128,11 @@ export type AuthUserTable = Table<
   "authUser",
   { authId: Type<string>; name: Type<string>; email: Type<string>; emailVerified: Type<boolean>; image: OptionalType<string> },
   { byAuthId: { on: ["authId"]; unique: true }; byEmail: { on: ["email"]; unique: true } }
+>;
+
+/** The table that `tenants.members` fills, for the `Schema` interface. `userId` is the member's `caller.id`. */
+export type AuthTenantMemberTable = Table<
+  "authTenantMember",
+  { userId: Type<string>; name: Type<string>; email: Type<string>; image: OptionalType<string>; roles: Type<readonly string[]> },
+  { byUserId: { on: ["userId"]; unique: true } }
 >;

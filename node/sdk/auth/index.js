@@ -7,22 +7,30 @@ import { getBetterAuthVersion } from "@better-auth/core/context";
 import { getAuthTables } from "@better-auth/core/db";
 import { endpoint } from "@flower/sdk";
 import { betterAuth } from "better-auth/minimal";
-import { serverApi } from "./api.js";
+import { hookContext, serverApi } from "./api.js";
+import { backendExtension, organizationManager } from "./backend.js";
 import { credentialExtension } from "./credentials.js";
+import { deletionsIn } from "./deletions.js";
+import { invitationExtension } from "./invitations.js";
+import { keyExtension } from "./keys.js";
 import { declareCounters } from "./limits.js";
 import { declareMail } from "./mail.js";
-import { activeOrganizationExtension, membershipExtension } from "./members.js";
+import { memberCopyExtension } from "./member-copy.js";
+import { rolesOfPlugin } from "./member-rules.js";
+import { activeOrganizationExtension, membershipExtension, seatExtension, teamExtension } from "./members.js";
 import { nodeFor, storeFor } from "./node.js";
 import { notesIn } from "./notes.js";
 import { ADDRESS_HEADER, optionsFor, parseOptions, pluginsOf } from "./options.js";
 import { hasRole } from "./organizations.js";
 import { declareRevocations } from "./revocations.js";
 import { declareSecrets, secretExtension } from "./secrets.js";
+import { keepNewSession, sessionExtension } from "./sessions.js";
 import { declareStore } from "./store.js";
 import { declareTenantAction, tenantExtension } from "./tenants.js";
 
 /** @import { Context } from "@flower/sdk" */
 /** @import { Node } from "./node.js" */
+/** @import { Origin } from "./rows.js" */
 /** @import { Extension } from "./store.js" */
 /** @import { Unchecked } from "./where.js" */
 
@@ -88,22 +96,31 @@ export function flowerAuth(given = {}) {
   const store = declareStore(schema, (rows) => {
     const notes = notesIn(rows);
     /** @type {Extension[]} */
-    const extensions = [{ filter: notes.filter }, secretExtension(notes), credentialExtension(rows, notes)];
+    const extensions = [{ filter: notes.filter }, secretExtension(notes), credentialExtension(rows, notes), sessionExtension(rows, notes)];
     extensions.push({ writes: { ...counters, mail: (tx, args) => counters.attempt(tx, args) === 0 && Boolean(authMail.schedule(tx, { sealed: args.sealed })) } });
     if (schema.session.fields.activeOrganizationId) extensions.push(activeOrganizationExtension(rows));
     if (revocations) extensions.push(revocations.extension);
-    if (options.tenants) extensions.push(membershipExtension(rows, pluginsOf(options).get("organization")?.options?.organizationLimit));
-    if (revocations && options.tenants) extensions.push(tenantExtension(rows, options.tenants, authTenants, revocations.revoke));
+    const hasTenants = Boolean(options.tenants);
+    const organizations = pluginsOf(options).get("organization");
+    if (rows.has("apikey", "referenceId")) extensions.push(keyExtension(rows, hasTenants));
+    if (hasTenants) extensions.push(membershipExtension(rows, organizations?.options?.organizationLimit), backendExtension(rows));
+    if (organizations) extensions.push(seatExtension(rows, rolesOfPlugin(organizations)), invitationExtension(rows, rolesOfPlugin(organizations), hasTenants));
+    if (organizations && rows.has("teamMember")) extensions.push(teamExtension(rows));
+    if (revocations && options.tenants) extensions.push(tenantExtension(rows, options.tenants, authTenants, deletionsIn(rows, notes, revocations.revoke)));
+    if (options.tenants?.members) extensions.push(memberCopyExtension(rows, authTenants));
     return extensions;
   });
 
-  const newNode = (/** @type {Context} */ ctx) => nodeFor(ctx, storeFor(ctx, store), schema.session.modelName);
+  const sessions = store.rows.entities("session");
+
+  /** @type {(ctx: Context, outer?: Origin) => Node} */
+  const newNode = (ctx, outer) => nodeFor(ctx, storeFor(ctx, store), { model: schema.session.modelName, tokenField: sessions.field("token") }, outer);
 
   /** @type {(ctx: Context, node: Node, route: string) => Promise<{ instance: Unchecked, begin(): Promise<void> }>} */
   async function prepare(ctx, node, route) {
     if (!ctx.publicUrl) throw new Error("logins need the cluster's public URL for their links; set spec.endUsers.publicUrl or FLOWER_PUBLIC_URL");
     const secrets = secretsOf(ctx);
-    const merged = await optionsFor(options, { ctx, route, node, secrets });
+    const merged = await optionsFor(options, { ctx: hookContext(ctx, node), route, node, secrets });
     return { instance: betterAuth(merged), begin: () => node.begin(route, merged.secrets?.[0]?.value ?? secrets.secret, Boolean(secrets.versions)) };
   }
 
@@ -118,18 +135,18 @@ export function flowerAuth(given = {}) {
     const inner = () => new Request(ctx.publicUrl + pathname + search, { method: request.method, headers, body: body.byteLength > 0 ? body : null });
 
     const node = newNode(ctx);
-    const { instance, begin } = await prepare(ctx, node, pathname.slice(options.path.length));
+    const route = pathname.slice(options.path.length);
+    const { instance, begin } = await prepare(ctx, node, route);
     async function respond() {
       if (request.method === "OPTIONS") return new Response(null, { status: 204 });
       await begin();
-      return instance.handler(inner()).finally(node.settled);
+      return keepNewSession(await instance.handler(inner()).finally(node.settled), route, node);
     }
     const response = await checked(respond, node.failures);
     const origin = headers.get("origin");
     return origin && (await isTrusted(await instance.$context, origin, inner())) ? withCors(response, origin, request) : response;
   });
 
-  const sessions = store.rows.entities("session");
   return {
     auth,
     authRead: store.authRead,
@@ -137,6 +154,13 @@ export function flowerAuth(given = {}) {
     authMail,
     authTenants,
     authApi: serverApi(newNode, prepare),
+    manageOrganization: organizationManager(async (ctx) => {
+      if (!options.tenants) throw new TypeError("manageOrganization() needs the option tenants of flowerAuth()");
+      const node = newNode(ctx);
+      // This tells the node the roles, which `configure` may set.
+      await optionsFor(options, { ctx, route: "manageOrganization", node, secrets: secretsOf(ctx) });
+      return node;
+    }),
     hasRole,
     hasSession: (caller, _args, db) => sessions.find(db, { id: caller.claims.sid ?? null }).length > 0,
     revokeSessions(tx, userId) {

@@ -1,10 +1,16 @@
 // Rules for memberships that better-auth checks outside a transaction, where concurrent requests pass them.
 
+import { roleList } from "./member-rules.js";
 import { refusal } from "./rows.js";
 
 /** @import { Tx } from "@flower/sdk" */
+/** @import { Roles } from "./member-rules.js" */
 /** @import { Entity, Origin, Rows } from "./rows.js" */
 /** @import { Extension } from "./store.js" */
+/** @import { Unchecked } from "./where.js" */
+
+/** Looking for a member's user takes one of a call's 4,096 ranges. Larger counts include members without one. */
+const MAX_CHECKED = { count: 1_000, list: 4_000 };
 
 /**
  * better-auth leaves an organization active in the sessions of a removed member, where `claims` may read it.
@@ -54,6 +60,82 @@ export function membershipExtension(rows, organizationLimit) {
       // Rows from before the option may have duplicates.
       if (before) for (const duplicate of duplicatesOf(tx, before)) members.remove(tx, duplicate);
       if (before && !after) cancelInvitations(tx, before);
+    },
+  };
+}
+
+/**
+ * An organization keeps an owner and stays within its limit. A member whose user is gone does not count.
+ * @type {(rows: Rows, declaredRoles: Roles) => Extension}
+ */
+export function seatExtension(rows, declaredRoles) {
+  const [members, organizations, users] = ["member", "organization", "user"].map(rows.entities);
+
+  /** @type {(db: Unchecked, member: Entity) => boolean} */
+  const hasUser = (db, { userId }) => Boolean(users.range(db, { id: userId }).first());
+
+  /** @type {(tx: Tx, member: Entity, limit: number) => void} */
+  function checkLimit(tx, { organizationId }, limit) {
+    const isOver = () => members.range(tx, { organizationId }).count() > limit;
+    if (!isOver()) return;
+    for (const member of members.find(tx, { organizationId }, MAX_CHECKED.count)) if (!hasUser(tx, member)) members.remove(tx, member);
+    if (isOver()) throw refusal("FORBIDDEN", "ORGANIZATION_MEMBERSHIP_LIMIT_REACHED", "Organization membership limit reached");
+  }
+
+  /** @type {(tx: Tx, former: Entity, owner: string) => void} */
+  function checkOwner(tx, former, owner) {
+    const { organizationId, role } = former;
+    // An organization outlasts the accounts of its owners.
+    if (!roleList(role).includes(owner) || !hasUser(tx, former) || organizations.find(tx, { id: organizationId }).length === 0) return;
+    const field = members.field("role");
+    for (const row of members.range(tx, { organizationId })) {
+      if (row[field].includes(owner) && roleList(row[field]).includes(owner) && hasUser(tx, members.of(row))) return;
+    }
+    throw refusal("BAD_REQUEST", "YOU_CANNOT_LEAVE_THE_ORGANIZATION_WITHOUT_AN_OWNER", "The organization would have no owner. Make another member an owner first.");
+  }
+
+  return {
+    count(db, { key }, { where = [] }) {
+      const [{ field, value, operator = "eq" }, ...others] = where;
+      if (key !== "member" || others.length > 0 || field !== members.field("organizationId") || operator !== "eq") return undefined;
+      const total = members.range(db, { organizationId: value }).count();
+      return total > MAX_CHECKED.count ? total : undefined;
+    },
+    prune(db, { key }, found) {
+      const isChecked = key === "member" && found.length <= MAX_CHECKED.list;
+      return isChecked ? found.filter((row) => hasUser(db, { userId: row[members.field("userId")] })) : found;
+    },
+    observe(tx, { key, before, after, origin: { id, path, membershipLimit, roles = declaredRoles } }) {
+      if (key !== "member" || !id || path === "/organization/delete") return;
+      if (before) checkOwner(tx, before, roles.owner);
+      else if (after && typeof membershipLimit === "number") checkLimit(tx, after, membershipLimit);
+    },
+  };
+}
+
+/**
+ * Only members are in an organization's teams. better-auth sees to that only in its own routes, and
+ * adds a user to the teams of an invitation before their membership can be refused.
+ * @type {(rows: Rows) => Extension}
+ */
+export function teamExtension(rows) {
+  const [members, teams, teamMembers, users] = ["member", "team", "teamMember", "user"].map(rows.entities);
+
+  /** @type {(tx: Tx, organizationId: string, userId: string) => void} */
+  function leaveTeams(tx, organizationId, userId) {
+    if (members.find(tx, { organizationId, userId }).length > 0) return;
+    for (const seat of teamMembers.find(tx, { userId })) {
+      const [team] = teams.find(tx, { id: seat.teamId, organizationId });
+      if (team) teamMembers.remove(tx, seat);
+      if (team?.memberCount > 0) teams.update(tx, team, { memberCount: team.memberCount - 1 });
+    }
+  }
+
+  return {
+    observe(tx, { key, before, after, origin }) {
+      if (key === "member" && before && !after && origin.id) leaveTeams(tx, before.organizationId, before.userId);
+      if (key !== "invitation" || before?.status !== "accepted" || after?.status !== "pending") return;
+      for (const { id } of users.find(tx, { email: after.email })) leaveTeams(tx, after.organizationId, id);
     },
   };
 }

@@ -33,11 +33,12 @@ function idOfRecordWith(data, value) {
  * as deleted or a mail as sent, so `failures` keeps them.
  * @param {Context} ctx
  * @param {Store} store
- * @param {string} sessionModel
+ * @param {{ model: string, tokenField: string }} sessions
+ * @param {Origin} [outer] The request whose hook makes this one. Neither counts as racing with the other.
  */
-export function nodeFor(ctx, store, sessionModel) {
+export function nodeFor(ctx, store, sessions, outer) {
   /** @type {Origin & { sessions: string[] }} */
-  const origin = { id: crypto.randomUUID(), sessions: [] };
+  const origin = { id: outer?.id ?? crypto.randomUUID(), sessions: outer?.sessions ?? [] };
   /** @type {Unchecked[]} */
   const failures = [];
   /** @type {Promise<unknown>[]} */
@@ -60,6 +61,7 @@ export function nodeFor(ctx, store, sessionModel) {
   });
 
   return {
+    origin,
     failures,
     plugin: { id: "flower-origin", hooks: { before: [{ matcher: (/** @type {Unchecked} */ { path }) => !READING.includes(path), handler: noteRoute }] } },
     /** @type {(route: string, secret: string, isRotated: boolean) => Promise<void>} */
@@ -67,16 +69,19 @@ export function nodeFor(ctx, store, sessionModel) {
       Object.assign(origin, { secret: await keyOf("secret", secret), isRotated });
       if (!READING.includes(route)) origin.since = await watched(store.read({ op: "position" }));
     },
-    /** @param {object} args */
+    /** @param {Unchecked} args */
     async read(args) {
-      const result = await watched(store.read({ ...args, origin: { secret: origin.secret, isRotated: origin.isRotated } }));
+      const [{ field, value }] = args.model === sessions.model && args.where.length > 0 ? args.where : [{}];
+      // The first session that a request looks up is its caller's.
+      if (field === sessions.tokenField && typeof value === "string") origin.token ??= value;
+      const result = await watched(store.read({ ...args, origin: { secret: origin.secret, isRotated: origin.isRotated, roles: origin.roles } }));
       results.push(result);
       return result;
     },
     /** @param {Unchecked} args */
     write(args) {
-      if (args.op === "create" && args.model === sessionModel) origin.sessions.push(args.data.id);
-      return watched(store.write(JSON.parse(JSON.stringify({ ...args, origin }))));
+      if (args.op === "create" && args.model === sessions.model) origin.sessions.push(args.data.id);
+      return watched(store.write(JSON.parse(JSON.stringify({ ...args, origin: { ...origin, ...args.origin } }))));
     },
     /** Among the records that the request has read, the id of the one with this value. */
     idOfRecordWith: (/** @type {string} */ value) => idOfRecordWith(results, value),

@@ -4,6 +4,7 @@ import { flowerAdapter } from "./adapter.js";
 import { addressLimits } from "./limits.js";
 import { linksFor } from "./links.js";
 import { mailer, redirectLimit, resetMail, verificationMail } from "./mail.js";
+import { memberRulesFor, rolesOfPlugin } from "./member-rules.js";
 import { tenantPlugin, withTenantFields } from "./organizations.js";
 import { passwordsFor } from "./passwords.js";
 import { parseTenantOptions } from "./tenants.js";
@@ -128,7 +129,13 @@ export async function optionsFor(options, { ctx, route, secrets, node }) {
   const passwords = passwordsFor(node, options.accountLimit, own.emailAndPassword?.password);
   const { hash, verify, unlock } = passwords;
   const plugins = pluginsOf(options, configured.plugins);
-  if (options.tenants) plugins.set("flower-tenants", tenantPlugin(node, plugins.get("organization"), options.tenants, mail));
+  const organizations = plugins.get("organization");
+  const memberRules = organizations && memberRulesFor(node, organizations, { route, hasTenants: Boolean(options.tenants) });
+  if (memberRules) {
+    node.origin.roles = rolesOfPlugin(organizations);
+    plugins.set(memberRules.plugin.id, memberRules.plugin);
+  }
+  if (options.tenants) plugins.set("flower-tenants", tenantPlugin(node, organizations, options.tenants, mail));
   /** @type {BetterAuthOptions} */
   const defaults = {
     emailAndPassword: {
@@ -157,7 +164,7 @@ export async function optionsFor(options, { ctx, route, secrets, node }) {
     basePath: options.path,
     secret: secrets.secret,
     secrets: own.secrets ?? secrets.versions,
-    database: flowerAdapter(node),
+    database: flowerAdapter(memberRules?.store ?? node),
     plugins: [node.plugin, ...[...plugins.values()].filter((plugin) => isNeeded(plugin, route)), ...ownPlugins],
     trustedOrigins: secrets.isDev && Array.isArray(trustedOrigins) ? [...trustedOrigins, ...DEV_ORIGINS] : trustedOrigins,
     emailAndPassword: {

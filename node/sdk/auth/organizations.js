@@ -2,6 +2,7 @@
 
 import { APIError, createAuthEndpoint, createAuthMiddleware, sensitiveSessionMiddleware } from "better-auth/api";
 import { invitationMail } from "./mail.js";
+import { roleList } from "./member-rules.js";
 
 /** @import { BetterAuthPlugin } from "better-auth" */
 /** @import { Store } from "./adapter.js" */
@@ -52,6 +53,7 @@ export async function rolesOf(store, session) {
   const read = () => store.read({ op: "memberships", user: session.userId, first: session.activeOrganizationId ?? null, limit: MAX_MEMBERSHIPS });
   const isReady = (/** @type {Unchecked} */ { partitionState }) => partitionState === "ready";
   let memberships = await read();
+  for (const { partition, hasCopyFailed } of memberships) if (hasCopyFailed) await store.write({ op: "scheduleMemberCopy", partition });
   if (!memberships.every(isReady)) {
     // The organization may be older than the option, or its job may be waiting for a retry.
     for (const membership of memberships) if (!isReady(membership)) await store.write({ op: "provisionTenant", id: membership.id });
@@ -60,7 +62,7 @@ export async function rolesOf(store, session) {
       return memberships.every(isReady);
     });
   }
-  return Object.fromEntries(memberships.filter(isReady).map(({ partition, role }) => [partition, [...new Set(role.trim().split(/\s*,\s*/))]]));
+  return Object.fromEntries(memberships.filter(isReady).map(({ partition, role }) => [partition, roleList(role)]));
 }
 
 /** @type {import("./index.js").Logins["hasRole"]} */

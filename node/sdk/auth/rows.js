@@ -1,7 +1,7 @@
 // Reads and changes the rows of better-auth's models, and tells observers of each change in its transaction.
 
 import { fault } from "@flower/sdk";
-import { column, declareTables, fieldName } from "./tables.js";
+import { column, declareTables, fieldName, indexName } from "./tables.js";
 import { checkField, find } from "./where.js";
 
 /** @import { Row, Tx } from "@flower/sdk" */
@@ -18,6 +18,9 @@ import { checkField, find } from "./where.js";
  * @property {string[]} [sessions] The ids of the sessions that it has created.
  * @property {string} [secret] A fingerprint of the current secret.
  * @property {boolean} [isRotated] Whether that is from `BETTER_AUTH_SECRETS`.
+ * @property {string} [token] That of its caller's session.
+ * @property {import("./member-rules.js").Roles} [roles]
+ * @property {number} [membershipLimit] That of the organization to which the operation adds a member.
  */
 
 /**
@@ -29,6 +32,8 @@ import { checkField, find } from "./where.js";
 
 /** An expired row stays this long, so that better-auth can tell it from one that never existed. */
 export const GRACE_MS = 3_600_000;
+/** The rows in each transaction of a task that may be too large for one. */
+export const BATCH_SIZE = 250;
 
 /**
  * Undoes an operation, and becomes the error of its request.
@@ -104,6 +109,26 @@ export function declareRows(schema, observe) {
   }
 
   /**
+   * Deletes the rows that depend on a row, and then that, until the budget is spent. Returns whether it is gone.
+   * @type {(tx: Tx, model: Model, row: Row, origin: Origin, budget: { rows: number }) => boolean}
+   */
+  function removeGradually(tx, model, row, origin, budget) {
+    for (const { model: name, field, to, onDelete } of model.referrers) {
+      const other = modelOf(name);
+      const value = row[column(to)];
+      // Rows of one table may refer to each other in a cycle.
+      if (onDelete !== "cascade" || value === undefined || other === model) continue;
+      for (const referrer of find(tx, other, { where: [{ field, value }], limit: budget.rows })) {
+        if (!removeGradually(tx, other, referrer, origin, budget)) return false;
+      }
+    }
+    if (budget.rows === 0) return false;
+    budget.rows--;
+    remove(tx, model, row.id, origin);
+    return true;
+  }
+
+  /**
    * A model by its default name, whatever the application calls it and its fields.
    * @param {string} key
    */
@@ -111,8 +136,20 @@ export function declareRows(schema, observe) {
     const model = modelOf(schema[key].modelName);
     /** @type {(fields: Entity) => [string, Unchecked][]} */
     const renamed = (fields) => Object.entries(fields).map(([field, value]) => [fieldName(schema, key, field), value]);
+    /**
+     * A range of the index on exactly these fields.
+     * @type {(db: Unchecked, bounds: Entity) => Unchecked}
+     */
+    function range(db, bounds) {
+      const columns = Object.fromEntries(renamed(bounds).map(([field, value]) => [column(field), value]));
+      return db[model.table][indexName(Object.keys(columns))].range(columns);
+    }
     return {
       table: model.table,
+      field: (/** @type {string} */ name) => fieldName(schema, key, name),
+      range,
+      /** @type {(db: Unchecked, bounds: Entity) => Entity[]} */
+      batch: (db, bounds) => Array.from(range(db, bounds).take(BATCH_SIZE).all(), (row) => toEntity(key, row)),
       /** @type {(row: Row) => Entity} */
       of: (row) => toEntity(key, row),
       /** @type {(db: Unchecked, equal: Entity, limit?: number) => Entity[]} */
@@ -126,8 +163,14 @@ export function declareRows(schema, observe) {
       update: (tx, { rowId }, fields, origin) => update(tx, model, rowId, Object.fromEntries(renamed(fields)), origin),
       /** @type {(tx: Tx, entity: Entity, origin?: Origin) => void} */
       remove: (tx, { rowId }, origin) => remove(tx, model, rowId, origin),
+      /** @type {(tx: Tx, entity: Entity, origin: Origin) => boolean} */
+      removeGradually: (tx, { rowId }, origin) => removeGradually(tx, model, tx[model.table].get(rowId), origin, { rows: BATCH_SIZE }),
     };
   }
 
-  return { modelOf, insert, update, remove, entities };
+  /** @type {(key: string, field?: string) => boolean} */
+  const has = (key, field) => Boolean(field ? schema[key]?.fields[field] : schema[key]);
+  const modelOfTable = (/** @type {string} */ name) => [...models.values()].find(({ table }) => table === name);
+
+  return { has, modelOf, modelOfTable, changed, insert, update, remove, entities };
 }

@@ -1,6 +1,7 @@
 // The query and the mutation that carry out the adapter's operations. Each operation is one transaction.
 
 import { fault, mutation, query } from "@flower/sdk";
+import { editor } from "./edits.js";
 import { declareRows } from "./rows.js";
 import { column } from "./tables.js";
 import { find } from "./where.js";
@@ -17,7 +18,10 @@ import { find } from "./where.js";
  * @property {Record<string, (tx: Tx, args: Unchecked) => unknown>} [writes] Further operations of the mutation.
  * @property {(tx: Tx, change: Change) => void} [observe] Follows each change of a row. It undoes the operation by throwing.
  * @property {(db: Unchecked, model: Model, origin: Origin) => Search["filter"]} [filter] Selects the rows that better-auth can see.
- * @property {(tx: Tx, model: Model, row: Row, origin: Origin) => boolean} [retains] Returns true in place of a deletion.
+ * @property {(db: Unchecked, model: Model, found: Row[], search: Search) => Row[]} [prune] Likewise, among the rows that the query has found.
+ * @property {(db: Unchecked, model: Model, search: Search) => number | undefined} [count] Counts without reading the rows, where it can.
+ * @property {(model: Model, search: Search) => number | undefined} [maxDeleted] Limits a deletion that can be left unfinished.
+ * @property {(tx: Tx, model: Model, row: Row) => boolean} [retains] Returns true in place of a deletion.
  */
 
 /** Receipts hold session tokens. This outlasts an action's retries. */
@@ -46,6 +50,14 @@ export function declareStore(schema, extend = () => []) {
     return find(db, model, { ...search, filter: (row) => filters.every((filter) => filter(row)) });
   }
 
+  /** @type {typeof visible} */
+  const read = (db, model, search, origin) => extensions.reduce((found, { prune }) => prune?.(db, model, found, search) ?? found, visible(db, model, search, origin));
+
+  /** @type {(tx: Tx, model: Model, row: Row, origin: Origin) => void} */
+  function remove(tx, model, row, origin) {
+    if (!extensions.some(({ retains }) => retains?.(tx, model, row))) rows.remove(tx, model, row.id, origin);
+  }
+
   /** @type {(tx: Tx, model: Model, args: Unchecked, origin: Origin) => unknown[]} */
   const updateAll = (tx, model, { where, set }, origin) =>
     visible(tx, model, { where }, origin).flatMap(({ id }) => (tx[model.table].get(id) ? toRecord(model, rows.update(tx, model, id, set, origin)) : []));
@@ -55,12 +67,11 @@ export function declareStore(schema, extend = () => []) {
     create: (tx, model, { data }, origin) => toRecord(model, rows.insert(tx, model, data, origin)),
     update: (...args) => updateAll(...args)[0] ?? null,
     updateMany: (...args) => updateAll(...args).length,
-    deleteMany(tx, model, { where }, origin) {
+    deleteMany(tx, model, { where, limit }, origin) {
+      const [max = limit] = extensions.flatMap(({ maxDeleted }) => maxDeleted?.(model, { where }) ?? []);
       // Without a secret, so that going back to an earlier one cannot revive a session that was ended.
-      const found = visible(tx, model, { where }, {});
-      for (const row of found) {
-        if (!extensions.some(({ retains }) => retains?.(tx, model, row, origin))) rows.remove(tx, model, row.id, origin);
-      }
+      const found = visible(tx, model, { where, limit: max }, { roles: origin.roles });
+      for (const row of found) remove(tx, model, row, origin);
       return found.length;
     },
     consumeOne(tx, model, { where }, origin) {
@@ -81,13 +92,16 @@ export function declareStore(schema, extend = () => []) {
     if (Object.hasOwn(otherReads, args.op)) return otherReads[args.op](db, args);
     const { op, model: name, joins = [], origin = {}, ...search } = args;
     const model = rows.modelOf(name);
-    if (op === "count") return search.where?.length ? visible(db, model, search, origin).length : db[model.table].count();
-    return visible(db, model, search, origin).map((row) => {
+    if (op === "count") {
+      if (!search.where?.length) return db[model.table].count();
+      return extensions.flatMap(({ count }) => count?.(db, model, search) ?? [])[0] ?? read(db, model, search, origin).length;
+    }
+    return read(db, model, search, origin).map((row) => {
       const record = toRecord(model, row);
       for (const { model: joined, from, to, limit, isSingle } of joins) {
         const other = rows.modelOf(joined);
         const value = row[column(from)];
-        const found = value === undefined ? [] : visible(db, other, { where: [{ field: to, value }], limit }, origin);
+        const found = value === undefined ? [] : read(db, other, { where: [{ field: to, value }], limit }, origin);
         const records = found.map((related) => toRecord(other, related));
         record[joined] = isSingle ? (records[0] ?? null) : records;
       }
@@ -95,15 +109,18 @@ export function declareStore(schema, extend = () => []) {
     });
   });
 
-  const errors = { conflict: 409, refused: 403 };
-  const authWrite = mutation({ internal: true, retentionMs: RETENTION_MS, errors }, (tx, /** @type {Unchecked} */ args) => {
+  /** @type {(tx: Tx, args: Unchecked) => unknown} */
+  const write = (tx, args) => {
     if (Object.hasOwn(otherWrites, args.op)) return otherWrites[args.op](tx, args);
     try {
       return writes[args.op](tx, rows.modelOf(args.model), args, args.origin ?? {});
     } catch (error) {
       throw error instanceof Error && error.name === "UniqueError" ? fault("conflict", `a unique constraint of ${args.model} failed`) : error;
     }
-  });
+  };
+  // The console tells by the last code that its edits have the effects of the routes.
+  const definition = { internal: true, retentionMs: RETENTION_MS, errors: { conflict: 409, refused: 403, "follows-edits": 500 } };
+  const authWrite = mutation(definition, Object.assign(write, { [Symbol.for("flower.edit")]: editor(rows, remove) }));
 
   return { authRead, authWrite, rows };
 }

@@ -16,6 +16,16 @@ import { t, table } from "@flower/sdk";
 
 /** The models whose rows are useless once they have expired. */
 const EXPIRING = ["session", "verification"];
+/**
+ * The indexes that better-auth's schema lacks, by model.
+ * @type {Record<string, string[]>}
+ */
+const FURTHER_INDEXES = {
+  apikey: ["expiresAt"],
+  invitation: ["inviterId", "organizationId", "status"],
+  member: ["organizationId", "userId"],
+  session: ["impersonatedBy"],
+};
 
 /** @param {string} name */
 const capitalized = (name) => name[0].toUpperCase() + name.slice(1);
@@ -28,6 +38,9 @@ export const column = (field) => (field === "id" ? "authId" : field);
 
 /** @type {(schema: BetterAuthDBSchema, key: string, field: string) => string} */
 export const fieldName = (schema, key, field) => schema[key].fields[field]?.fieldName || field;
+
+/** @param {string[]} fields */
+export const indexName = (fields) => `by${fields.map(column).map(capitalized).join("")}`;
 
 /** @param {DBFieldAttribute} field */
 function typeOf({ type, required = true, defaultValue }) {
@@ -55,11 +68,14 @@ function indexesOf(schema, key) {
   }
   if (key === "account") wanted.push({ fields: ["providerId", "accountId"], unique: true });
   for (const { fields, unique = false } of schema[key].indexes ?? []) wanted.push({ fields: [...fields], unique });
+  if (FURTHER_INDEXES[key]?.every((field) => field in schema[key].fields)) wanted.push({ fields: FURTHER_INDEXES[key], unique: false });
+  // A search takes the first of equally good indexes, and most keys have the same configuration.
+  if (key === "apikey") wanted.sort((a, b) => Number(a.fields[0] === "configId") - Number(b.fields[0] === "configId"));
   /** @type {Map<string, Model["indexes"][number]>} */
   const indexes = new Map();
   for (const { fields, unique } of wanted) {
     const on = fields.map((field) => fieldName(schema, key, field));
-    const name = `by${on.map(column).map(capitalized).join("")}`;
+    const name = indexName(on);
     indexes.set(name, { name, on, unique: unique || indexes.get(name)?.unique === true });
   }
   return [...indexes.values()];

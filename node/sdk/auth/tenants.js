@@ -2,6 +2,7 @@
 // scheduled in the transaction that changes the row, takes the next step.
 
 import { action, t, table } from "@flower/sdk";
+import { copyJobKey, copyMembers } from "./member-copy.js";
 
 /** @import { Context, Tx } from "@flower/sdk" */
 /** @import { Store } from "./adapter.js" */
@@ -24,17 +25,18 @@ const isSynchronous = (/** @type {unknown} */ given) => Object.prototype.toStrin
 
 /** @param {true | TenantOptions} given */
 export function parseTenantOptions(given) {
-  const { quota = {}, setup, deleteAfter = 30 * 86_400, invitationPage, existingPartition, ...rest } = given === true ? {} : given;
+  const { quota = {}, setup, deleteAfter = 30 * 86_400, invitationPage, existingPartition, members = false, ...rest } = given === true ? {} : given;
   const isLimit = (/** @type {[string, unknown]} */ [name, value]) => QUOTAS.includes(name) && Number.isSafeInteger(value) && Number(value) > 0;
   const problem = [
-    Object.keys(rest).length > 0 && "tenants must be true, or { quota, setup, deleteAfter, invitationPage, existingPartition }",
+    Object.keys(rest).length > 0 && "tenants must be true, or { quota, setup, deleteAfter, invitationPage, existingPartition, members }",
+    typeof members !== "boolean" && "tenants.members must be true or false",
     !(typeof quota === "object" && Object.entries(quota).every(isLimit)) && `tenants.quota takes positive integers for ${QUOTAS.join(", ")}`,
     [setup, existingPartition].some((given) => given && !isSynchronous(given)) && "tenants.setup and tenants.existingPartition must be synchronous functions",
     !(Number.isInteger(deleteAfter) && deleteAfter >= 0 && deleteAfter <= 366 * 86_400) && "tenants.deleteAfter must be whole seconds, up to a year",
     invitationPage !== undefined && !/^(\/|https?:\/\/)/.test(invitationPage) && "tenants.invitationPage must be a path or a URL",
   ].find(Boolean);
   if (problem) throw new TypeError(`flowerAuth(): ${problem}`);
-  return { quota, setup, deleteAfter, invitationPage, existingPartition };
+  return { quota, setup, deleteAfter, invitationPage, existingPartition, members };
 }
 
 /**
@@ -70,13 +72,21 @@ async function audit(ctx, store) {
  * @param {Settings} settings
  * @param {(ctx: Context, partition?: string) => Store} storeFor
  */
-export function declareTenantAction({ quota }, storeFor) {
-  const definition = { args: { organization: t.text().optional() }, internal: true, managesPartitions: true, attempts: 1_000, timeoutMs: 120_000 };
-  /** @type {(ctx: Context, args: { organization?: string }) => Promise<unknown>} */
-  const run = async (ctx, { organization: id }) => {
+export function declareTenantAction({ quota, members: hasCopy }, storeFor) {
+  /** @type {import("@flower/sdk").Fields} */
+  const args = { organization: t.text().optional(), ...(hasCopy && { members: t.bool().optional() }) };
+  const definition = { args, internal: true, managesPartitions: true, attempts: 1_000, timeoutMs: 120_000 };
+  /** @type {(ctx: Context, args: { organization?: string, members?: boolean }) => Promise<unknown>} */
+  const run = async (ctx, { organization: id, members }) => {
     const store = storeFor(ctx);
+    /** @type {(args: object) => Promise<Unchecked>} */
+    async function writeInBatches(args) {
+      const result = await store.write(args);
+      return result?.hasMore ? writeInBatches(args) : result;
+    }
+    if (members) return id === undefined ? store.write({ op: "scheduleMemberCopy", partition: ctx.partition }) : copyMembers((name) => storeFor(ctx, name), id);
     if (id === undefined) return audit(ctx, store);
-    const { organization, creator, existing } = await store.write({ op: "beginTenantStep", id });
+    const { organization, creator, existing } = await writeInBatches({ op: "beginTenantStep", id });
     if (existing) {
       // This fails unless the partition exists.
       await storeFor(ctx, existing).read({ op: "position" });
@@ -90,7 +100,7 @@ export function declareTenantAction({ quota }, storeFor) {
         if (error.code === "forbidden") await store.write({ op: "keepTenant", id });
         throw error;
       });
-      await store.write({ op: "endTenantStep", id, state: "deleting" });
+      await writeInBatches({ op: "endTenantStep", id, state: "deleting" });
     }
     return null;
   };
@@ -101,10 +111,10 @@ export function declareTenantAction({ quota }, storeFor) {
  * @param {Rows} rows
  * @param {Settings} settings
  * @param {import("@flower/sdk").Action} job
- * @param {ReturnType<typeof import("./revocations.js").declareRevocations>["revoke"]} revoke
+ * @param {import("./deletions.js").Deletions} deletions
  * @returns {Extension}
  */
-export function tenantExtension(rows, { setup, deleteAfter, existingPartition }, job, revoke) {
+export function tenantExtension(rows, { setup, deleteAfter, existingPartition, members: hasCopy }, job, deletions) {
   // A tenant's partition has one row here, which commits with its first rows.
   table("authTenant", { organization: t.text() });
   const [organizations, members, users] = ["organization", "member", "user"].map(rows.entities);
@@ -123,40 +133,40 @@ export function tenantExtension(rows, { setup, deleteAfter, existingPartition },
     schedule(tx, id);
   }
 
-  /** @type {(tx: Tx, member: Entity) => void} */
-  function endAccess(tx, { userId, organizationId }) {
-    const partition = organizationOf(tx, organizationId)?.partition;
-    if (!partition) return;
-    revoke(tx, userId, "tokens");
-    // A rule in `_` can read the roles too.
-    for (const scope of [partition, "_"]) revoke(tx, userId, "links", scope);
+  /** @type {(tx: Tx, id: string) => void} */
+  function beginDeletion(tx, id) {
+    if (!organizationOf(tx, id)?.partition) provision(tx, id);
+    const organization = organizationOf(tx, id);
+    if (!organization) return;
+    const deleteAt = organization.deleteAt ?? tx.now + deleteAfter * 1_000;
+    organizations.update(tx, organization, { deleteAt });
+    if (deletions.endAccessOfAll(tx, organization)) schedule(tx, id);
+    else if (organization.partitionState !== "creating") schedule(tx, id, deleteAt);
   }
 
   /** @type {Record<string, (tx: Tx, change: Change) => void>} */
   const observers = {
     organization(tx, { before, after, origin }) {
+      // An administrator has edited the row.
+      if (before && after?.deleteAt && after.deleteAt !== before.deleteAt) beginDeletion(tx, after.id);
       if (before || !after || origin.path !== "/organization/create") return;
       organizations.update(tx, after, { partition: partitionOf(after.id), partitionState: "new" });
       schedule(tx, after.id, tx.now + CREATION_MS);
     },
     member(tx, { before, after }) {
-      if (!before) provision(tx, after?.organizationId);
-      else if (["role", "userId", "organizationId"].some((field) => before[field] !== after?.[field])) endAccess(tx, before);
+      if (!before) return provision(tx, after?.organizationId);
+      if (["role", "userId", "organizationId"].every((field) => before[field] === after?.[field])) return;
+      const organization = organizationOf(tx, before.organizationId);
+      if (organization && organization.partitionState !== "deleting") deletions.endAccess(tx, organization, before.userId);
     },
   };
 
   return {
     observe: (tx, change) => observers[change.key]?.(tx, change),
     // An organization keeps all its rows until its partition is gone, so that the deletion can be called off.
-    retains(tx, { key }, row, { path }) {
-      if (key !== "organization") return path === "/organization/delete" && ["member", "invitation"].includes(key);
-      if (!row.partition) provision(tx, String(row.authId));
-      const [organization] = organizations.find(tx, { id: row.authId });
-      const deleteAt = organization.deleteAt ?? tx.now + deleteAfter * 1_000;
-      organizations.update(tx, organization, { deleteAt });
-      for (const member of members.find(tx, { organizationId: organization.id })) endAccess(tx, member);
-      if (organization.partitionState !== "creating") schedule(tx, organization.id, deleteAt);
-      return true;
+    retains(tx, { key }, row) {
+      if (key === "organization") beginDeletion(tx, String(row.authId));
+      return key === "organization";
     },
     reads: {
       /** A user's memberships: the one in the organization `first`, then the newest. */
@@ -165,7 +175,8 @@ export function tenantExtension(rows, { setup, deleteAfter, existingPartition },
         const found = [];
         for (const { organizationId: id, role } of all.sort((a, b) => Number(b.organizationId === first) - Number(a.organizationId === first))) {
           const { partition, partitionState, deleteAt, rowId } = organizationOf(db, id) ?? {};
-          if (rowId && !deleteAt && found.push({ id, role, partition, partitionState }) === limit) break;
+          const hasCopyFailed = hasCopy && Boolean(job.get(db, copyJobKey(id))?.error);
+          if (rowId && !deleteAt && found.push({ id, role, partition, partitionState, hasCopyFailed }) === limit) break;
         }
         return found;
       },
@@ -183,10 +194,12 @@ export function tenantExtension(rows, { setup, deleteAfter, existingPartition },
     },
     writes: {
       provisionTenant: (tx, { id }) => provision(tx, id),
+      beginDeletion: (tx, { id }) => beginDeletion(tx, id),
       /** Returns the organization if its partition must be created or deleted. After this, a deletion cannot be called off. */
       beginTenantStep(tx, { id }) {
         const found = organizationOf(tx, id);
         if (!found) return {};
+        if (deletions.continueEndingAccess(tx, found)) return { hasMore: true };
         if (!found.partition) {
           const existing = existingPartition?.(/** @type {Unchecked} */ (found));
           if (existing === "_") throw new TypeError("tenants.existingPartition must not return _");
@@ -221,8 +234,8 @@ export function tenantExtension(rows, { setup, deleteAfter, existingPartition },
       endTenantStep(tx, { id, state, partition }) {
         const organization = organizationOf(tx, id);
         if (!organization || organization.partitionState !== state) return;
-        if (state === "deleting") return organizations.remove(tx, organization, {});
-        organizations.update(tx, organization, { partition: partition ?? organization.partition, partitionState: "ready" });
+        if (state === "deleting") return { hasMore: deletions.purge(tx, organization) };
+        organizations.update(tx, organization, { partition: partition ?? organization.partition, partitionState: "ready" }, {});
         if (organization.deleteAt) schedule(tx, id, organization.deleteAt);
       },
       /** The node has refused the deletion, so it can be called off again. */

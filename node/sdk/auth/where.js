@@ -67,7 +67,9 @@ function ranges(rows, model, clauses) {
     let score = unique && length === fields.length ? 100 : 2 * length;
     const bound = length < fields.length && on(fields[length], "lt", "lte", "gt", "gte");
     if (bound && typeof bound.value === "number") {
-      keys = keys.map((key) => ({ ...key, [column(bound.field)]: { [String(bound.operator)]: bound.value } }));
+      // Rows without a value sort before all numbers.
+      const bounds = { ...(bound.operator?.startsWith("lt") && { gte: -Number.MAX_VALUE }), [String(bound.operator)]: bound.value };
+      keys = keys.map((key) => ({ ...key, [column(bound.field)]: bounds }));
       score++;
     }
     if (score > best.score) best = { score, name, keys };

@@ -1,5 +1,6 @@
 // An application whose organizations are tenants. SERVICE stands for the test's server.
 
+import { apiKey } from "@better-auth/api-key";
 import { flowerAuth } from "@flower/auth";
 import { action, endpoint, files, mutation, query, t, table } from "@flower/sdk";
 import { admin } from "better-auth/plugins/admin";
@@ -9,15 +10,20 @@ const post = (path, body) => fetch(`SERVICE${path}`, { method: "POST", body: JSO
 
 table("notes", { text: t.text() });
 
-const { hasRole, authApi, ...logins } = flowerAuth({
+const { hasRole, authApi, manageOrganization, ...logins } = flowerAuth({
   emailAndPassword: { enabled: true },
   user: { deleteUser: { enabled: true } },
   rateLimit: { enabled: false },
   mailLimit: { window: 1, max: 1_000 },
   tokenExpiresIn: 3_600,
-  plugins: [organization(), admin()],
+  plugins: [
+    organization({ membershipLimit: (_user, { metadata }) => JSON.parse(metadata ?? "{}").seats ?? 100 }),
+    admin(),
+    apiKey([{ configId: "default", rateLimit: { enabled: false } }, { configId: "shared", references: "organization", rateLimit: { enabled: false } }]),
+  ],
   tenants: {
     quota: { storedBytes: 1_000_000, fileBytes: 2_000_000 },
+    members: true,
     deleteAfter: 86_400,
     setup: (tx, { organization, creator }) => tx.notes.insert({ text: `${organization.slug} by ${creator.name}` }),
   },
@@ -43,6 +49,11 @@ export const add = mutation({ allow: "users" }, (tx, { text }) => tx.notes.inser
 export const billing = query({ allow: isAdmin }, (db) => db.caller.partition);
 export const charge = action({ allow: isAdmin }, (ctx) => ctx.caller.partition);
 export const whoami = endpoint(async (ctx, request) => Response.json((await ctx.authenticate(request))?.id ?? null));
+
+export const people = query({ allow: "users" }, (db) => db.authTenantMember.all().map(({ email, name, roles }) => `${email} ${name} ${roles}`).toSorted());
+export const verify = action(async (ctx, body) => (await authApi(ctx, (methods) => methods.verifyApiKey({ body }))).valid);
+export const manage = action({ managesPartitions: true }, async (ctx, { method, args = [] }) => (await manageOrganization(ctx, { partition: ctx.partition }))[method](...args));
+export const setQuota = action({ managesPartitions: true }, (ctx, quota) => ctx.setQuota(ctx.partition, quota));
 
 export const rows = query((db, { table }) => db[table].all());
 export const patch = mutation((tx, { table, id, fields }) => tx[table].patch(tx[table].byAuthId.range({ authId: id }).first().id, fields));

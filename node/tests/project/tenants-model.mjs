@@ -1,10 +1,12 @@
 // Users come and go while tenants move and are restored. After each step, a model says what every
-// token, page, watch and file link that was ever issued may see.
+// token, page, watch, file link, invitation and API key that was ever issued may do, and which members
+// each tenant lists. A change comes from a user, the console or an action.
 //   SEED, ROUNDS   the random choices, and how often each kind of step is taken
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { browser } from "../../sdk/auth/testing.js";
+import { editInConsole } from "./auth-support.mjs";
 import { eventually } from "./dev-cluster.mjs";
 import { seeded } from "./search-model.mjs";
 import { PASSWORD, startTenants } from "./tenants-support.mjs";
@@ -18,7 +20,7 @@ const REMEMBERED = 4;
 const outcome = (call) => call.catch((error) => ([401, 403].includes(error.problem?.status) ? DENIED : error.code));
 
 test(`every call, watch and download agrees with the model (SEED=${SEED} ROUNDS=${ROUNDS})`, async (t) => {
-  const { dev, client, link, moderator, pageToken, pause, resetToken, join } = await startTenants(t);
+  const { dev, client, link, moderator, pageToken, pause, resetToken, join, signUp } = await startTenants(t);
   const random = seeded(SEED);
   const pick = (list) => list[random(list.length)];
   const history = [];
@@ -28,6 +30,16 @@ test(`every call, watch and download agrees with the model (SEED=${SEED} ROUNDS=
   /** Tokens that their holders keep using, each with a watch on one tenant. */
   let tokens = [];
   let links = [];
+  let keys = [];
+  /** Pending invitations, all to `guest`. */
+  let invitations = [];
+  const guest = await signUp("guest");
+  const rivals = [moderator, await signUp("rival")];
+  let turn = SEED;
+  /** Takes each route in turn, so that one round has them all. */
+  const byAnyRoute = (...routes) => routes[turn++ % routes.length]();
+  const manage = (tenant, method, ...args) => dev.client.partition(tenant.partition).action("manage", { method, args });
+  const statuses = async (requests) => (await Promise.all(requests)).map(({ ok }) => ok);
 
   const roleOf = (user, tenant) => (tenant.isDeleted ? undefined : tenant.members.get(user)?.role);
   const rowsFor = (role, tenant) => (role ? tenant.notes : DENIED);
@@ -47,19 +59,36 @@ test(`every call, watch and download agrees with the model (SEED=${SEED} ROUNDS=
     end(links, user, tenant);
   }
 
+  /** Makes a member an administrator who has invited the guest. */
+  async function invite(user, tenant) {
+    const member = tenant.members.get(user);
+    if (member.role !== "admin") {
+      member.role = "admin";
+      await manage(tenant, "setRole", user.id, "admin");
+      endMembership(user, tenant);
+    }
+    for (const earlier of invitations.filter((other) => other.tenant === tenant && !other.isEnded)) {
+      await guest.call("/organization/reject-invitation", { invitationId: earlier.id });
+      earlier.isEnded = true;
+    }
+    const { id } = await user.call("/organization/invite-member", { organizationId: tenant.id, email: guest.email, role: "admin" });
+    invitations.push({ id, user, tenant });
+  }
+
   async function signIn(user) {
     user.id = await user.signIn(user);
     user.page = client(pageToken(user), "_", anyNode());
   }
 
   /** A member, other than the owner, who has just taken a token, opened a watch and made a link. */
-  async function equipped() {
+  async function equipped({ hasInvited = false } = {}) {
     const tenant = pick(tenants);
     const user = pick(users.filter((other) => other !== tenant.owner));
     if (!tenant.members.has(user)) {
       const role = pick(["member", "admin"]);
       tenant.members.set(user, { role, id: await join(tenant.owner, user, tenant.id, role) });
     }
+    if (hasInvited) await invite(user, tenant);
     const db = client(await user.userToken(), tenant.partition, anyNode());
     const token = { user, tenant, db, seen: [], roles: new Map(tenants.map((other) => [other, roleOf(user, other)])) };
     db.watch("notes", {}, (notes) => token.seen.push(notes), { onError: () => token.seen.push(DENIED) });
@@ -87,31 +116,47 @@ test(`every call, watch and download agrees with the model (SEED=${SEED} ROUNDS=
       for (const who of [user, stranger]) await user.request(mails.get(who));
       await assert.rejects(browser(dev).signIn(stranger), /status 401/, "the stranger's password works");
       await signIn(user);
+      keys.push({ user, key: (await user.call("/api-key/create", {})).key });
       users.push(user);
       return user;
     },
     async leave() {
-      const { user, tenant, organizationId } = await equipped();
+      const { user, tenant, organizationId } = await equipped({ hasInvited: true });
       await user.call("/organization/leave", { organizationId });
+      end(invitations, user, tenant);
       tenant.members.delete(user);
       endMembership(user, tenant);
     },
     async remove() {
-      const { user, tenant, organizationId } = await equipped();
-      await tenant.owner.call("/organization/remove-member", { organizationId, memberIdOrEmail: user.email });
+      const { user, tenant, organizationId } = await equipped({ hasInvited: true });
+      await byAnyRoute(
+        () => tenant.owner.call("/organization/remove-member", { organizationId, memberIdOrEmail: user.email }),
+        () => editInConsole(dev, "authMember", tenant.members.get(user).id),
+        () => manage(tenant, "removeMember", user.id),
+      );
+      end(invitations, user, tenant);
       tenant.members.delete(user);
       endMembership(user, tenant);
     },
     async changeRole() {
-      const { user, tenant, organizationId } = await equipped();
+      const { user, tenant, organizationId } = await equipped({ hasInvited: pick([true, false]) });
       const member = tenant.members.get(user);
       member.role = member.role === "admin" ? "member" : "admin";
-      await tenant.owner.call("/organization/update-member-role", { organizationId, memberId: member.id, role: member.role });
+      await byAnyRoute(
+        () => tenant.owner.call("/organization/update-member-role", { organizationId, memberId: member.id, role: member.role }),
+        () => editInConsole(dev, "authMember", member.id, { role: member.role }),
+        () => manage(tenant, "setRole", user.id, member.role),
+      );
+      end(invitations, user, tenant);
       endMembership(user, tenant);
     },
     async ban() {
-      const { user } = await equipped();
-      await moderator.call("/admin/ban-user", { userId: user.id });
+      const { user } = await equipped({ hasInvited: true });
+      await byAnyRoute(
+        () => moderator.call("/admin/ban-user", { userId: user.id }),
+        () => editInConsole(dev, "authUser", user.id, { banned: true }),
+      );
+      await compareIssued(user);
       endMembership(user);
       await assert.rejects(user.signIn(user), /status 403/);
       await settle();
@@ -119,8 +164,12 @@ test(`every call, watch and download agrees with the model (SEED=${SEED} ROUNDS=
       await signIn(user);
     },
     async deleteAccount() {
-      const { user } = await equipped();
-      await user.call("/delete-user", { password: user.password });
+      const { user } = await equipped({ hasInvited: true });
+      await byAnyRoute(
+        () => user.call("/delete-user", { password: user.password }),
+        () => editInConsole(dev, "authUser", user.id),
+      );
+      for (const list of [invitations, keys]) end(list, user);
       users = users.filter((other) => other !== user);
       for (const { members } of tenants) members.delete(user);
       endMembership(user);
@@ -159,14 +208,49 @@ test(`every call, watch and download agrees with the model (SEED=${SEED} ROUNDS=
       await signIn(user);
     },
     async deleteAndKeep() {
-      const { tenant, organizationId } = await equipped();
-      await tenant.owner.call("/organization/delete", { organizationId });
+      const { tenant, organizationId } = await equipped({ hasInvited: true });
+      await byAnyRoute(
+        () => tenant.owner.call("/organization/delete", { organizationId }),
+        () => editInConsole(dev, "authOrganization", organizationId),
+        () => manage(tenant, "delete"),
+      );
       tenant.isDeleted = true;
       for (const user of tenant.members.keys()) endMembership(user, tenant);
       await settle();
       await compare();
       await tenant.owner.call("/organization/cancel-deletion", { organizationId });
       tenant.isDeleted = false;
+    },
+    /** Two guests want the last seat. The one who gets it is an owner, and both owners then step down. */
+    async race() {
+      const tenant = pick(tenants);
+      const { id: organizationId, owner } = tenant;
+      const setSeats = (seats) => owner.call("/organization/update", { organizationId, data: { metadata: { seats } } });
+      const invited = await Promise.all(rivals.map(({ email }) => owner.call("/organization/invite-member", { organizationId, email, role: "owner", resend: true })));
+      await setSeats(tenant.members.size + 1);
+      const joined = await statuses(rivals.map((rival, index) => rival.request("/organization/accept-invitation", { invitationId: invited[index].id })));
+      assert.deepEqual(joined.toSorted(), [false, true], "who got the last seat");
+      const winner = rivals[joined.indexOf(true)];
+      const demotion = owner.request("/organization/update-member-role", { organizationId, memberId: tenant.members.get(owner).id, role: "member" });
+      const [isDemoted, hasLeft] = await statuses([demotion, winner.request("/organization/leave", { organizationId })]);
+      assert.notEqual(isDemoted, hasLeft, "exactly one owner steps down");
+      await manage(tenant, "setRole", owner.id, "owner");
+      assert.equal(await manage(tenant, "removeMember", winner.id), !hasLeft);
+      await setSeats(100);
+    },
+    /** A member takes a longer name while the tenant is full. */
+    async changePlan() {
+      const { user, tenant } = await equipped();
+      const service = dev.client.partition(tenant.partition);
+      await service.action("setQuota", { storedBytes: 1 });
+      assert.equal(await outcome(user.page.partition(tenant.partition).mutate("add", { text: "too much" })), "storage-quota-exceeded");
+      user.name += "-smith";
+      await user.call("/update-user", { name: user.name });
+      // Tokens keep the name that they were issued with.
+      await user.call("/sign-out", {});
+      end(tokens, user);
+      await service.action("setQuota", { storedBytes: 1_000_000 });
+      await signIn(user);
     },
     async move() {
       const { tenant } = await equipped();
@@ -205,7 +289,25 @@ test(`every call, watch and download agrees with the model (SEED=${SEED} ROUNDS=
     for (const file of tenant.files.slice(-2)) assert.equal(await download(db, file), fileFor(role, user, tenant, file), what);
   }
 
+  /** Checks invitations and keys. They rest while their issuer is `banned`, or their tenant in its grace period. */
+  async function compareIssued(banned) {
+    const works = ({ isEnded, user, tenant }) => !isEnded && !(user && user === banned) && !tenant?.isDeleted;
+    for (const issued of keys) assert.equal(await dev.client.action("verify", { key: issued.key }), works(issued), `the key of ${issued.user?.name ?? issued.tenant.slug}`);
+    const pending = await guest.call("/organization/list-user-invitations");
+    assert.deepEqual(pending.map(({ id }) => id), invitations.filter(works).map(({ id }) => id));
+    for (const { id } of invitations.filter((issued) => !works(issued))) {
+      await assert.rejects(guest.call("/organization/accept-invitation", { invitationId: id }), /INVITATION_NOT_FOUND/);
+    }
+    invitations = invitations.filter(({ isEnded }) => !isEnded);
+    keys = keys.filter(({ isEnded }) => !isEnded);
+  }
+
   async function compare() {
+    await compareIssued();
+    for (const tenant of tenants) {
+      const people = [...tenant.members].map(([{ email, name }, { role }]) => `${email} ${name} ${role}`).toSorted();
+      await eventually(async () => assert.deepEqual([await dev.read(tenant.partition, "people"), tenant.watched], [people, people]));
+    }
     // An ended watch must say so before any row changes.
     for (const { seen, isEnded } of tokens) if (isEnded) await eventually(() => assert.equal(seen.at(-1), DENIED));
     for (const tenant of tenants) {
@@ -231,9 +333,12 @@ test(`every call, watch and download agrees with the model (SEED=${SEED} ROUNDS=
 
   const founder = await steps.signUp(false);
   for (const [group, slug] of ["acme", "globex"].entries()) {
-    const { id, partition } = await founder.call("/organization/create", { name: slug, slug });
-    const members = new Map([[founder, { role: "owner" }]]);
+    const { id, partition, members: [first] } = await founder.call("/organization/create", { name: slug, slug });
+    const members = new Map([[founder, { role: "owner", id: first.id }]]);
     tenants.push({ id, partition, slug, group, owner: founder, members, notes: [`${slug} by ${founder.name}`], files: [], past: [] });
+    const tenant = tenants.at(-1);
+    dev.client.partition(partition).watch("people", {}, (watched) => Object.assign(tenant, { watched }));
+    keys.push({ tenant, key: (await founder.call("/api-key/create", { configId: "shared", organizationId: id })).key });
   }
   const sentinel = await moderator.call("/organization/create", { name: "sentinel", slug: "sentinel" });
   await steps.signUp();

@@ -1,4 +1,4 @@
-// Runs tenants-app.js on two groups, with backups and a file store.
+// Starts the applications that have tenants.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -12,9 +12,31 @@ import { authProject } from "./auth-support.mjs";
 import { startWithBackups } from "./backups.mjs";
 import { eventually } from "./dev-cluster.mjs";
 import { fileStore } from "./files-support.mjs";
+import { start } from "./project.mjs";
 
 export const PASSWORD = "a password for tests";
 
+/** Runs tenants-changes-app.js under the test clock. */
+export async function startWithClock(t) {
+  const app = await start(authProject(t, { "app.js": source("tenants-changes-app.js") }).path("app.js"));
+  t.after(app.stop);
+  return {
+    app,
+    count: (table, partition = "_") => app.client.partition(partition).query("count", { table }, { read: "fresh" }),
+    async signUp(name) {
+      const own = browser(app);
+      const email = `${name}@example.com`;
+      return { ...own, email, id: (await own.call("/sign-up/email", { email, name, password: PASSWORD })).user.id };
+    },
+    /** Calls a mutation for users, and returns its result or the code of its error. */
+    save(userToken, partition) {
+      const db = connect(app.url, { userToken, partition });
+      return db.mutate("save").catch(({ code }) => code).finally(() => db.close());
+    },
+  };
+}
+
+/** Runs tenants-app.js on two groups, with backups and a file store. */
 export async function startTenants(t) {
   const mails = [];
   const paused = [];

@@ -55,7 +55,7 @@ test("tenants in two groups", async (t) => {
     assert.equal(await (await fetch(link)).text(), "terms");
   });
 
-  await t.test("a node that restarts knows what was revoked, and serves while group 0 is down", async () => {
+  await t.test("a node that restarts knows what was revoked, even while group 0 is down", async () => {
     await join(ann, bob, far.id);
     const [revoked, valid] = await Promise.all([bob, ann].map(async (user) => client(await user.userToken(), far.partition, { url: nodeOf(1).url })));
     await ann.call("/organization/remove-member", { organizationId: far.id, memberIdOrEmail: bob.email });
@@ -65,8 +65,11 @@ test("tenants in two groups", async (t) => {
     const { pid } = nodeOf(0);
     process.kill(pid, "SIGSTOP");
     try {
+      const before = nodeOf(1).pid;
+      process.kill(before, "SIGTERM");
+      await eventually(() => assert.notEqual(nodeOf(1).pid, before));
+      assert.equal(await eventually(() => valid.query("billing")), far.partition);
       await eventually(async () => assert.match(await (await fetch(`${nodeOf(1).adminUrl}/metrics`)).text(), /^flower_revocations_lag_seconds\S* [1-9]/m));
-      assert.equal(await valid.query("billing"), far.partition);
       await assert.rejects(revoked.query("notes"), { code: "token-expired" });
     } finally {
       process.kill(pid, "SIGCONT");
@@ -78,6 +81,25 @@ test("tenants in two groups", async (t) => {
     await join(ann, bob, far.id);
     const db = client(await bob.userToken(), far.partition);
     await eventually(() => db.query("notes"));
+  });
+
+  await t.test("the copy of the members is renewed after a restore, an undo and an import", async () => {
+    const { partition } = far;
+    const lists = (role) => eventually(async () => assert.deepEqual(await dev.read(partition, "people"), [`${ann.email} ann owner`, `${bob.email} bob ${role}`]));
+    const setRole = (role) => dev.client.partition(partition).action("manage", { method: "setRole", args: [bob.id, role] }).then(() => lists(role));
+    await lists("member");
+    const time = await dev.moment();
+    await dev.flower(`export far.ndjson --partition ${partition}`);
+    await setRole("admin");
+    await dev.restore(partition, time);
+    await lists("admin");
+    await setRole("owner");
+    await dev.undo(partition);
+    await lists("owner");
+    await dev.flower(`partition delete ${partition} --confirm ${partition}`);
+    await dev.flower(`partition create ${partition} --for-import --group 1`);
+    await dev.flower(`import far.ndjson --partition ${partition}`);
+    await lists("owner");
   });
 
   await t.test("a crash during a creation leaves one partition, set up once", async () => {

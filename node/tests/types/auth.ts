@@ -1,13 +1,15 @@
-import { type AuthUserTable, flowerAuth } from "@flower/auth";
-import { sessionToken } from "@flower/auth/client";
+import { type AuthTenantMemberTable, type AuthUserTable, flowerAuth } from "@flower/auth";
+import { sessionToken, tenantSchema } from "@flower/auth/client";
 import { browser, mails } from "@flower/auth/testing";
 import { connect } from "@flower/client";
 import { action, mutation, query, secret, t } from "@flower/sdk";
 import { start } from "@flower/sdk/testing";
+import { createAuthClient } from "better-auth/client";
+import { organizationClient } from "better-auth/client/plugins";
 
 declare module "@flower/sdk" {
   interface Schema {
-    tables: [AuthUserTable];
+    tables: [AuthUserTable, AuthTenantMemberTable];
   }
 }
 
@@ -27,6 +29,15 @@ flowerAuth({ accountLimit: { max: 3 } });
 export const email = query({ allow: hasSession }, (db): string | undefined => db.authUser.byAuthId.range({ authId: db.caller.id }).first()?.email);
 export const ban = mutation({ args: { user: t.text() } }, (tx, { user }): number => revokeSessions(tx, user));
 export const check = action(async (ctx): Promise<boolean> => ctx.verifyPassword("secret", await ctx.hashPassword("secret")));
+
+const { manageOrganization } = flowerAuth({ tenants: { members: true } });
+export const roles = query({ allow: "users" }, (db): readonly string[] | undefined => db.authTenantMember.byUserId.range({ userId: db.caller.id }).first()?.roles);
+export const downgrade = action({ managesPartitions: true }, async (ctx): Promise<boolean> => {
+  await ctx.setQuota(ctx.partition, { storedBytes: 1_000, watches: null });
+  return (await manageOrganization(ctx, { partition: ctx.partition })).removeMember("ann");
+});
+const created = await createAuthClient({ plugins: [organizationClient({ schema: tenantSchema })] }).organization.create({ name: "Acme", slug: "acme" });
+if (created.data) created.data.partition satisfies string;
 
 connect("https://example.com", { userToken: sessionToken() });
 

@@ -52,6 +52,10 @@ pub(crate) fn label(table: &str) -> String {
     format!("{kind} {name}")
 }
 
+/// The cron schedule with which `@flower/auth` copies an organization's members into its partition.
+/// It also runs when it is first deployed, and after an import or a restore has brought older rows.
+pub(crate) const MEMBER_COPY: &str = "authMemberCopy";
+
 /// The key of the next run of a cron schedule.
 pub(crate) fn cron_key(name: &str) -> Vec<u8> {
     [meta::CRON, name.as_bytes()].concat()

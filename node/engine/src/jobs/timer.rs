@@ -9,7 +9,7 @@ use crate::{
     Deployment, Direction, Space, View, ViewError,
     data::{
         codec,
-        jobs::{cron_key, table_name},
+        jobs::{MEMBER_COPY, cron_key, table_name},
         record,
     },
     txn::transaction::Result,
@@ -80,7 +80,11 @@ impl Store<'_> {
     pub fn take(&mut self, due: &Due) -> Result<Option<String>> {
         let Some(job) = self.get(&due.id)? else {
             if self.is_cron() {
-                self.update(&Job::default(), self.next_run())?;
+                let first = match self.name {
+                    MEMBER_COPY => cron::run_at(Some(self.now), self.now),
+                    _ => self.next_run(),
+                };
+                self.update(&Job::default(), first)?;
             }
             return Ok(None);
         };

@@ -5,13 +5,17 @@
 /** @typedef {{ name: string, table: string, handler: (row: object, tx: Database) => unknown }} Migration */
 /** @typedef {{ field: string, op: string, value?: unknown }} Condition */
 /** @typedef {{ table: string, cursor?: string, size?: number, desc?: boolean, where?: Condition[] }} PageArgs */
+/** @typedef {(tx: Database, table: string, write: Write, apply: () => unknown) => void} Editor */
 (
   /** @type {string[]} */ tables,
   /** @type {typeof import("@flower/sdk").fault} */ fault,
   /** @type {Migration[]} */ migrations,
+  /** @type {[string, { handler: Record<symbol, Editor | undefined> }][]} */ functions,
 ) => {
   /** The rows that one page of a filtered table examines. */
   const SCANNED = 2_000;
+  /** A library marks one of its functions to carry out an administrator's changes of existing rows. */
+  const editor = functions.map(([, { handler }]) => handler[Symbol.for("flower.edit")]).find(Boolean);
 
   /**
    * @param {Database} db
@@ -125,7 +129,9 @@
       const rows = open(tx, table);
       return writes.map((write, index) => {
         try {
-          return apply(rows, write);
+          if (!editor || write.op === "insert") return apply(rows, write);
+          editor(tx, table, write, () => apply(rows, write));
+          return write.id;
         } catch (error) {
           throw fault("invalid-row", { message: /** @type {Error} */ (error).message, data: { index } });
         }

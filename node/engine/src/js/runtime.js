@@ -480,7 +480,7 @@
       for (const { name, handler } of timers(sdk)) handlers[`__${name}`] = handler;
       const tables = parse(tablesText);
       const derived = parse(derivedText);
-      Object.assign(handlers, builtins(keysOf(tables), makeFault, sdk.declared().migrations));
+      Object.assign(handlers, builtins(keysOf(tables), makeFault, sdk.declared().migrations, functions(namespace)));
       searchMethods = searches?.({ host, fromText, encode, checkPageOptions, cursorText, wholeNumber });
       files = fileTables?.({ host, declared: sdk.declared().files, encode, fromText, actAs });
       Object.assign(handlers, files?.handlers);

@@ -16,7 +16,7 @@ use crate::{
     Direction, Space, View, ViewError, Write,
     data::{
         codec,
-        jobs::{cron_key, expiry_key, table_name},
+        jobs::{MEMBER_COPY, cron_key, expiry_key, table_name},
         key::meta,
         partition::Partition,
         record,
@@ -335,6 +335,10 @@ impl Execution<'_> {
         let space = flat.first().and_then(|number| Space::from_number(*number));
         let space = space.ok_or_else(|| ViewError("a staged record is corrupt".into()))?;
         let key = flat.slice(1..);
+        if space == Space::Meta && key == cron_key(MEMBER_COPY) {
+            // Without its record, the schedule runs at once.
+            value = None;
+        }
         if let (Space::Deploy, Some(both)) = (space, &value) {
             let (own, bundle): (Bytes, Option<Bytes>) = catalog::decode(both)?;
             if let Some(bundle) = bundle {
