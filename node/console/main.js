@@ -3,6 +3,7 @@
 import { ApiError, admin, scoped, token } from "./api.js";
 import { follow, groups, keepPolling, latest, onSample, poll } from "./cluster.js";
 import { h, patch, show, svg } from "./dom.js";
+import { organizationNames } from "./organizations.js";
 import { backups } from "./views/backups.js";
 import { deployments } from "./views/deployments.js";
 import { derived } from "./views/derived.js";
@@ -94,16 +95,22 @@ function partitionSelector(session) {
   const select = h("select", { id: "partition" });
   /** @type {string[]} */
   let names = [];
+  /** @type {Map<string, string>} */
+  let organizations = new Map();
+  /** @param {string} name */
+  const label = (name) => (organizations.get(name) ? `${organizations.get(name)} (${name})` : name);
   function render() {
     const { partition } = route();
     const all = [...new Set(["_", ...names, partition])];
-    patch(select, all.map((value) => h("option", { value }, value === "_" ? "_ (default)" : value)));
+    patch(select, all.map((value) => h("option", { value }, value === "_" ? "_ (default)" : label(value))));
     select.value = partition;
   }
   async function load() {
     /** @type {Partitions} */
     const list = await admin("partitions");
     names = list.partitions.map(({ name }) => name);
+    render();
+    organizations = await organizationNames(list);
     render();
   }
   const counts = () => groups().map((group) => group.report?.partitioning?.partitions).join();

@@ -9,6 +9,12 @@
 export const declared = (section = {}) => Object.entries(section).filter(([name]) => !name.startsWith("__"));
 
 /**
+ * Whether a table is one of `@flower/auth`.
+ * @param {string} name
+ */
+export const isLoginTable = (name) => /^auth[^a-z]/.test(name);
+
+/**
  * The entry that the address names, or the first if it names none that exists.
  * @template T
  * @param {[string, T][]} entries

@@ -61,20 +61,18 @@ export function table(columns, rows) {
 
 /**
  * The list beside a view that chooses its table, function or derived value.
- * @param {[string, { name: string, href: string }[]][]} sections
+ * @param {[title: string, items: { name: string, href: string }[], options?: { isFolded: boolean }][]} sections
  * @param {string} current
  */
-export const picker = (sections, current) =>
-  h(
-    "nav",
-    { class: "picker", "aria-label": sections.map(([title]) => title).join(" and ") },
-    sections
-      .filter(([, items]) => items.length > 0)
-      .map(([title, items]) => [
-        h("h2", {}, title),
-        ...items.map(({ name, href }) => h("a", { href, title: name, "aria-current": name === current && "page" }, name)),
-      ]),
-  );
+export function picker(sections, current) {
+  const shown = sections.filter(([, items]) => items.length > 0);
+  const lists = shown.map(([title, items, options]) => {
+    const links = items.map(({ name, href }) => h("a", { href, title: name, "aria-current": name === current && "page" }, name));
+    if (!options?.isFolded) return [h("h2", {}, title), ...links];
+    return h("details", { open: items.some(({ name }) => name === current) }, h("summary", {}, title), links);
+  });
+  return h("nav", { class: "picker", "aria-label": sections.map(([title]) => title).join(" and ") }, lists);
+}
 
 /** @param {unknown} value */
 export function json(value) {

@@ -5,6 +5,7 @@ import { meter } from "../chart.js";
 import { follow, isAdmin } from "../cluster.js";
 import { h, patch } from "../dom.js";
 import { bytes, number } from "../format.js";
+import { organizationNames } from "../organizations.js";
 import { badge, card, dialog, failure, heading, muted, table } from "../widgets.js";
 
 const LISTED = 100;
@@ -24,6 +25,8 @@ const ORDERS = [
 export function partitions({ signal }) {
   /** @type {Partitions | undefined} */
   let list;
+  /** @type {Map<string, string>} */
+  let organizations = new Map();
   const [notice, body] = [h("div"), h("div")];
   const filter = h("input", { type: "search", placeholder: "Filter by name", "aria-label": "Filter by name", oninput: render });
   const order = h("select", { "aria-label": "Order", onchange: render }, ORDERS.map(([, title]) => h("option", {}, title)));
@@ -32,18 +35,21 @@ export function partitions({ signal }) {
   function render() {
     if (!list) return;
     const [key] = ORDERS[order.selectedIndex];
-    const found = list.partitions.filter(({ name }) => name.includes(filter.value.trim()));
+    const wanted = filter.value.trim().toLowerCase();
+    const found = list.partitions.filter(({ name }) => [name, organizations.get(name)].some((text) => text?.toLowerCase().includes(wanted)));
     const sorted = found.toSorted((a, b) => (b.usage?.[key] ?? 0) - (a.usage?.[key] ?? 0));
     const notes = [
       ...list.unavailable.map((group) => badge(`Group ${group} is unavailable`, "bad")),
       found.length > LISTED && muted(`${LISTED} of ${number(found.length)}`),
     ];
     const columns = ["Name", "Group", "Stored data", "CPU cores", "Calls per second", "Watches", h("span", { class: "hidden" }, "Actions")];
-    patch(body, card("Usage", notes, table(columns, sorted.slice(0, LISTED).map((one) => row(one, edit)))));
+    patch(body, card("Usage", notes, table(columns, sorted.slice(0, LISTED).map((one) => row(one, organizations.get(one.name), edit)))));
   }
   async function load() {
     list = await admin("partitions");
     patch(notice);
+    render();
+    if (list) organizations = await organizationNames(list);
     render();
   }
   const reload = follow(signal, load, (error) => patch(notice, failure(error)), () => String(Math.floor(Date.now() / RELOAD_MS)));
@@ -53,16 +59,18 @@ export function partitions({ signal }) {
 
 /**
  * @param {Tenant} tenant
+ * @param {string | undefined} organization
  * @param {(name: string) => void} edit
  */
-function row({ name, group, state, usage, quota = {} }, edit) {
+function row({ name, group, state, usage, quota = {} }, organization, edit) {
+  const title = organization ? [h("b", {}, organization), h("div", {}, muted(name))] : h("b", {}, name);
   const place = [String(group), " ", state !== "active" && badge(state, "warn")];
-  if (!usage) return [h("b", {}, name), place, muted("Needs a newer release"), "", "", "", ""];
+  if (!usage) return [title, place, muted("Needs a newer release"), "", "", "", ""];
   /** @param {number | undefined} limit */
   const perNode = (limit) => limit !== undefined && muted(` of ${number(limit)} per node`);
   const editable = isAdmin() && name !== "_" && state !== "removing";
   return [
-    h("b", {}, name),
+    title,
     place,
     stored(usage.storedBytes, quota.storedBytes),
     usage.cpuCores.toFixed(3),

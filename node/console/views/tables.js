@@ -6,19 +6,31 @@ import { h, patch, show } from "../dom.js";
 import { rowFilters } from "../filters.js";
 import { editor } from "../form.js";
 import { clip, count, iso, time } from "../format.js";
-import { choose, declared, derivedFrom, describe, describeIndex, unwrap } from "../schema.js";
+import { isOrganizationTable } from "../organizations.js";
+import { choose, declared, derivedFrom, describe, describeIndex, isLoginTable, unwrap } from "../schema.js";
 import { badge, code, dialog, empty, failure, heading, inline, json, muted, pager, picker, table } from "../widgets.js";
 
 const PAGE_SIZE = 50;
-const LOGIN_TABLE = /^auth[^a-z]/;
 
 /** @param {Context} context */
 export function tables(context) {
-  const all = declared(context.manifest.tables).filter(([name]) => isAdmin() || !LOGIN_TABLE.test(name));
-  const chosen = choose(all, context.item);
+  const all = declared(context.manifest.tables);
+  const own = all.filter(([name]) => !isLoginTable(name));
+  const logins = all.filter(([name]) => isAdmin() && isLoginTable(name));
+  const chosen = choose([...own, ...logins], context.item);
   if (!chosen) return empty("This application has no tables", "Declare one with ", code("table()"), ".");
-  const items = all.map(([name]) => ({ name, href: context.link("tables", name) }));
-  return [picker([["Tables", items]], chosen[0]), browser(context, ...chosen)];
+  /** @param {[string, Table]} entry */
+  const item = ([name]) => ({ name, href: context.link("tables", name) });
+  return [picker([["Tables", own.map(item)], ["Login tables", logins.map(item), { isFolded: true }]], chosen[0]), browser(context, ...chosen)];
+}
+
+/** @type {(context: Context, name: string, schema: Table) => string} */
+function deletionWarning({ manifest }, name, schema) {
+  const logins = isLoginTable(name) && manifest.functions.authWrite;
+  if (!logins) return "This cannot be undone. Rows that refer to it are kept, unless their field has an onDelete rule.";
+  if (!logins.errors?.["follows-edits"]) return "This deletes only the row, and ends no access, because the application has an older @flower/auth. Update that with flower init --sdk-only.";
+  if (isOrganizationTable(name, schema)) return "Its members lose their access now. The row stays until deleteAt, and is then deleted with the organization's partition.";
+  return "This cannot be undone. Login rows that depend on it, such as a user's sessions, memberships and API keys, are deleted too.";
 }
 
 /**
@@ -86,7 +98,7 @@ function browser(context, name, schema) {
 
   /** @param {string} id */
   function remove(id) {
-    const warning = h("p", {}, "This cannot be undone. Rows that refer to it are kept, unless their field has an onDelete rule.");
+    const warning = h("p", {}, deletionWarning(context, name, schema));
     dialog({ title: `Delete row ${id}?`, action: "Delete", danger: true, submit: () => write({ op: "delete", id }) }, warning);
   }
 

@@ -44,6 +44,7 @@ const FILES: &[(&str, &str)] = embed![
     "icon.svg",
     "index.html",
     "main.js",
+    "organizations.js",
     "reads.js",
     "schema.js",
     "style.css",
