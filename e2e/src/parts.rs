@@ -112,6 +112,9 @@ const CI: Part = Part {
         Check::function("helm-templates", |run| {
             Box::pin(charts::templates(&run.paths))
         }),
+        Check::function("helm-packaging", |run| {
+            Box::pin(charts::packaging::check(&run.paths))
+        }),
         Check::function("alert-rules", |_| Box::pin(charts::alert_rules())),
         Check::command("dashboards", "e2e/dashboards/check"),
         Check::command("links", "node e2e/docs/check-links.mjs"),
@@ -274,6 +277,8 @@ pub const ALL: &[Part] = &[
             t::cordon::TEST,
             t::drained::TEST,
             capacity::returning::TEST,
+            capacity::no_room::TEST,
+            t::damaged_file::CORDONED,
             t::node_lost::TEMPORARY,
             t::node_lost::PERMANENT,
             t::recover::VOLUMES,
@@ -297,6 +302,7 @@ pub const ALL: &[Part] = &[
             &[t::operator_quiet::TEST],
             &[t::misconfigured::TEST],
             &[t::gitops::TEST],
+            &[t::service_account::TEST],
             &[t::sidecars::TEST],
             &[t::object_alerts::TEST],
             &[t::hibernation::TEST],
@@ -352,7 +358,7 @@ pub const ALL: &[Part] = &[
         name: "standby",
         concurrent: &[
             &[t::standby::faults::SUCCESSOR],
-            &[t::standby::faults::INCOMPLETE],
+            &[t::standby::faults::INCOMPLETE, t::standby::faults::MOVED],
             &[t::repairs::TEST],
         ],
         exclusive: &[t::standby::TEST, t::standby::recovery_time::TEST],
@@ -379,8 +385,14 @@ pub const ALL: &[Part] = &[
             &[capacity::conversion::TEST],
             &[capacity::forecast::TEST],
             &[capacity::volumes::TEST],
+            &[capacity::outgrown::TEST],
+            &[capacity::resize::OVERSIZED],
         ],
-        exclusive: &[capacity::catch_up::TEST, capacity::resize::SHRINK],
+        exclusive: &[
+            capacity::catch_up::TEST,
+            capacity::catch_up::REPLAY,
+            capacity::resize::SHRINK,
+        ],
         ..EMPTY
     },
     Part {

@@ -70,6 +70,7 @@ pub mod restarts;
 pub mod scales;
 pub mod schedules;
 pub mod secrets;
+pub mod service_account;
 pub mod set_deleted;
 pub mod shrinks;
 pub mod sidecars;

@@ -19,6 +19,10 @@ const CLASSES: [&str; 2] = ["flower-local", "flower-expandable"];
 const NODE: &str = "volume.kubernetes.io/selected-node";
 /// Minimum size of an XFS file system.
 const MIN_BYTES: u64 = 300 << 20;
+/// The annotation of a PersistentVolume that counts its expansions.
+pub const CHANGES: &str = "flowerdb.dev/e2e-changes";
+/// As many as EBS allows in a day.
+const MAX_CHANGES: u32 = 4;
 
 /// The provisioner.
 pub struct Volumes {
@@ -154,6 +158,9 @@ impl Volumes {
             return Ok(());
         }
         let image = self.image(name)?;
+        if image.metadata()?.len() < bytes(requested)? {
+            count_change(volumes, name).await?;
+        }
         std::fs::File::options()
             .write(true)
             .open(&image)?
@@ -263,6 +270,24 @@ impl Volumes {
             .await?;
         Ok(())
     }
+}
+
+/// Fails once a volume has used up its quota of changes.
+async fn count_change(volumes: &Api<PersistentVolume>, name: &str) -> Result<()> {
+    let volume = volumes.get(name).await?;
+    let changes: u32 = volume
+        .annotations()
+        .get(CHANGES)
+        .map_or(Ok(0), |count| count.parse())?;
+    ensure!(
+        changes < MAX_CHANGES,
+        "a volume can be changed only {MAX_CHANGES} times"
+    );
+    let patch = json!({"metadata": {"annotations": {CHANGES: (changes + 1).to_string()}}});
+    volumes
+        .patch(name, &PatchParams::default(), &Patch::Merge(patch))
+        .await?;
+    Ok(())
 }
 
 fn provisioned_by_us(volume: &PersistentVolume) -> bool {

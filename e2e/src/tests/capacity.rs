@@ -1,10 +1,13 @@
 //! Memory, catch-up and disk management, each under `flower-load`.
 
-use anyhow::{Result, ensure};
+use std::{ops::Range, path::Path};
+
+use anyhow::{Context, Result, ensure};
 use flower_api::report::Report;
 use serde_json::{Value, json};
 
-use super::loaded::Load;
+use super::{loaded::Load, plugin::plugin};
+use crate::agent::volumes::CHANGES;
 use crate::flower::Flower;
 use crate::progress::wait_for;
 use crate::workload::Caller;
@@ -13,6 +16,8 @@ pub mod catch_up;
 pub mod compaction;
 pub mod conversion;
 pub mod forecast;
+pub mod no_room;
+pub mod outgrown;
 pub mod resize;
 pub mod returning;
 pub mod volumes;
@@ -44,8 +49,22 @@ async fn start(flower: &Flower, spec: Value) -> Result<Load> {
 
 /// Calls `fill`, `read` or `thin` on batches `0..count`.
 async fn batches(flower: &Flower, name: &str, count: u32) -> Result<()> {
+    call_batches(flower, name, 0..count).await
+}
+
+/// Adds batches until the leader's report satisfies `is_full`.
+async fn fill_until(flower: &Flower, is_full: impl Fn(&Report) -> bool) -> Result<()> {
+    let mut next = 0;
+    while !is_full(&flower.wait_leader().await?.1) {
+        call_batches(flower, "fill", next..next + 20).await?;
+        next += 20;
+    }
+    Ok(())
+}
+
+async fn call_batches(flower: &Flower, name: &str, numbers: Range<u32>) -> Result<()> {
     let caller = Caller::of_leader(flower).await?;
-    for n in 0..count {
+    for n in numbers {
         let key = uuid::Uuid::now_v7().to_string();
         wait_for("a batch is written", || async {
             let response = caller.mutate(name, &key, &json!({"n": n})).await?;
@@ -73,16 +92,44 @@ async fn members(
     .await
 }
 
-async fn event(flower: &Flower, reason: &str) -> Result<()> {
+/// Waits for an event, and returns its message.
+async fn event(flower: &Flower, reason: &str) -> Result<String> {
     wait_for(&format!("the event {reason}"), || async {
         let events = flower.fixture.list("Event", "").await?;
-        ensure!(
-            events.iter().any(|event| event["reason"] == reason),
-            "not published"
-        );
-        Ok(())
+        let event = events.iter().find(|event| event["reason"] == reason);
+        Ok(event.context("not published")?["message"].to_string())
     })
     .await
+}
+
+/// Waits until `kubectl flower status` prints all of `texts`, and returns its output.
+async fn plugin_status(flower: &Flower, texts: &[&str]) -> Result<String> {
+    wait_for("the plugin describes the catch-up", || async {
+        let shown = plugin(&flower.fixture, Path::new("."), "status db").await?;
+        ensure!(texts.iter().all(|text| shown.contains(text)), "{shown}");
+        Ok(shown)
+    })
+    .await
+}
+
+/// Checks that a pod's volume was expanded exactly once, and returns its size.
+async fn ensure_one_expansion(flower: &Flower, pod: &str) -> Result<Value> {
+    let fixture = &flower.fixture;
+    let claim = fixture
+        .get("PersistentVolumeClaim", &flower.claim_of(pod).await?)
+        .await?;
+    let name = claim["spec"]["volumeName"].as_str().context("no volume")?;
+    let volume = fixture.cluster.all("PersistentVolume").get(name).await?;
+    let changes = volume
+        .metadata
+        .annotations
+        .unwrap_or_default()
+        .remove(CHANGES);
+    ensure!(
+        changes.as_deref() == Some("1"),
+        "{pod} had {changes:?} expansions"
+    );
+    Ok(claim["status"]["capacity"]["storage"].clone())
 }
 
 /// Waits until the status has a field, and returns it.

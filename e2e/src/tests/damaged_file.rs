@@ -6,7 +6,7 @@ use std::{os::unix::fs::FileExt, path::Path};
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use super::{Test, volume_lost::purged};
+use super::{Test, drained::while_cordoned, volume_lost::purged};
 use crate::{
     cluster::Fixture,
     flower::{Flower, LEDGER},
@@ -18,6 +18,13 @@ pub const TEST: Test = Test {
     name: "damaged-file",
     description: "a bit flips in the leader's state file; it is replaced from a snapshot, and no write is lost",
     run: |fixture| Box::pin(run(fixture)),
+};
+
+/// The `damaged-cordoned` test.
+pub const CORDONED: Test = Test {
+    name: "damaged-cordoned",
+    description: "with required anti-affinity, a damaged member on a cordoned node keeps voting until its replacement can be scheduled",
+    run: |fixture| Box::pin(cordoned(fixture)),
 };
 
 /// Ends the bundle, whose page no write replaces.
@@ -51,6 +58,48 @@ async fn run(fixture: Fixture) -> Result<String> {
         "{lost} in {victim} replaced; {} mutations, none lost",
         history.acknowledged()
     ))
+}
+
+async fn cordoned(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
+    let term = json!({
+        "topologyKey": "kubernetes.io/hostname",
+        "labelSelector": {"matchLabels": {"flowerdb.dev/cluster": "db"}},
+    });
+    let apart = json!({"requiredDuringSchedulingIgnoredDuringExecution": [term]});
+    let spec = json!({"pod": {"affinity": {"podAntiAffinity": apart}}});
+    flower
+        .apply_app(&format!("{LEDGER}\n// {MARKER}\n"), spec)
+        .await?;
+    flower.ready().await?;
+    let victim = flower.follower().await?;
+    let member = flower.member(&victim).await?;
+    let deployed = flower.wait_leader().await?.1.positions.applied;
+    wait_for("the bundle is in the state file", || async {
+        let report = flower
+            .reports()
+            .await?
+            .remove(&victim)
+            .context("no report")?;
+        ensure!(
+            report.positions.checkpoint >= deployed,
+            "{:?}",
+            report.positions
+        );
+        Ok(())
+    })
+    .await?;
+    let message = while_cordoned(&fixture, &victim, async {
+        flip(&flower.volume_folder(&victim).await?)?;
+        flower.kill(&victim).await?;
+        let message = flower.shows("/plan/message", "is cordoned").await?;
+        flower.shows("/groups/0/voters", "3").await?;
+        Ok(message)
+    })
+    .await?;
+    flower.replaced(&victim, member).await?;
+    flower.ready().await?;
+    Ok(message)
 }
 
 pub(super) fn flip(volume: &Path) -> Result<()> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::json;
 
-use super::Test;
+use super::{Test, conditions::reported};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::wait_for;
@@ -122,4 +122,31 @@ pub(super) async fn node_of(fixture: &Fixture, pod: &str) -> Result<String> {
         .as_str()
         .context("the pod has no node")?
         .to_owned())
+}
+
+/// Runs `work` while a pod's node is cordoned.
+pub(super) async fn while_cordoned<T>(
+    fixture: &Fixture,
+    pod: &str,
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let node = node_of(fixture, pod).await?;
+    fixture.cluster.kubectl(&["cordon", &node]).await?;
+    let result = work.await;
+    fixture.cluster.kubectl(&["uncordon", &node]).await?;
+    result
+}
+
+/// Runs `work` while a pod waits for its drained node.
+pub(super) async fn while_away<T>(
+    flower: &Flower,
+    pod: &str,
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    while_cordoned(&flower.fixture, pod, async {
+        flower.fixture.delete("Pod", pod).await?;
+        reported(flower, "Degraded", "MemberMissing", "uncordon").await?;
+        work.await
+    })
+    .await
 }

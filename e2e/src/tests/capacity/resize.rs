@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 use super::{batches, event, members, start, status};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
+use crate::progress::wait_for;
 use crate::steady::Steady;
-use crate::tests::Test;
+use crate::tests::{Test, conditions::reported, plugin::plugin};
 
 /// The test.
 pub const TEST: Test = Test {
@@ -22,6 +23,13 @@ pub const SHRINK: Test = Test {
     name: "memory-shrinks",
     description: "pods with full caches go from 1 GiB to 256 MiB under load, without a restart or a failed call",
     run: |fixture| Box::pin(shrink(fixture)),
+};
+
+/// A limit that no node can give.
+pub const OVERSIZED: Test = Test {
+    name: "too-much-memory",
+    description: "pods keep running when the spec asks for more memory than their nodes have, as plan predicts; after a smaller resize the StatefulSet counts all as updated",
+    run: |fixture| Box::pin(oversized(fixture)),
 };
 
 fn memory(mib: u64) -> Value {
@@ -124,4 +132,41 @@ async fn shrink(fixture: Fixture) -> Result<String> {
         "{before} MiB resident became {after}; {calls}; {}",
         load.finish().await?
     ))
+}
+
+async fn oversized(fixture: Fixture) -> Result<String> {
+    for (name, replicas, why) in [("single", 1, "the only replica"), ("db", 3, "its volume")] {
+        let flower = Flower::new(&fixture, name);
+        flower.apply(json!({"replicas": replicas})).await?;
+        flower.ready().await?;
+        let pods = flower.incarnations().await?;
+        let spec = json!({"resources": memory(8 << 20)});
+        ensure_plan_refuses(&flower, &spec).await?;
+        flower.change(spec).await?;
+        reported(&flower, "Stalled", "ResizeBlocked", why).await?;
+        flower.change(json!({"resources": memory(640)})).await?;
+        members(&flower, "the caches grow", replicas, sized_for(640)).await?;
+        flower.ready().await?;
+        wait_for("all pods count as updated", || async {
+            let status = fixture.get("StatefulSet", &flower.set()).await?["status"].take();
+            ensure!(status["updatedReplicas"] == replicas, "{status}");
+            Ok(())
+        })
+        .await?;
+        ensure!(flower.incarnations().await? == pods, "a pod restarted");
+    }
+    Ok("no pod restarted, and 3 of 3 count as updated".to_owned())
+}
+
+async fn ensure_plan_refuses(flower: &Flower, spec: &Value) -> Result<()> {
+    let object = json!({
+        "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerCluster",
+        "metadata": {"name": flower.name}, "spec": spec,
+    });
+    let folder = tempfile::tempdir()?;
+    std::fs::write(folder.path().join("db.json"), object.to_string())?;
+    let shown = plugin(&flower.fixture, folder.path(), "plan -f db.json").await;
+    let is_refusal = |error: &anyhow::Error| format!("{error:#}").contains("Refused: pod");
+    ensure!(shown.as_ref().is_err_and(is_refusal), "{shown:?}");
+    Ok(())
 }

@@ -5,26 +5,30 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use serde_json::json;
 
-use super::{batches, members, start, status};
+use super::{batches, members, plugin_status, start, status};
 use crate::cluster::{Fixture, condition, ensure_condition};
 use crate::flower::Flower;
+use crate::progress::note;
 use crate::tests::{Test, conditions::reported, drained::node_of};
 
 /// The test.
 pub const TEST: Test = Test {
     name: "returning",
-    description: "a pod that returns needing a snapshot is unready and blocks the next eviction; without a caught-up majority the cluster is not Available",
+    description: "a pod that returns needing a snapshot is unready, blocks the next eviction and shows its progress; without a caught-up majority the cluster is not Available",
     run: |fixture| Box::pin(run(fixture)),
 };
 
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
-    let snapshot = json!({"afterLogBytes": "1Mi", "bandwidth": "1Mi"});
-    let load = start(
-        &flower,
-        json!({"snapshot": snapshot, "storage": {"size": "1Gi"}}),
-    )
-    .await?;
+    let spec = json!({
+        "snapshot": {"afterLogBytes": "1Mi", "bandwidth": "1Mi"},
+        "storage": {"size": "1Gi"},
+        "pod": {"env": [
+            {"name": "FLOWER_LIMIT_WALL_MS", "value": "10000"},
+            {"name": "FLOWER_LOG_RETENTION_BYTES", "value": "0"},
+        ]},
+    });
+    let load = start(&flower, spec).await?;
     let loaded = load.finish().await?;
     let (leader, _) = flower.wait_leader().await?;
     let away = flower.follower().await?;
@@ -57,6 +61,9 @@ async fn run(fixture: Fixture) -> Result<String> {
         ensure!(code == 429, "the second eviction got {code}");
         tokio::time::sleep(std::time::Duration::from_millis(500)).await;
     }
+
+    let progress = ["catches up from a snapshot, because", "done, about"];
+    note(&plugin_status(&flower, &progress).await?);
 
     // A failure bypasses the disruption budget.
     flower
