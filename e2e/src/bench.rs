@@ -11,12 +11,13 @@ use crate::paths::{root, target};
 use crate::programs;
 use crate::run::show;
 
-const NAMES: [&str; 22] = [
+const NAMES: [&str; 23] = [
     "notes",
     "latency",
     "table",
     "overload",
     "footprint",
+    "absence",
     "density",
     "history",
     "totals",

@@ -31,16 +31,13 @@ const COPIES: [(&str, &[&str]); 9] = [
     ("docs/upgrade.md", PAGE),
 ];
 
-/// A patched dependency, which must keep its upstream version.
-const PATCHED: &str = "base2histogram";
-
 /// Checks that all crates and copies have the workspace's version.
 pub async fn check() -> Result<String> {
     let args = ["metadata", "--no-deps", "--format-version=1"];
     let metadata: Value = serde_json::from_str(&run_in(&root(), &[], "cargo", &args).await?)?;
     for package in metadata["packages"].as_array().context("no packages")? {
         ensure!(
-            package["version"] == VERSION || package["name"] == PATCHED,
+            package["version"] == VERSION,
             "{} has version {}; set `version.workspace = true`",
             package["name"],
             package["version"]

@@ -1,5 +1,6 @@
 //! The benchmarks.
 
+mod absence;
 mod allocator;
 mod backup;
 mod budgets;
@@ -48,6 +49,8 @@ pub enum Name {
     Overload,
     /// Memory, cold updates, restart and catch-up with 5,000,000 orders under a 128 MiB limit
     Footprint,
+    /// The return of a member after a minute, with 500,000 and 5,000,000 orders
+    Absence,
     /// One million values and counters beside Redis
     Density,
     /// Appends to short and long histories
@@ -96,8 +99,8 @@ impl Name {
 
     /// Whether the performance page shows its results.
     pub fn is_published(self) -> bool {
-        use Name::{Budgets, Totals, Traceparent, Upkeep, Watches};
-        ![Budgets, Totals, Traceparent, Upkeep, Watches].contains(&self)
+        use Name::{Absence, Budgets, Totals, Traceparent, Upkeep, Watches};
+        ![Absence, Budgets, Totals, Traceparent, Upkeep, Watches].contains(&self)
     }
 
     /// Compares this benchmark's measurements with its targets.
@@ -108,6 +111,7 @@ impl Name {
             Self::Overload => overload::checks(all),
             Self::Table => table::checks(all),
             Self::Footprint => footprint::checks(all),
+            Self::Absence => absence::checks(all),
             Self::Density => density::checks(all),
             Self::History => history::checks(all),
             Self::Totals => totals::checks(all),
@@ -139,6 +143,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         Name::Overload => overload::run(options, &mut samples).await?,
         Name::Table => table::run(options, &mut samples).await?,
         Name::Footprint => footprint::run(options, &mut samples).await?,
+        Name::Absence => absence::run(options, &mut samples).await?,
         Name::Density => density::run(options, &mut samples).await?,
         Name::History => history::run(options, &mut samples).await?,
         Name::Totals => totals::run(options, &mut samples).await?,

@@ -61,7 +61,7 @@ pub struct Options {
     /// Flower's memory limit in the density benchmark
     #[arg(long, default_value_t = density::LIMIT_MIB, value_name = "MIB", value_parser = value_parser!(u64).range(16..=1 << 20))]
     pub density_limit: u64,
-    /// The largest size in the footprint benchmark [default: 5000000, or 50000 with --quick]
+    /// The largest size in the footprint and absence benchmarks [default: 5000000, or 50000 with --quick]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u32).range(50_000..))]
     pub orders: Option<u32>,
     /// The most connections to each node in the overload benchmark
@@ -223,7 +223,7 @@ impl Options {
                 .map(|(name, value)| format!("--env {name}={value}")),
         );
         words.extend(self.only.iter().map(|text| format!("--only {text:?}")));
-        if name == Name::Footprint {
+        if matches!(name, Name::Footprint | Name::Absence) {
             words.extend(self.orders.map(|orders| format!("--orders {orders}")));
         }
         if name == Name::Overload && self.overload_connections != overload::CONNECTIONS {

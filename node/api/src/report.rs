@@ -406,6 +406,9 @@ pub struct Report {
     /// The file store; absent until the node has used one, and before version 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<crate::internal::files::FileStoreStatus>,
+    /// Retained log and lagging members; absent before version 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub catch_up: Option<crate::internal::catch_up::CatchUpReport>,
 }
 
 /// The names of the variables and secrets that a group's active and backfilling bundles require.
@@ -460,6 +463,7 @@ impl Report {
             integrity: None,
             variables: None,
             files: None,
+            catch_up: None,
         }
     }
 }

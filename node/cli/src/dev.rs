@@ -211,6 +211,7 @@ async fn session(
     let dev = Dev::new(args, &prepared.config);
     prepared.tokens.set_provider(ProviderOptions::of(given));
     let mut signals = Signals::new().map_err(|e| e.to_string())?;
+    let data = prepared.config.data.clone();
     // Fail at once if another process holds the data directory.
     let mut parts = parts(prepared, given, Duration::ZERO)
         .await
@@ -223,7 +224,7 @@ async fn session(
     let mut node_options = config::Options::of(given);
     let mock = |port| format!("http://127.0.0.1:{port}/").parse().ok();
     node_options.app.fetch_mock = options.test_fetch.and_then(mock);
-    let running = Running::start_with(parts, node_options)
+    let running = Running::start_in(parts, node_options, data)
         .await
         .map_err(|e| e.to_string())?;
     let work = async {
@@ -238,7 +239,8 @@ async fn session(
         {
             return Err("the application was not deployed".to_owned());
         }
-        clock.serve(&service.consensus, reporter).await;
+        let frontend = running.frontend();
+        clock.serve(&service.consensus, frontend, reporter).await;
         Ok(())
     };
     let worked = tokio::select! {

@@ -240,6 +240,7 @@ async fn until_stopped(
     let policy = policy.with_files(Options::of(given).has_files());
     prepared.tokens.set_provider(ProviderOptions::of(given));
     let mut signals = Signals::new()?;
+    let data = prepared.config.data.clone();
     let mut parts = tokio::select! {
         parts = parts(prepared, given, LOCK_TIMEOUT) => parts?,
         name = signals.next() => {
@@ -250,7 +251,7 @@ async fn until_stopped(
     parts.env.tasks.set_consensus_runtime(consensus);
     let tasks = parts.env.tasks.clone();
     let running = tokio::select! {
-        running = Running::start_with(parts, Options::of(given)) => running?,
+        running = Running::start_in(parts, Options::of(given), data) => running?,
         fatal = tasks.fatal() => return Err(fatal),
         // Nothing has been served yet, and the files are crash-safe.
         name = signals.next() => {

@@ -193,8 +193,9 @@ impl Monitor {
                     sizing.hard_limit,
                 ))
             }),
-            forecast: window
-                .and_then(|window| forecast::project(&window, &consensus.disk(), retention)),
+            forecast: window.and_then(|window| {
+                forecast::project(&window, &consensus.retained_log().available(), retention)
+            }),
             log_bytes: consensus.log_stats().log_bytes,
             snapshot_bandwidth_bytes: consensus.snapshot_bandwidth(),
             snapshot_seconds_left: consensus.snapshot_seconds_left(),

@@ -211,6 +211,7 @@ impl Config {
         AppOptions::read(&mut read);
         files::read(&mut read);
         archive::read(&mut read);
+        options::read_log_retention(&mut read);
         options::read_storage_format(&mut read);
         options::read_storage_checksums(&mut read);
         read.finish(config)

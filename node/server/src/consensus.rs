@@ -7,6 +7,8 @@ mod contact;
 mod damage;
 mod facade;
 mod failover;
+mod heartbeats;
+mod lag;
 mod leadership;
 mod local;
 mod members;
@@ -18,9 +20,9 @@ mod report;
 mod settings;
 mod snapshot;
 pub(crate) mod storage;
-mod ticks;
 mod transport;
 mod types;
+mod voters;
 
 #[cfg(test)]
 mod tests;
@@ -52,6 +54,7 @@ pub(crate) use transport::relay::{Relay, RelayHandler, Relayed};
 use crate::env::{Env, Fatal, Listener, Mono};
 use clock::ClockMonitor;
 use damage::DamageMonitor;
+use lag::CatchUps;
 use local::{LocalRaft, default_client_address};
 use members::membership::Members;
 use propose::Proposer;
@@ -61,6 +64,7 @@ use report::Reporter;
 use snapshot::{Snapshots, transfer::Outgoing};
 use storage::hang::HangDetector;
 use storage::log::{FlushedLog, LogStore};
+use storage::retained::RetainedLog;
 use storage::space::Space;
 use storage::state::StateStore;
 use storage::unarchived::LogRetention;
@@ -172,9 +176,12 @@ impl Consensus {
             space,
             failover: failover::Failover::new(&raft, &links, settings.timing.election_max),
             receiving: Arc::default(),
+            snapshot_refusals: Arc::default(),
             logged_refusals: Arc::default(),
         };
-        server.clone().start(listener, settings.timing);
+        env.tasks.spawn("peer port", server.clone().run(listener));
+        let heartbeats = heartbeats::run(env.clone(), raft.clone(), settings.timing);
+        env.tasks.spawn("heartbeats", heartbeats);
         let local = Arc::new(LocalRaft {
             env: env.clone(),
             me,
@@ -200,15 +207,10 @@ impl Consensus {
     ) -> Self {
         let (env, raft, state, space) = (&local.env, &local.raft, &local.state, &server.space);
         let watched = leadership::watch(env, raft, state, &local.me);
-        let unarchived = storage::upkeep::start(
-            env,
-            raft,
-            state,
-            &local.log,
-            &local.outgoing,
-            space,
-            settings,
-        );
+        let usual_log_bytes = settings.snapshot_after_log_bytes;
+        let voters = voters::VoterPositions::new(&local);
+        let retained = RetainedLog::new(&local, &voters, space, usual_log_bytes);
+        let unarchived = storage::upkeep::start(&local, &retained, space, settings);
         let members = Members::new(&local);
         let reporter = Arc::new(Reporter {
             local: local.clone(),
@@ -230,17 +232,20 @@ impl Consensus {
                 members: members.clone(),
                 space: space.clone(),
                 unarchived: unarchived.clone(),
+                catch_ups: CatchUps::new(&local, &voters, &retained, &server.snapshot_refusals),
+                usual_log_bytes,
                 incoming: server.receiving.clone(),
             },
             retention: LogRetention {
                 local: local.clone(),
                 unarchived,
-                usual_bytes: settings.snapshot_after_log_bytes,
+                usual_bytes: usual_log_bytes,
             },
             volume: LocalVolume {
                 local: local.clone(),
                 space: space.clone(),
-                usual_log_bytes: settings.snapshot_after_log_bytes,
+                retained,
+                usual_log_bytes,
             },
             clocks: ClockMonitor::new(&local, &members, server.clock.clone()),
             damage: DamageMonitor::new(&local, &members, server.integrity.clone()),
@@ -259,6 +264,7 @@ impl Consensus {
         tasks.spawn("clocks", self.0.clocks.clone().run());
         let scrubs = server.integrity.scrubs.clone();
         tasks.spawn("scrubs", scrubs.run(local.env.clone(), local.state.clone()));
+        tasks.spawn("catch-ups", self.0.snapshots.catch_ups.clone().run());
         tasks.spawn("damage", self.0.damage.clone().run());
         tasks.spawn("volume", self.0.hang_detector.clone().run());
         tasks.spawn(
@@ -273,6 +279,14 @@ impl Consensus {
 
     pub(crate) fn retention(&self) -> &LogRetention {
         &self.0.retention
+    }
+
+    pub(crate) fn retained_log(&self) -> &RetainedLog {
+        &self.0.volume.retained
+    }
+
+    pub(crate) fn catch_ups(&self) -> &CatchUps {
+        &self.0.snapshots.catch_ups
     }
 
     pub(crate) fn volume(&self) -> &LocalVolume {

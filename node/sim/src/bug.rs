@@ -68,7 +68,11 @@ impl Bug {
     /// All of them.
     pub fn all() -> impl Iterator<Item = Self> {
         let features = FEATURE_BUGS.map(|(bug, ..)| Self::Feature(bug));
-        CoreBug::ALL.map(Self::Core).into_iter().chain(features)
+        // openraft has no way to resume a term, so that bug cannot be injected.
+        let core = CoreBug::ALL
+            .into_iter()
+            .filter(|bug| *bug != CoreBug::LeaderRestore);
+        core.map(Self::Core).chain(features)
     }
 
     /// The bug with this name.

@@ -18,11 +18,9 @@ use crate::{
     cluster::Cluster,
     entropy,
     kube::Kube,
-    kubelet,
-    node::{Exit, NodeLimits},
-    operator::host,
-    plan::NODES_MAX,
-    simulation::{Shape, Simulation},
+    managed::{self, hosts},
+    node::NodeLimits,
+    simulation::Simulation,
     whole::is_whole,
 };
 
@@ -41,10 +39,6 @@ struct Run {
     kube: Kube,
     rng: StdRng,
     history: Rc<RefCell<History>>,
-}
-
-fn hosts() -> Vec<String> {
-    (0..3).map(host).collect()
 }
 
 /// A register whose name is long and unlike the others, so that few fit in a page.
@@ -77,27 +71,11 @@ async fn client(cluster: Cluster, history: Rc<RefCell<History>>, serials: std::o
 
 impl Run {
     fn new(seed: u64) -> Self {
-        let mut sim = Simulation::new(&Shape {
-            seed,
-            hosts: (0..NODES_MAX).map(host).collect(),
-            limits: NodeLimits {
-                page_cache_bytes: 16 << 10,
-                ..NodeLimits::small_log()
-            },
-            latency_ms: 3,
-            disk_bytes: 1 << 30,
-        });
-        for ordinal in 0..NODES_MAX {
-            sim.crash(&host(ordinal), false);
-        }
-        let kube = Kube::default();
-        {
-            let mut objects = kube.objects();
-            (objects.replicas, objects.set_replicas) = (3, Some(3));
-            objects.generation = 1;
-            objects.bundle = APP.to_owned();
-        }
-        sim.spawn_operator(&kube);
+        let limits = NodeLimits {
+            page_cache_bytes: 16 << 10,
+            ..NodeLimits::small_log()
+        };
+        let (sim, kube) = managed::start(seed, limits, APP);
         Self {
             rng: sim.seeds.child("flips").rng(),
             sim,
@@ -110,14 +88,7 @@ impl Run {
     fn until(&mut self, what: &str, met: impl Fn(&Self) -> bool) -> Result<(), String> {
         let limit = self.sim.elapsed() + Duration::from_secs(60);
         while !met(self) {
-            for _ in 0..20 {
-                self.sim.step()?;
-            }
-            for (host, exit) in kubelet::turn(&mut self.sim, &self.kube) {
-                if let Exit::Fatal(why) = exit {
-                    return Err(format!("{host} exited: {why}"));
-                }
-            }
+            managed::advance(&mut self.sim, &self.kube)?;
             if let Some(why) = self.history.borrow_mut().violation.take() {
                 return Err(why);
             }

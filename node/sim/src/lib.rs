@@ -5,6 +5,8 @@
 #[cfg(not(tokio_unstable))]
 compile_error!("build with --cfg tokio_unstable (.cargo/config.toml): tokio's choices are seeded");
 
+#[cfg(test)]
+mod absences;
 pub mod admin;
 #[cfg(test)]
 mod admin_client;
@@ -35,6 +37,8 @@ pub mod http;
 mod kept;
 pub mod kube;
 pub mod kubelet;
+#[cfg(test)]
+mod managed;
 pub mod network;
 pub mod node;
 pub mod operator;

@@ -50,6 +50,8 @@ pub fn group_of(host: &str) -> GroupId {
 pub struct NodeLimits {
     /// `snapshot.afterLogBytes`.
     pub snapshot_after_log_bytes: u64,
+    /// Whether members retain the log that an absent voter needs.
+    pub retains_log: bool,
     /// Bytes between checkpoints.
     pub checkpoint_bytes: u64,
     /// Milliseconds between checkpoints.
@@ -68,6 +70,7 @@ impl Default for NodeLimits {
     fn default() -> Self {
         Self {
             snapshot_after_log_bytes: 256 << 10,
+            retains_log: true,
             checkpoint_bytes: 64 << 10,
             checkpoint_ms: 1_000,
             page_cache_bytes: 4 << 20,
@@ -83,6 +86,7 @@ impl NodeLimits {
     pub fn small_log() -> Self {
         Self {
             snapshot_after_log_bytes: 8 << 10,
+            retains_log: false,
             checkpoint_bytes: 4 << 10,
             checkpoint_ms: 50,
             log_tail_bytes: 4 << 10,

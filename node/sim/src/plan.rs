@@ -50,6 +50,8 @@ impl Plan {
             checkpoint_ms: *pick(rng, &[50, 300, 1_000, 5_000]),
             page_cache_bytes: *pick(rng, &[1 << 20, 4 << 20]),
             log_tail_bytes: *pick(rng, &[4 << 10, 64 << 10, 1 << 20]),
+            // A run writes too little to exceed the retention, so the others exercise snapshots.
+            retains_log: seeds.child("retention").rng().random_bool(0.5),
             ..NodeLimits::default()
         };
         let workload = Workload {

@@ -9,6 +9,7 @@ use std::{
 };
 
 use flower_api::MemberId;
+use flower_server::config::{Options, RawSettings};
 use flower_server::{config::BackupSettings, env::SeedTree};
 use flower_store::{Disk, FileName, SimDisk, sabotage};
 use rand::RngCore;
@@ -103,6 +104,10 @@ impl Simulation {
             let disk = SimDisk::new(seeds.child(&format!("disk {name}")).rng().next_u64());
             disk.set_capacity(shape.disk_bytes);
             let controls = Controls::default();
+            if !shape.limits.retains_log {
+                let settings = RawSettings::of([("log-retention-bytes", "0".into())]);
+                *controls.options() = Options::of(&settings);
+            }
             let program = Program {
                 name: name.clone(),
                 seeds: seeds.clone(),

@@ -125,7 +125,6 @@ macro_rules! injected_bugs {
 injected_bugs! {
     certificate_forgets_range from 1,
     fence_before_commit from 2,
-    leader_restore from 1,
     member_id_reused from 4,
     no_flush from 1,
     purge_past_checkpoint from 6,

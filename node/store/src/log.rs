@@ -84,7 +84,8 @@ struct FileSide {
 }
 
 struct Shared {
-    open: OpenFile,
+    /// Locked for writing only while the file shrinks. Taken after `tail`.
+    open: RwLock<OpenFile>,
     tail: RwLock<Tail>,
 }
 
@@ -111,7 +112,7 @@ impl Log {
         }
         Ok(Self {
             shared: Arc::new(Shared {
-                open: found.open,
+                open: RwLock::new(found.open),
                 tail: RwLock::new(tail),
             }),
             tail_bytes,
@@ -122,8 +123,8 @@ impl Log {
         })
     }
 
-    /// Whether opening scanned the whole file because the last process was killed. The cost depends
-    /// on the size of the log, which purging bounds, and not on the size of the state.
+    /// Whether opening scanned the whole file because the last process was killed. Only a short log
+    /// needs that.
     pub fn walked(&self) -> bool {
         self.walked
     }
@@ -307,6 +308,16 @@ impl Log {
         })
     }
 
+    /// Returns the space of purged records to the file system. This moves the remaining records,
+    /// and flushes and reads of the file wait for it.
+    ///
+    /// # Errors
+    /// As [`Log::flush`].
+    #[doc(hidden)]
+    pub fn shrink(&self) -> Result<(), Fatal> {
+        self.write(|_| Ok(self.shared.open.write().db.compact().map(drop)?))
+    }
+
     /// Runs one write at a time, and none after a failure.
     fn write<T>(
         &self,
@@ -323,7 +334,7 @@ impl Log {
     fn commit(&self, epoch: Option<u64>) -> Result<Flushed, redb::Error> {
         let changes = self.shared.tail.write().take_changes();
         if changes.pending.is_due() || epoch.is_some() {
-            let bytes = commit::write(&self.shared.open, &changes, epoch)?;
+            let bytes = commit::write(&self.shared.open.read(), &changes, epoch)?;
             self.shared.tail.write().written(bytes, self.tail_bytes);
         }
         Ok(Flushed(changes.bounds.last))

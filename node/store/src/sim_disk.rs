@@ -91,6 +91,8 @@ struct Device {
     /// Changes of the directory since the last sync, oldest first.
     pending_names: Vec<Vec<(Name, Option<usize>)>>,
     capacity: u64,
+    /// Space that is taken by something other than the files.
+    ballast: u64,
     operations: u64,
     syncs: u64,
     bytes_written: u64,
@@ -144,6 +146,7 @@ impl SimDisk {
                 durable_names: BTreeMap::new(),
                 pending_names: Vec::new(),
                 capacity: 1 << 40,
+                ballast: 0,
                 operations: 0,
                 syncs: 0,
                 bytes_written: 0,
@@ -236,6 +239,7 @@ impl SimDisk {
         let mut device = self.device.lock();
         device.epoch += 1;
         (device.dead, device.fault) = (false, None);
+        device.ballast = 0;
         device.files.clear();
         device.names.clear();
         device.durable_names.clear();
@@ -268,6 +272,12 @@ impl SimDisk {
     /// be detected, not survived.
     pub fn lie_about_syncs(&self, lying: bool) {
         self.device.lock().lying = lying;
+    }
+
+    /// Takes up this much space beside the files, until the disk is wiped.
+    #[doc(hidden)]
+    pub fn set_ballast(&self, bytes: u64) {
+        self.device.lock().ballast = bytes;
     }
 
     /// Sets the capacity, keeping the existing data.
@@ -402,7 +412,7 @@ impl Device {
             .clone()
             .filter(|b| !self.files[id].blocks.contains(b))
             .count() as u64;
-        if new > 0 && self.used() + new * BLOCK > self.capacity {
+        if new > 0 && self.used() + self.ballast + new * BLOCK > self.capacity {
             return Err(io::Error::from_raw_os_error(28));
         }
         self.bytes_written += data.len() as u64;
@@ -589,7 +599,9 @@ impl Disk for SimDisk {
         let device = self.device.lock();
         Ok(DiskSpace {
             capacity: device.capacity,
-            free: device.capacity.saturating_sub(device.used()),
+            free: device
+                .capacity
+                .saturating_sub(device.used() + device.ballast),
         })
     }
 }

@@ -281,7 +281,11 @@ impl<'a> Life<'a> {
         let checkpoint = self.open.state.checkpoint(flushed)?;
         self.open.log.purge(committed(upto).position, &checkpoint)?;
         // The next flush removes the records.
-        self.flush_as(Operation::Purge)
+        self.flush_as(Operation::Purge)?;
+        if upto.is_multiple_of(8) {
+            self.open.log.shrink()?;
+        }
+        Ok(())
     }
 
     fn vote(&mut self) -> Result<(), Fatal> {

@@ -1,6 +1,6 @@
 //! A database far larger than its memory limit, measured at three sizes as it grows.
 
-mod orders;
+pub(super) mod orders;
 
 use std::fs::File;
 use std::io::{BufReader, BufWriter, Read, Seek};

@@ -15,6 +15,7 @@ use flower_engine::{
 use flower_server::{
     consensus::Consensus,
     env::{Clock, Env, Fut, Mono},
+    http::Frontend,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -58,7 +59,7 @@ impl TestClock {
     }
 
     /// Answers each line of standard input with one event, until the input ends.
-    pub async fn serve(&self, consensus: &Consensus, reporter: &Reporter) {
+    pub async fn serve(&self, consensus: &Consensus, frontend: &Frontend, reporter: &Reporter) {
         let (send, mut lines) = mpsc::channel(1);
         // A read through Tokio would keep the runtime from shutting down.
         std::thread::spawn(move || {
@@ -69,6 +70,8 @@ impl TestClock {
         });
         while let Some(line) = lines.recv().await {
             let result = self.advance(&line, consensus).await;
+            let revoked = tokio::time::timeout(SETTLE_LIMIT, frontend.await_revocations()).await;
+            let result = result.and(revoked.map_err(|_| "cannot read the revocations".to_owned()));
             reporter.clock(self.wall_ms(), result.err().as_deref());
         }
     }

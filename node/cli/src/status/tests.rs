@@ -51,6 +51,7 @@ fn report(member: u64, role: Role) -> Report {
         feature_levels: None,
         variables: None,
         files: None,
+        catch_up: None,
         backup: None,
         tls: None,
         capacity: None,

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use flower_api::{
     capacity::StorageFormat,
     egress,
-    limits::{KIB, MIB},
+    limits::{GIB, KIB, MIB},
 };
 use reqwest::Url;
 
@@ -23,6 +23,8 @@ pub struct Options {
     pub app: AppOptions,
     pub(crate) files: Option<FileSettings>,
     pub(crate) archive: ArchiveOptions,
+    /// The most log to retain for lagging voters; `None` follows the size of the data.
+    pub(crate) log_retention_bytes: Option<u64>,
 }
 
 impl Options {
@@ -33,6 +35,7 @@ impl Options {
             app: AppOptions::read(&mut Reader::new(given)),
             files: files::read(&mut Reader::new(given)),
             archive: archive::read(&mut Reader::new(given)),
+            log_retention_bytes: read_log_retention(&mut Reader::new(given)),
         }
     }
 
@@ -128,6 +131,10 @@ impl Default for WriteOptions {
     fn default() -> Self {
         Self::of(&RawSettings::default())
     }
+}
+
+pub(super) fn read_log_retention(read: &mut Reader<'_>) -> Option<u64> {
+    read.bytes_if_given("log-retention-bytes", 0..=1024 * GIB)
 }
 
 /// The format that `FLOWER_STORAGE_FORMAT` demands, if any.

@@ -301,6 +301,13 @@ pub const SETTINGS: &[Setting] = &[
         "Compact the Raft log after it has grown by this many bytes",
     ),
     setting(
+        "log-retention-bytes",
+        "BYTES",
+        "",
+        "Most Raft log to retain for an absent or lagging voter, within the free space; defaults \
+         to twice the stored data, and at least 16 times FLOWER_SNAPSHOT_AFTER_LOG_BYTES",
+    ),
+    setting(
         "snapshot-bandwidth",
         "BYTES",
         "256Mi",

@@ -32,7 +32,6 @@ pub(crate) struct Failover {
     raft: Raft,
     links: Arc<Links>,
     lease: Duration,
-    last_contact: Mutex<Option<Mono>>,
     /// The vote whose lease was released, and the last message from its leader since then.
     released: Mutex<Option<(WireVote, Option<Mono>)>>,
 }
@@ -43,24 +42,16 @@ impl Failover {
             raft: raft.clone(),
             links: links.clone(),
             lease,
-            last_contact: Mutex::default(),
             released: Mutex::default(),
         })
     }
 
-    /// When this node last accepted a message from a leader.
-    pub(crate) fn last_contact(&self) -> Option<Mono> {
-        *self.last_contact.lock()
-    }
-
     /// Records an accepted message from a leader.
     pub(crate) fn record_contact(&self, vote: WireVote) {
-        let now = self.links.env().clock.mono();
-        *self.last_contact.lock() = Some(now);
         if let Some((released, contacted)) = &mut *self.released.lock()
             && *released == vote
         {
-            *contacted = Some(now);
+            *contacted = Some(self.links.env().clock.mono());
         }
     }
 

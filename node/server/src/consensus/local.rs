@@ -114,6 +114,14 @@ impl LocalRaft {
             .collect()
     }
 
+    /// The first entry that is neither purged nor about to be.
+    pub fn first_kept(&self) -> u64 {
+        let purged = self.log.reader().bounds().purged;
+        purged
+            .map_or(0, |at| at.index + 1)
+            .max(self.outgoing.kept_from())
+    }
+
     /// The response to a successful admin call.
     pub fn done(&self) -> Done {
         Done {

@@ -3,7 +3,6 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use flower_api::limits;
-use flower_store::sabotage::{CoreBug, has_bug};
 use openraft::{Config, SnapshotPolicy};
 
 use super::{members::identity::LocalMember, transport::handshake::PeerSecrets};
@@ -88,7 +87,8 @@ impl Timing {
 
     /// The openraft configuration. It differs from the defaults as follows:
     ///
-    /// - `enable_leader_restore`: a restarted leader must not resume its term.
+    /// - `enable_leader_restore`: a restarted leader must not depose its successor.
+    /// - `enable_tick`: `heartbeats` schedules them.
     /// - `enable_pre_vote`: a node that cannot win must not raise the term.
     /// - `quorum_loss_probe_interval`: a leader without a quorum must release its followers.
     /// - Only `upkeep` purges the log. No policy triggers snapshots or purges, and lag alone never
@@ -102,7 +102,8 @@ impl Timing {
             election_timeout_max: ms(self.election_max),
             heartbeat_min_interval: Some(ms(self.heartbeat_pause())),
             quorum_loss_probe_interval: Some(2 * ms(self.election_max)),
-            enable_leader_restore: Some(has_bug(CoreBug::LeaderRestore)),
+            enable_leader_restore: Some(false),
+            enable_tick: false,
             enable_pre_vote: Some(true),
             allow_log_reversion: Some(false),
             snapshot_policy: SnapshotPolicy::Never,

@@ -5,6 +5,7 @@ pub(super) mod hang;
 pub(super) mod log;
 mod measure;
 pub mod recent;
+pub(crate) mod retained;
 pub(super) mod scrub;
 pub(crate) mod space;
 pub(super) mod state;

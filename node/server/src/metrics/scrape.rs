@@ -206,6 +206,9 @@ fn integrity(scrape: &mut Scrape, report: &Report) {
 }
 
 fn capacity(scrape: &mut Scrape, report: &Report) {
+    if let Some(catch_up) = &report.catch_up {
+        scrape.number("flower_log_retained_bytes", catch_up.retained_log_bytes);
+    }
     if let Some(resources) = &report.resources {
         if let Some(format) = resources.storage_format {
             scrape.flag("flower_storage_dense", format == StorageFormat::Dense);

@@ -521,6 +521,11 @@ pub const METRICS: &[Metric] = &[
         "Limit on outgoing snapshot transfers, per second.",
     ),
     gauge(
+        "flower_log_retained_bytes",
+        &[],
+        "Disk space of the log that is retained for lagging voters, and given back as the volume fills.",
+    ),
+    gauge(
         "flower_snapshot_progress_ratio",
         &[],
         "Fraction sent of the outgoing snapshot; 0 when there is no transfer.",

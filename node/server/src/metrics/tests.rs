@@ -95,6 +95,7 @@ fn report() -> Report {
         feature_levels: None,
         variables: None,
         files: None,
+        catch_up: Some(Default::default()),
         capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {

@@ -1,7 +1,7 @@
 //! Starts and stops a whole node. The ports open first, so that health checks work while the data
 //! loads. Consensus and the client services follow.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use flower_api::sizing::MemoryPlan;
 use flower_engine::internal::tracks_heap_pages;
@@ -71,17 +71,31 @@ impl Running {
 
     /// Like [`Self::start`], with further options.
     pub async fn start_with(parts: Parts, options: Options) -> Result<Self, Fatal> {
-        Self::open_boxed(parts, options).await
+        Self::open_boxed(parts, options, None).await
+    }
+
+    /// Like [`Self::start_with`], and keeps the revocations of logins in the directory `data`.
+    #[doc(hidden)]
+    pub async fn start_in(parts: Parts, options: Options, data: PathBuf) -> Result<Self, Fatal> {
+        Self::open_boxed(parts, options, Some(data)).await
     }
 
     /// An async function is compiled in each crate that awaits it. The box keeps this one, and with
     /// it all of Raft, in this crate and at its optimization level.
     #[inline(never)]
-    fn open_boxed(parts: Parts, options: Options) -> Fut<'static, Result<Self, Fatal>> {
-        Box::pin(Self::open(parts, options))
+    fn open_boxed(
+        parts: Parts,
+        options: Options,
+        data: Option<PathBuf>,
+    ) -> Fut<'static, Result<Self, Fatal>> {
+        Box::pin(Self::open(parts, options, data))
     }
 
-    async fn open(mut parts: Parts, options: Options) -> Result<Self, Fatal> {
+    async fn open(
+        mut parts: Parts,
+        options: Options,
+        data: Option<PathBuf>,
+    ) -> Result<Self, Fatal> {
         parts.env.probe = parts.metrics.clone();
         let env = &parts.env.clone();
         let frontend = Frontend::new(
@@ -96,8 +110,14 @@ impl Running {
         if parts.node.client_address.is_empty() {
             parts.node.client_address = client.to_string();
         }
+        if let Some(data) = data {
+            frontend.open_revocations(data).await;
+        }
         let node = Node::open(env, parts.node).await?;
         let service = node.consensus().map(|consensus| {
+            consensus
+                .retained_log()
+                .set_limit(options.log_retention_bytes);
             let group = Group::start(env, consensus, parts.serve, options, &name, &parts.metrics);
             Service::new(Components::start(group, parts.meter, parts.plan))
         });
@@ -183,6 +203,7 @@ impl Running {
             frontend.close(CLOSE_LIMIT),
             frontend.drain_actions(CLOSE_LIMIT)
         );
+        frontend.save_revocations().await;
         if let Some(service) = &self.service {
             service.components.backups.flush().await;
         }

@@ -84,6 +84,7 @@ impl Status {
             integrity: Some(self.group.consensus.damage().integrity()),
             variables: None,
             files: self.files.as_ref().and_then(|files| files.status()),
+            catch_up: Some(self.group.consensus.catch_ups().report(view)),
             backup: Some(self.backups.status(view)),
             tls: self.group.env.net.tls().map(|tls| tls.status()),
             partitioning: self.cluster.partitioning(view).ok(),

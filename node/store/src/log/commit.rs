@@ -11,6 +11,10 @@ use crate::{
     tables::{FORMAT, JOURNALED_FORMAT, LOG, OWN, own},
 };
 
+/// After a crash, redb scans the file unless the last commit has saved its free lists. From this
+/// size of the log on, that would take long enough to justify slower commits.
+const QUICK_REPAIR_BYTES: u64 = 256 << 20;
+
 /// Writes `changes` in one durable commit, and returns the new size of the records in the file.
 /// `epoch` is the journal's new epoch, if it changes.
 pub(super) fn write(
@@ -24,6 +28,7 @@ pub(super) fn write(
         false => Durability::Immediate,
         true => Durability::None,
     })?;
+    txn.set_quick_repair(bytes >= QUICK_REPAIR_BYTES);
     write_records(&txn, changes, &mut bytes)?;
     write_own(&txn, changes, bytes)?;
     if let Some(epoch) = epoch {

@@ -35,7 +35,10 @@ impl LogReader {
             let first = tail.first();
             // Start the read transaction under the lock, so that it matches the copied tail.
             let disk = if from < first {
-                Some((from..end.min(first), self.snapshot()?))
+                let open = self.shared.open.read();
+                let txn = open.db.begin_read();
+                let txn = txn.map_err(|e| Fatal::with(FILE, "reading the log", e))?;
+                Some((from..end.min(first), open, txn))
             } else {
                 None
             };
@@ -43,7 +46,8 @@ impl LogReader {
         };
         let mut records = Vec::new();
         let mut remaining = max_bytes;
-        if let Some((range, txn)) = disk {
+        // The transaction is dropped before the lock, which it must not outlive.
+        if let Some((range, _open, txn)) = disk {
             let wanted = range.end - range.start;
             records = read_records(&txn, range, &mut remaining)?;
             if (records.len() as u64) < wanted {
@@ -58,14 +62,6 @@ impl LogReader {
             records.push(record);
         }
         Ok(records)
-    }
-
-    fn snapshot(&self) -> Result<ReadTransaction, Fatal> {
-        self.shared
-            .open
-            .db
-            .begin_read()
-            .map_err(|e| Fatal::with(FILE, "reading the log", e))
     }
 
     /// The log's bounds, including unflushed changes.
@@ -86,9 +82,14 @@ impl LogReader {
     /// The log's memory and disk usage.
     pub fn stats(&self) -> LogStats {
         let tail_bytes = self.shared.tail.read().bytes;
+        let cache = self
+            .shared
+            .open
+            .try_read()
+            .map(|open| open.db.cache_stats());
         LogStats {
             tail_bytes,
-            page_cache_bytes: self.shared.open.db.cache_stats().used_bytes() as u64,
+            page_cache_bytes: cache.map_or(0, |cache| cache.used_bytes() as u64),
             log_bytes: self.log_bytes(),
         }
     }

@@ -1,6 +1,6 @@
 //! The calls of the footprint benchmark: loading orders, updating random ones and checking them.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use rand::seq::SliceRandom;
@@ -86,6 +86,26 @@ impl Orders {
         let mut values = latencies.values();
         values.insert(Metric::CallsPerSecond, rate);
         Ok(values)
+    }
+
+    /// Makes one call per `interval`, which updates `size` random orders.
+    pub async fn update_steadily(
+        &mut self,
+        session: &mut Session,
+        calls: usize,
+        size: usize,
+        interval: Duration,
+    ) -> Result<()> {
+        let mut ticks = tokio::time::interval(interval);
+        for _ in 0..calls {
+            ticks.tick().await;
+            let (orders, _) = self.ids.partial_shuffle(&mut rand::rng(), size);
+            let totals = session
+                .mutate("addItems", json!({ "orders": orders }))
+                .await?;
+            self.updated = vec![(orders[0].clone(), totals[0].clone())];
+        }
+        Ok(())
     }
 
     /// Checks the last update on a node.

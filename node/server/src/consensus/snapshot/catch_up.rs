@@ -12,7 +12,7 @@ use crate::consensus::{
     members::plan::{stale, unsafe_now},
     report::version,
     snapshot::Snapshots,
-    storage::upkeep::{RECENT, set_compaction_point},
+    storage::upkeep::{compaction_point, purge, set_compaction_point},
 };
 
 impl Snapshots {
@@ -46,8 +46,7 @@ impl Snapshots {
             None => {}
         }
         let metrics = local.leading()?;
-        let durable = local.state.checkpoint_position().map(|at| at.index);
-        let covered = metrics.snapshot.map(|id| id.index).min(durable);
+        let covered = compaction_point(local);
         let followers = local.followers(&metrics);
         let upto = purge_point(call.member, &followers, covered).map_err(unsafe_now)?;
         let archived = self.unarchived.first().checked_sub(1).min(Some(upto));
@@ -56,8 +55,15 @@ impl Snapshots {
         })?;
         info!(member = %call.member, upto, "purging the log to force a snapshot");
         local.outgoing.release_log(upto);
-        let purged = local.raft.trigger().purge_log(upto).await;
-        purged.map_err(|error| unsafe_now(error.to_string()))?;
+        self.catch_ups.note_request(call.member);
+        let purging = local.clone();
+        let after_bytes = self.usual_log_bytes;
+        local.env.tasks.spawn_brief("requested purge", async move {
+            tokio::select! {
+                () = purge(&purging, upto, after_bytes) => {}
+                () = purging.env.tasks.stopping() => {}
+            }
+        });
         Ok(local.done())
     }
 
@@ -79,7 +85,7 @@ impl Snapshots {
     }
 }
 
-/// The last entry to purge: past `member`, but not past `covered` or any reachable follower that
+/// The last entry to purge: past `member`, but not past `covered` or any follower that
 /// is ahead of `member`.
 fn purge_point(
     member: MemberId,
@@ -89,11 +95,7 @@ fn purge_point(
     let target = followers.iter().find(|one| one.member == member);
     let target =
         target.ok_or_else(|| format!("member {member} is not a follower of this leader"))?;
-    let reachable = |one: &&FollowerLag| {
-        one.contact_ms
-            .is_some_and(|ms| u128::from(ms) < RECENT.as_millis())
-    };
-    let others = followers.iter().filter(reachable).map(|one| one.matched);
+    let others = followers.iter().map(|follower| follower.matched);
     let upto = others
         .filter(|matched| *matched > target.matched)
         .fold(covered, Option::min);
@@ -106,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_purge_passes_the_target_and_spares_reachable_followers() {
+    fn the_purge_passes_the_target_and_spares_followers_ahead_of_it() {
         let follower = |id, matched, contact_ms| FollowerLag {
             member: MemberId(id),
             matched,
@@ -117,7 +119,7 @@ mod tests {
         for (target, other, contact_ms, expected) in [
             (Some(10), 95, 1, Some(90)),
             (Some(10), 50, 1, Some(50)),
-            (Some(10), 50, 60_000, Some(90)),
+            (Some(10), 50, 60_000, Some(50)),
             (Some(10), 10, 1, Some(90)),
             (None, 50, 1, Some(50)),
             (Some(90), 95, 1, None),

@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use flower_store::{Disk, Received, Receiving, SnapshotError, Verified};
+use flower_store::{Disk, FileName, Received, Receiving, SnapshotError, Verified};
 use openraft::Snapshot;
 use tokio::{
     io::{ReadHalf, WriteHalf},
@@ -31,7 +31,10 @@ use crate::{
     memory::Owner,
 };
 
-use super::transfer::{FRAME_LIMIT, WINDOW_BYTES};
+use super::{
+    refusals::Refusals,
+    transfer::{FRAME_LIMIT, WINDOW_BYTES},
+};
 
 /// Keepalive interval during installation.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,6 +49,15 @@ pub(crate) struct Receiver {
     pub(crate) raft: Raft,
     /// Allows one transfer at a time, because they all use the same file.
     pub(crate) one: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) refusals: Arc<parking_lot::Mutex<Refusals>>,
+}
+
+/// The progress of one transfer.
+struct Progress {
+    total_bytes: u64,
+    received_bytes: u64,
+    /// What had been received at the last check of the free space.
+    checked_bytes: u64,
 }
 
 impl Receiver {
@@ -94,16 +106,18 @@ impl Receiver {
         read: &mut ReadHalf<Stream>,
         write: &mut WriteHalf<Stream>,
     ) -> Result<Verified, String> {
-        let disk = space::look(&self.env).await;
-        if let Some(why) = disk.and_then(|disk| space::refuses_snapshot(&disk, total_bytes)) {
-            return Err(why);
-        }
+        let disk = space::look(&self.env).await.unwrap_or_default();
+        (self.refusals.lock()).admit(self.env.clock.mono(), &disk, total_bytes)?;
         let bytes = total_bytes.min(SNAPSHOT_CACHE_BYTES) + WINDOW_BYTES;
         let _memory = self.env.claim_memory(Owner::Snapshots, bytes).await;
         let mut receiving = start(&self.env).await?;
-        let mut unlooked = 0;
+        let mut progress = Progress {
+            total_bytes,
+            received_bytes: 0,
+            checked_bytes: 0,
+        };
         loop {
-            let frame = match self.next(read, write, &mut unlooked).await {
+            let frame = match self.next(read, write, &mut progress).await {
                 Ok(frame) => frame,
                 Err(why) => {
                     give_up(&self.env, receiving).await;
@@ -122,12 +136,13 @@ impl Receiver {
         &self,
         read: &mut ReadHalf<Stream>,
         write: &mut WriteHalf<Stream>,
-        unlooked: &mut u64,
+        progress: &mut Progress,
     ) -> Result<Bytes, String> {
-        if *unlooked >= SPACE_CHECK_BYTES {
-            *unlooked = 0;
+        if progress.received_bytes - progress.checked_bytes >= SPACE_CHECK_BYTES {
+            progress.checked_bytes = progress.received_bytes;
             let disk = space::look(&self.env).await;
             if let Some(why) = disk.and_then(|disk| space::why_full(&disk)) {
+                self.note_overflow(progress).await;
                 return Err(why);
             }
         }
@@ -137,12 +152,23 @@ impl Receiver {
         let frame = read_frame(read, Purpose::Image.max_frame());
         match self.env.within(FRAME_LIMIT, frame).await {
             Some(Ok(Some((_, frame)))) => {
-                *unlooked += frame.len() as u64;
+                progress.received_bytes += frame.len() as u64;
                 Ok(frame)
             }
             Some(Ok(None)) => Err("the connection closed before the end of the snapshot".into()),
             Some(Err(error)) => Err(error.to_string()),
             None => Err(format!("no frame within {FRAME_LIMIT:?}")),
+        }
+    }
+
+    /// Estimates the size of the whole file from the part that was written.
+    async fn note_overflow(&self, progress: &Progress) {
+        let disk = self.env.disk.clone();
+        let measure = move || disk.allocated(FileName::Incoming);
+        if let Ok(Ok(written)) = self.env.run_on(ThreadId::Files, measure).await {
+            let factor = (progress.total_bytes as f64 / progress.received_bytes as f64).max(1.0);
+            let file_bytes = (written as f64 * factor) as u64;
+            (self.refusals.lock()).note_overflow(self.env.clock.mono(), file_bytes);
         }
     }
 

@@ -62,6 +62,8 @@ pub(crate) struct Outgoing {
     space: Space,
     /// Bytes per second.
     bandwidth: AtomicU64,
+    /// The last entry in the current snapshot.
+    snapshot_index: AtomicU64,
     /// Start of the current transfer.
     begun: Mutex<Mono>,
 }
@@ -72,6 +74,7 @@ impl Outgoing {
             space: space.clone(),
             bandwidth: AtomicU64::new(SNAPSHOT_BANDWIDTH_BYTES),
             begun: Mutex::default(),
+            snapshot_index: AtomicU64::new(0),
             one: Semaphore::new(1),
             current: Mutex::new(None),
             delivered: Mutex::new(None),
@@ -108,6 +111,11 @@ impl Outgoing {
         *self.current.lock()
     }
 
+    /// The last entry in that snapshot.
+    pub(crate) fn snapshot_index(&self) -> u64 {
+        self.snapshot_index.load(Ordering::Relaxed)
+    }
+
     /// The recipient and size of the last delivered snapshot. That member still needs the entries
     /// written during the transfer.
     pub(crate) fn delivered(&self) -> Option<(MemberId, u64)> {
@@ -126,9 +134,9 @@ impl Outgoing {
         self.kept_from.fetch_max(upto + 1, Ordering::Relaxed);
     }
 
-    /// Whether entries from `index` on are still replicated.
-    pub(crate) fn keeps(&self, index: u64) -> bool {
-        index >= self.kept_from.load(Ordering::Relaxed)
+    /// The first entry that is still replicated.
+    pub(crate) fn kept_from(&self) -> u64 {
+        self.kept_from.load(Ordering::Relaxed)
     }
 
     /// Snapshots delivered since startup.
@@ -169,6 +177,8 @@ pub(crate) async fn send(
     let hold = outgoing.space.hold();
     let begun = links.env().clock.mono();
     *outgoing.begun.lock() = begun;
+    let index = view.applied().map_or(0, |at| at.index);
+    outgoing.snapshot_index.store(index, Ordering::Relaxed);
     let total_bytes = view.committed_totals().stored_bytes();
     *outgoing.current.lock() = Some((
         member,

@@ -135,6 +135,14 @@ impl FlushedLog {
         closed.map_err(|e| Fatal::new(e.to_string()))
     }
 
+    /// See [`Log::shrink`].
+    pub(crate) async fn shrink(&self) -> Result<(), Fatal> {
+        let log = self.0.log.clone();
+        let shrunk = self.0.env.run_on(ThreadId::Log, move || log.shrink());
+        let shrunk = shrunk.await.map_err(|e| Fatal::new(e.to_string()))?;
+        shrunk.map_err(|e| Fatal::new(e.to_string()))
+    }
+
     /// The sequence number of the pending flush, if any.
     pub(crate) fn awaited(&self) -> Option<u64> {
         let queue = self.0.queue.lock();

@@ -65,6 +65,14 @@ impl Space {
         *self.latest.lock()
     }
 
+    /// Measures now, and makes that the [latest](Self::latest) measurement.
+    pub(crate) async fn refresh(&self, env: &Env) -> Measurement {
+        if let Some(measurement) = measure(env).await {
+            *self.latest.lock() = measurement;
+        }
+        self.latest()
+    }
+
     pub(crate) fn disk(&self) -> Disk {
         *self.seen.borrow()
     }
@@ -253,7 +261,7 @@ pub(crate) async fn look(env: &Env) -> Option<Disk> {
     measure(env).await.map(|measurement| measurement.disk)
 }
 
-pub(super) async fn measure(env: &Env) -> Option<Measurement> {
+async fn measure(env: &Env) -> Option<Measurement> {
     let disk = env.disk.clone();
     let read = move || {
         let files = [FileName::Log, FileName::State].map(|file| disk.allocated(file).unwrap_or(0));

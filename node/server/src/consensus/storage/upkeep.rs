@@ -1,5 +1,5 @@
 //! Log purging. Once the log is large enough, everything behind a checkpoint is purged, except the
-//! entries that a snapshot's receiver will need. If those grow too large, the transfer restarts.
+//! entries that a voter, the backup archive or a snapshot's receiver will need. Each has a limit.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,13 +9,12 @@ use openraft::{RaftMetrics, async_runtime::watch::WatchReceiver};
 
 use crate::{
     consensus::{
-        Raft, report::contact, settings::ConsensusSettings, snapshot::transfer::Outgoing,
-        types::Types,
+        Raft, local::LocalRaft, report::contact, settings::ConsensusSettings, types::Types,
     },
     env::{Env, Fatal},
 };
 
-use super::{log::FlushedLog, space::Space, state::StateStore, unarchived::Unarchived};
+use super::{retained::RetainedLog, space::Space, state::StateStore, unarchived::Unarchived};
 
 /// How often a log above its limit is examined.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -25,7 +24,7 @@ const SMALL_LOG_EVERY: Duration = Duration::from_secs(1);
 const SNAPSHOT_LIMIT: Duration = Duration::from_secs(30);
 /// Entries always kept before the compaction point, for slightly lagging followers.
 const KEEP_ENTRIES: u64 = 16;
-/// `1 / KEEP_PART` of the log is kept for the same reason.
+/// `1 / KEEP_PART` of the log is kept for the same reason, up to half of its usual size.
 const KEEP_PART: u64 = 4;
 /// Purging waits, within limits, for followers that responded this recently.
 pub(crate) const RECENT: Duration = Duration::from_secs(5);
@@ -33,19 +32,18 @@ pub(crate) const RECENT: Duration = Duration::from_secs(5);
 const FOLLOWER_LOG_GROWTH: u64 = 4;
 /// It waits for a snapshot transfer, and then for its recipient, until this multiple.
 const SNAPSHOT_LOG_GROWTH: u64 = 16;
-/// The approximate maximum number of steps in one purge.
+/// The approximate maximum number of steps in one purge, unless they would exceed [`PART_BYTES`].
 const PARTS: u64 = 16;
+const PART_BYTES: u64 = 32 << 20;
 
 /// Starts checkpointing, measuring and purging. The result limits purging to archived entries.
 pub(crate) fn start(
-    env: &Env,
-    raft: &Raft,
-    state: &StateStore,
-    log: &FlushedLog,
-    outgoing: &Arc<Outgoing>,
+    local: &Arc<LocalRaft>,
+    retained: &Arc<RetainedLog>,
     space: &Space,
     settings: &ConsensusSettings,
 ) -> Unarchived {
+    let LocalRaft { env, state, .. } = &**local;
     let unarchived = Unarchived::default();
     let checkpoints =
         super::checkpoints::run(env.clone(), state.clone(), space.clone(), settings.clone());
@@ -53,11 +51,8 @@ pub(crate) fn start(
     let measure = super::measure::run(env.clone(), state.clone());
     env.tasks.spawn("partition sizes", measure);
     let purge = Purge {
-        env: env.clone(),
-        raft: raft.clone(),
-        state: state.clone(),
-        log: log.clone(),
-        outgoing: outgoing.clone(),
+        local: local.clone(),
+        retained: retained.clone(),
         space: space.clone(),
         unarchived: unarchived.clone(),
         after_bytes: settings.snapshot_after_log_bytes,
@@ -67,11 +62,8 @@ pub(crate) fn start(
 }
 
 struct Purge {
-    env: Env,
-    raft: Raft,
-    state: StateStore,
-    log: FlushedLog,
-    outgoing: Arc<Outgoing>,
+    local: Arc<LocalRaft>,
+    retained: Arc<RetainedLog>,
     space: Space,
     unarchived: Unarchived,
     after_bytes: u64,
@@ -80,77 +72,98 @@ struct Purge {
 impl Purge {
     async fn run(self) -> Result<(), Fatal> {
         loop {
+            let round = async {
+                self.due().await?;
+                if self.local.log.reader().log_bytes() >= self.after_bytes {
+                    self.once().await;
+                }
+                Ok::<(), Fatal>(())
+            };
             tokio::select! {
-                () = self.due() => {}
-                () = self.env.tasks.stopping() => return Ok(()),
-            }
-            let bytes = self.log.reader().log_bytes();
-            if bytes < self.after_bytes || self.retains_for_snapshot(bytes) {
-                continue;
-            }
-            tokio::select! {
-                () = self.once() => {}
-                () = self.env.tasks.stopping() => return Ok(()),
+                biased;
+                () = self.local.env.tasks.stopping() => return Ok(()),
+                result = round => result?,
             }
         }
     }
 
     /// Waits until the log has reached its limit, and then for the next tick.
-    async fn due(&self) {
-        let mut applied = self.state.applied();
-        let mut tick = self.env.tick(SMALL_LOG_EVERY);
+    async fn due(&self) -> Result<(), Fatal> {
+        let mut applied = self.local.state.applied();
+        let mut tick = self.local.env.tick(SMALL_LOG_EVERY);
         loop {
             self.release();
-            if self.log.reader().log_bytes() >= self.after_bytes {
+            self.retained.give_back().await?;
+            if self.local.log.reader().log_bytes() >= self.after_bytes {
                 break;
             }
             tokio::select! {
                 biased;
-                () = &mut tick => tick = self.env.tick(SMALL_LOG_EVERY),
+                () = &mut tick => tick = self.local.env.tick(SMALL_LOG_EVERY),
                 Ok(()) = applied.changed() => {}
             }
         }
-        self.env.tick(CHECK_INTERVAL).await;
+        self.local.env.tick(CHECK_INTERVAL).await;
+        Ok(())
     }
 
     /// Frees the memory of entries that are applied here and replicated to all recent followers.
     fn release(&self) {
-        let metrics = self.raft.metrics();
+        let metrics = self.local.raft.metrics();
         let metrics = metrics.borrow_watched();
         let applied = metrics.last_applied.map(|id| id.index);
         let done = recent(&metrics).fold(applied, |done, (_, matched)| done.min(matched));
         drop(metrics);
         if let Some(index) = done {
-            self.log.release(index);
+            self.local.log.release(index);
         }
     }
 
     /// The last entry that is not kept for the backup archive; `None` if all are.
     async fn archived(&self) -> Option<u64> {
-        let (log, disk) = (self.log.reader(), self.space.disk());
-        let must_keep = self
-            .unarchived
-            .must_keep(&self.env, log, self.after_bytes, &disk);
-        let keep_from = match must_keep.await {
-            true => self.unarchived.first(),
-            false => u64::MAX,
-        };
+        let log = self.local.log.reader();
         let purged = log.bounds().purged.map(|at| at.index);
-        keep_from.checked_sub(1).filter(|last| Some(*last) > purged)
+        let last_archived = || {
+            self.unarchived
+                .first()
+                .checked_sub(1)
+                .filter(|last| Some(*last) > purged)
+        };
+        // Those go first, so that entries retained for a voter never count against the archive.
+        if let Some(last) = last_archived() {
+            return Some(last);
+        }
+        let disk = self.retained.available();
+        match self
+            .unarchived
+            .must_keep(&self.local.env, log, self.after_bytes, &disk)
+            .await
+        {
+            true => last_archived(),
+            false => Some(u64::MAX),
+        }
     }
 
-    /// Whether to retain the log for the recipient of a snapshot in transit.
-    fn retains_for_snapshot(&self, log_bytes: u64) -> bool {
-        let snapshot = self.outgoing.current();
-        snapshot.is_some_and(|(_, snapshot)| {
-            log_bytes
-                < snapshot_log_limit(self.after_bytes, snapshot.total_bytes, &self.space.disk())
-        })
+    /// The last entry that is not kept for the recipient of a snapshot in transit.
+    fn last_before_transfer(&self, log: Log) -> u64 {
+        let Some((_, snapshot)) = self.local.outgoing.current() else {
+            return u64::MAX;
+        };
+        let index = self.local.outgoing.snapshot_index();
+        let limit = snapshot_log_limit(self.after_bytes, snapshot.total_bytes, &self.space.disk());
+        // Earlier entries go first, so that they do not count against the transfer. Other holds
+        // on them have limits of their own.
+        match log.bytes < limit || log.purged < Some(index) {
+            true => index,
+            false => u64::MAX,
+        }
     }
 
-    /// Aborts a snapshot transfer because the entries that its recipient needs are being purged.
-    fn abort_snapshot(&self, log_bytes: u64) {
-        if let Some((member, snapshot)) = self.outgoing.current() {
+    /// Aborts a snapshot transfer if a purge through `upto` takes entries that its recipient needs.
+    fn abort_snapshot(&self, upto: u64, log_bytes: u64) {
+        if let Some((member, snapshot)) = self.local.outgoing.current()
+            && upto > self.local.outgoing.snapshot_index()
+        {
             warn!(
                 to = %member,
                 image_bytes = snapshot.total_bytes,
@@ -159,7 +172,7 @@ impl Purge {
                 "restarting a snapshot transfer because the log retained for it takes too \
                  much of the volume [setting: FLOWER_SNAPSHOT_AFTER_LOG_BYTES]"
             );
-            self.outgoing.give_up();
+            self.local.outgoing.give_up();
         }
     }
 
@@ -167,7 +180,7 @@ impl Purge {
     /// which the log would otherwise be purged.
     fn log_limit(&self, metrics: &RaftMetrics<Types>, eager: u64) -> u64 {
         let usual = self.after_bytes.saturating_mul(FOLLOWER_LOG_GROWTH);
-        let Some((member, snapshot_bytes)) = self.outgoing.delivered() else {
+        let Some((member, snapshot_bytes)) = self.local.outgoing.delivered() else {
             return usual;
         };
         // Otherwise the snapshot would be wasted whenever much was written during its transfer.
@@ -183,50 +196,69 @@ impl Purge {
         }
     }
 
-    fn metrics(&self) -> RaftMetrics<Types> {
-        self.raft.metrics().borrow_watched().clone()
-    }
-
     async fn once(&self) {
+        let local = &*self.local;
+        let log = Log::of(local, self.after_bytes);
+        let applied = local.view().applied().map(|at| at.index);
+        let applied = applied.min(Some(self.last_before_transfer(log)));
+        let Some(mut wanted) = purge_upto(log, applied, None, 0) else {
+            return;
+        };
+        if let Some(needed) = self.retained.first_retained(wanted).await {
+            // The end of that voter's log may be a former leader's, and may have to be replaced.
+            let spare = needed.checked_sub(KEEP_ENTRIES + 1);
+            match spare.filter(|last| Some(*last) > log.purged) {
+                Some(last) => wanted = last,
+                None => return,
+            }
+        }
         let Some(archived) = self.archived().await else {
             return self.unarchived.request_progress();
         };
-        if !set_compaction_point(&self.env, &self.raft, &self.state).await {
+        let wanted = Some(wanted.min(archived));
+        if compaction_point(local) < wanted
+            && !set_compaction_point(&local.env, &local.raft, &local.state).await
+        {
             return;
         }
-        let bounds = self.log.reader().bounds();
-        let log = Log {
-            purged: bounds.purged.map(|p| p.index),
-            last: bounds.last.map(|p| p.index),
-            bytes: self.log.reader().log_bytes(),
-        };
-        let metrics = self.metrics();
-        let durable = self.state.checkpoint_position().map(|p| p.index);
-        let compaction_point = metrics.snapshot.map(|id| id.index);
-        let compaction_point = match has_bug(CoreBug::PurgePastCheckpoint) {
-            false => compaction_point.min(durable),
-            true => compaction_point,
-        };
-        let compaction_point = compaction_point.min(Some(archived));
-        if self.retains_for_snapshot(log.bytes) {
-            return;
-        }
-        let Some(eager) = purge_upto(log, compaction_point, None, 0) else {
+        let log = Log::of(local, self.after_bytes);
+        let purgeable = compaction_point(local)
+            .min(wanted)
+            .min(Some(self.last_before_transfer(log)));
+        let Some(eager) = purge_upto(log, purgeable, None, 0) else {
             return;
         };
-        self.abort_snapshot(log.bytes);
+        let metrics = local.metrics();
         let matched = recent(&metrics).map(|(_, matched)| matched).min();
         let log_limit = self.log_limit(&metrics, eager);
-        if let Some(upto) = purge_upto(log, compaction_point, matched, log_limit) {
+        if let Some(upto) = purge_upto(log, purgeable, matched, log_limit) {
+            self.abort_snapshot(upto, log.bytes);
             info!(upto, log_bytes = log.bytes, "purging the log");
-            for part in parts(log, upto, self.after_bytes) {
-                self.outgoing.release_log(part);
-                let _ = self.raft.trigger().purge_log(part).await;
-                if part < upto {
-                    self.env.sleep(CHECK_INTERVAL).await;
-                }
-            }
+            purge(local, upto, self.after_bytes).await;
         }
+    }
+}
+
+/// Purges the log through `upto`, in steps.
+pub(crate) async fn purge(local: &LocalRaft, upto: u64, after_bytes: u64) {
+    for part in parts(Log::of(local, after_bytes), upto) {
+        local.outgoing.release_log(part);
+        // Both calls fail only if the node is stopping.
+        let _ = local.raft.trigger().purge_log(part).await;
+        if part < upto {
+            local.env.sleep(CHECK_INTERVAL).await;
+            let _ = local.log.flush().await;
+        }
+    }
+}
+
+/// The last entry that both openraft's compaction point and a checkpoint cover.
+pub(crate) fn compaction_point(local: &LocalRaft) -> Option<u64> {
+    let snapshot = local.raft.metrics().borrow_watched().snapshot;
+    let index = snapshot.map(|id| id.index);
+    match has_bug(CoreBug::PurgePastCheckpoint) {
+        false => index.min(local.state.checkpoint_position().map(|at| at.index)),
+        true => index,
     }
 }
 
@@ -282,6 +314,20 @@ struct Log {
     purged: Option<u64>,
     last: Option<u64>,
     bytes: u64,
+    /// The size at which it is purged.
+    usual_bytes: u64,
+}
+
+impl Log {
+    fn of(local: &LocalRaft, usual_bytes: u64) -> Self {
+        let bounds = local.log.reader().bounds();
+        Self {
+            purged: bounds.purged.map(|at| at.index),
+            last: bounds.last.map(|at| at.index),
+            bytes: local.log.reader().log_bytes(),
+            usual_bytes,
+        }
+    }
 }
 
 /// The index through which to purge, if any. `compaction_point` is covered by both the compaction point
@@ -296,7 +342,10 @@ fn purge_upto(
     let last = log.last?;
     let first = log.purged.map_or(0, |purged| purged + 1);
     let entries = (last + 1).saturating_sub(first);
-    let keep = (entries / KEEP_PART).max(KEEP_ENTRIES);
+    let usual_entries = entries.saturating_mul(log.usual_bytes) / log.bytes.max(1);
+    let keep = (entries / KEEP_PART)
+        .min(usual_entries / 2)
+        .max(KEEP_ENTRIES);
     let mut upto = compaction_point?.min(last.checked_sub(keep)?);
     if let Some(matched) = matched
         && log.bytes < log_limit
@@ -306,13 +355,13 @@ fn purge_upto(
     (upto >= first).then_some(upto)
 }
 
-/// Splits a purge through `upto` into steps of about `after_bytes`, because the next log flush
+/// Splits a purge through `upto` into steps of about its usual size, because the next log flush
 /// deletes the purged entries and writes wait for it. The number of steps is bounded, or a long log
 /// would grow faster than it is purged.
-fn parts(log: Log, upto: u64, after_bytes: u64) -> impl Iterator<Item = u64> {
+fn parts(log: Log, upto: u64) -> impl Iterator<Item = u64> {
     let first = log.purged.map_or(0, |purged| purged + 1);
     let entries = log.last.map_or(0, |last| last + 1).saturating_sub(first);
-    let part_bytes = after_bytes.max(log.bytes / PARTS);
+    let part_bytes = log.usual_bytes.max((log.bytes / PARTS).min(PART_BYTES));
     let most = (entries.saturating_mul(part_bytes) / log.bytes.max(1)).max(1);
     (first..=upto)
         .step_by(most as usize)
@@ -329,6 +378,7 @@ mod tests {
             purged,
             last: Some(last),
             bytes,
+            usual_bytes: 1_000,
         };
         let log_limit = 4_000;
         for (log, compaction_point, matched, expected) in [
@@ -344,7 +394,7 @@ mod tests {
             (log(None, 999, 1_000), Some(999), Some(Some(100)), Some(100)),
             (log(None, 999, 1_000), Some(999), Some(None), None),
             // But only up to the size limit.
-            (log(None, 999, 4_000), Some(999), Some(Some(100)), Some(749)),
+            (log(None, 999, 4_000), Some(999), Some(Some(100)), Some(874)),
             // Entries that are already purged do not count.
             (log(Some(800), 999, 1_000), Some(999), None, Some(950)),
             (log(Some(980), 999, 1_000), Some(999), None, Some(983)),
@@ -361,6 +411,7 @@ mod tests {
             purged,
             last: Some(last),
             bytes,
+            usual_bytes: 1_000,
         };
         for (log, upto, expected) in [
             (log(None, 999, 1_000), 749, vec![749]),
@@ -371,7 +422,7 @@ mod tests {
             // At least one entry per step, however large.
             (log(None, 19, 900_000), 3, vec![0, 1, 2, 3]),
         ] {
-            let got: Vec<u64> = parts(log, upto, 1_000).collect();
+            let got: Vec<u64> = parts(log, upto).collect();
             assert_eq!(got, expected, "{log:?} {upto}");
         }
     }

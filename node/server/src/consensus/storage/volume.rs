@@ -5,13 +5,17 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use flower_api::{MemberId, capacity::StorageFormat, partitions::Volume, report::Disk};
 
-use super::space::{self, Hold, Measurement, Space};
+use super::{
+    retained::RetainedLog,
+    space::{self, Hold, Measurement, Space},
+};
 use crate::consensus::local::LocalRaft;
 
 /// The volume that holds the data directory.
 pub(crate) struct LocalVolume {
     pub(in crate::consensus) local: Arc<LocalRaft>,
     pub(in crate::consensus) space: Space,
+    pub(in crate::consensus) retained: Arc<RetainedLog>,
     /// The size at which the log is purged.
     pub(in crate::consensus) usual_log_bytes: u64,
 }
@@ -78,8 +82,7 @@ impl LocalVolume {
 
     /// The volume now, because a copy can write a lot within a second.
     pub(crate) async fn measure(&self) -> Volume {
-        let measurement = space::measure(&self.local.env).await;
-        self.describe(measurement.unwrap_or_else(|| self.space.latest()))
+        self.describe(self.space.refresh(&self.local.env).await)
     }
 
     fn describe(&self, measurement: Measurement) -> Volume {
@@ -98,7 +101,8 @@ impl LocalVolume {
         Volume {
             disk,
             file_bytes: state_bytes + log_bytes,
-            reusable_bytes: state_bytes.saturating_sub(in_use),
+            reusable_bytes: state_bytes.saturating_sub(in_use)
+                + self.retained.bytes_in(&measurement),
             log_growth_bytes: max_log_bytes.saturating_sub(log_bytes),
             stored_bytes: view.committed_totals().stored_bytes(),
             encoded_bytes: is_dense.then(|| view.encoded_bytes()),

@@ -4,15 +4,15 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::MemberId;
-use futures::{Stream, future::BoxFuture, stream::BoxStream};
+use futures::{Stream, StreamExt, future::BoxFuture, stream::BoxStream};
 use openraft::{
-    RaftNetworkFactory, RaftNetworkV2, Snapshot,
+    RaftNetworkFactory, RaftNetworkV2,
+    alias::SnapshotOf,
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
-    network::{Backoff, RPCOption, stream_append_sequential},
+    network::{Backoff, RPCOption},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-        TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
-        VoteResponse,
+        AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
+        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 
@@ -34,6 +34,10 @@ const APPEND_LIMIT: Duration = Duration::from_secs(3);
 const BACKOFF: [u64; 4] = [50, 100, 200, 400];
 /// The delay for all later attempts, in milliseconds.
 const BACKOFF_MAX: u64 = 500;
+/// Each failed snapshot transfer lengthens the pause before the next by this much.
+const SNAPSHOT_PAUSE_STEP: Duration = Duration::from_millis(500);
+/// The longest of those pauses.
+const SNAPSHOT_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 type Rpc<T> = Result<T, RPCError<Types>>;
 
@@ -50,6 +54,8 @@ pub(crate) struct Client {
     member: MemberId,
     address: String,
     append: Purpose,
+    /// The pause after the next failed snapshot transfer.
+    snapshot_pause: Duration,
 }
 
 impl Network {
@@ -60,6 +66,7 @@ impl Network {
             member: MemberId(target),
             address: peer.address.clone(),
             append,
+            snapshot_pause: Duration::ZERO,
         }
     }
 }
@@ -104,6 +111,61 @@ impl Client {
         }
     }
 
+    /// Queues the request when it is first polled.
+    async fn send_append(
+        &self,
+        rpc: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Rpc<AppendResult<Types>> {
+        let next = rpc.prev_log_id.as_ref().map_or(0, |id| id.index + 1);
+        if !rpc.entries.is_empty() && next < self.outgoing.kept_from() {
+            return Err(network(
+                "the log entries it needs are being purged; it will receive a snapshot",
+            ));
+        }
+        let id = |id: &Option<LogId>| id.as_ref().map(position);
+        let vote = WireVote::from(&rpc.vote);
+        let request = PeerRequest::Append(Append {
+            vote,
+            acknowledged: self.links.acknowledged(self.member, vote),
+            previous: id(&rpc.prev_log_id),
+            committed: id(&rpc.leader_commit),
+            records: rpc.entries.iter().map(|e| record(e).encode()).collect(),
+            word: self.links.contacts().freshness(self.member),
+        });
+        let limit = match self.append {
+            Purpose::Heartbeat => option.hard_ttl(),
+            _ => APPEND_LIMIT,
+        };
+        let previous = rpc.prev_log_id;
+        let last = rpc.entries.last().map(|entry| position(&entry.log_id));
+        drop(rpc);
+        let response = self.call(self.append, request, limit).await?;
+        let PeerResponse::Append {
+            outcome, low_space, ..
+        } = &response
+        else {
+            return Err(unexpected(&response));
+        };
+        self.links.learn_space(self.member, *low_space);
+        let written = match *outcome {
+            AppendOutcome::Success => last,
+            AppendOutcome::Partial(upto) => upto,
+            AppendOutcome::Conflict => {
+                let log_id = previous.ok_or_else(|| unexpected(&response))?;
+                return Ok(Err(AppendError::Conflict { log_id, hint: None }));
+            }
+            AppendOutcome::HigherVote(vote) => {
+                return Ok(Err(AppendError::HigherVote(vote.into())));
+            }
+        };
+        // An append without entries proves nothing about the follower's disk.
+        if let Some(written) = written {
+            self.links.learn_acknowledged(self.member, vote, written);
+        }
+        Ok(Ok(written.map(log_id).or(previous)))
+    }
+
     async fn ask_for_vote(
         &self,
         rpc: VoteRequest<Types>,
@@ -114,7 +176,7 @@ impl Client {
             pre,
             vote: WireVote::from(&rpc.vote),
             last: rpc.last_log_id.as_ref().map(position),
-            transfer: rpc.leadership_transfer,
+            transfer: rpc.leadership_transfer_from.is_some(),
         };
         match self
             .call(Purpose::Control, request, option.soft_ttl())
@@ -149,67 +211,23 @@ impl RaftNetworkV2<Types> for Client {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let next = rpc.prev_log_id.as_ref().map_or(0, |id| id.index + 1);
-        if !rpc.entries.is_empty() && !self.outgoing.keeps(next) {
-            return Err(network(
-                "the log entries it needs are being purged; it will receive a snapshot",
-            ));
-        }
-        let id = |id: &Option<LogId>| id.as_ref().map(position);
-        let vote = WireVote::from(&rpc.vote);
-        let request = PeerRequest::Append(Append {
-            vote,
-            acknowledged: self.links.acknowledged(self.member, vote),
-            previous: id(&rpc.prev_log_id),
-            committed: id(&rpc.leader_commit),
-            records: rpc.entries.iter().map(|e| record(e).encode()).collect(),
-            word: self.links.contacts().freshness(self.member),
-        });
-        let limit = match self.append {
-            Purpose::Heartbeat => option.hard_ttl(),
-            _ => APPEND_LIMIT,
-        };
-        match self.call(self.append, request, limit).await? {
-            PeerResponse::Append {
-                outcome, low_space, ..
-            } => {
-                self.links.learn_space(self.member, low_space);
-                Ok(match outcome {
-                    AppendOutcome::Success => {
-                        // An append without entries proves nothing about the follower's disk.
-                        if let Some(last) = rpc.entries.last() {
-                            let last = position(&last.log_id);
-                            self.links.learn_acknowledged(self.member, vote, last);
-                        }
-                        AppendEntriesResponse::Success
-                    }
-                    AppendOutcome::Partial(upto) => {
-                        if let Some(upto) = upto {
-                            self.links.learn_acknowledged(self.member, vote, upto);
-                        }
-                        AppendEntriesResponse::PartialSuccess(upto.map(log_id))
-                    }
-                    AppendOutcome::Conflict => AppendEntriesResponse::Conflict,
-                    AppendOutcome::HigherVote(vote) => {
-                        AppendEntriesResponse::HigherVote(vote.into())
-                    }
-                })
-            }
-            other => Err(unexpected(&other)),
-        }
+    ) -> Rpc<AppendResult<Types>> {
+        self.send_append(rpc, option).await
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<Types>>>>>
+    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<AppendResult<Types>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {
         let input = super::piggyback::filter(self.links.env().clock.clone(), input);
-        stream_append_sequential(self, Box::pin(input), option)
+        let client = &*self;
+        let send = move |append| client.send_append(append, option.clone());
+        let responses = super::pipeline::send(Box::pin(input), send).boxed();
+        Box::pin(std::future::ready(Ok(responses)))
     }
 
     async fn vote(
@@ -231,7 +249,7 @@ impl RaftNetworkV2<Types> for Client {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<crate::consensus::types::LeaderId, u64, Peer, SnapshotBody>,
+        snapshot: SnapshotOf<Types, SnapshotBody>,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
@@ -247,17 +265,24 @@ impl RaftNetworkV2<Types> for Client {
             (&vote).into(),
             view,
         );
-        tokio::select! {
-            sent = send => match sent {
+        let pause = &mut self.snapshot_pause;
+        let env = self.links.env();
+        let send = async {
+            match send.await {
                 Ok(vote) => Ok(SnapshotResponse::new(vote.into())),
                 Err(error @ CallError::Unreachable { .. }) => {
                     Err(StreamingError::Unreachable(Unreachable::new(&error)))
                 }
                 Err(error @ CallError::Lost { .. }) => {
                     warn!(%error, "snapshot transfer failed");
+                    env.sleep(*pause).await;
+                    *pause = (*pause + SNAPSHOT_PAUSE_STEP).min(SNAPSHOT_PAUSE_MAX);
                     Err(StreamingError::Network(NetworkError::new(&error)))
                 }
-            },
+            }
+        };
+        tokio::select! {
+            sent = send => sent,
             closed = cancel => Err(StreamingError::Closed(closed)),
         }
     }

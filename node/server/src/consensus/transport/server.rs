@@ -20,8 +20,8 @@ use openraft::{
     async_runtime::watch::WatchReceiver,
     errors::RaftError,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
-        VoteRequest,
+        AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError,
+        TransferLeaderRequest, VoteRequest,
     },
 };
 use parking_lot::Mutex;
@@ -40,17 +40,16 @@ use super::{
 };
 use crate::{
     consensus::{
-        Raft, Timing,
+        Raft,
         clock::AgreedClock,
         damage,
         failover::Failover,
         members::identity::Admission,
-        snapshot::receive::Receiver,
+        snapshot::{receive::Receiver, refusals::Refusals},
         storage::{
             space::{self, Space},
             state::StateStore,
         },
-        ticks,
         types::{WireVote, decode, encode, entry, log_id, position},
     },
     env::{Env, Fatal, Listener, Mono, tls::Accepted},
@@ -79,6 +78,7 @@ pub(crate) struct Server {
     pub(crate) space: Space,
     pub(crate) failover: Arc<Failover>,
     pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) snapshot_refusals: Arc<Mutex<Refusals>>,
     pub(crate) logged_refusals: Arc<LoggedRefusals>,
 }
 
@@ -86,21 +86,8 @@ pub(crate) struct Server {
 pub(crate) type LoggedRefusals = Mutex<BTreeMap<(IpAddr, String), Mono>>;
 
 impl Server {
-    /// Serves the peer port, and paces Raft's timer by what arrives there.
-    pub(crate) fn start(self, listener: Box<dyn Listener>, timing: Timing) {
-        let env = self.env.clone();
-        let ticks = ticks::run(
-            env.clone(),
-            self.raft.clone(),
-            self.failover.clone(),
-            timing,
-        );
-        env.tasks.spawn("ticks", ticks);
-        env.tasks.spawn("peer port", self.run(listener));
-    }
-
     /// Accepts until the node stops.
-    async fn run(self, mut listener: Box<dyn Listener>) -> Result<(), Fatal> {
+    pub(crate) async fn run(self, mut listener: Box<dyn Listener>) -> Result<(), Fatal> {
         let slots = Arc::new(Semaphore::new(CONNECTIONS));
         loop {
             let Ok(place) = slots.clone().acquire_owned().await else {
@@ -258,6 +245,7 @@ impl Server {
             env: self.env.clone(),
             raft: self.raft.clone(),
             one: self.receiving.clone(),
+            refusals: self.snapshot_refusals.clone(),
         };
         receiver.run(&mut read, &mut write).await
     }
@@ -296,11 +284,15 @@ impl Server {
                     return Ok(PeerResponse::Vote {
                         vote,
                         granted: false,
-                        last: None,
+                        last: self.state.view().applied(),
                     });
                 }
                 let mut request = VoteRequest::new(vote.into(), last.map(log_id));
-                request.leadership_transfer = transfer;
+                // The wire does not name the leader that authorized a transfer, but it led the
+                // previous term.
+                let own = self.raft.metrics().borrow_watched().vote;
+                let follows = own.leader_id.term.checked_add(1) == Some(vote.term);
+                request.leadership_transfer_from = (transfer && follows).then_some(own);
                 let voted = if pre {
                     self.raft.pre_vote(request).await
                 } else {
@@ -363,7 +355,7 @@ impl Server {
         // This member acknowledged more to this leader than its log now holds, so its other
         // promises may be lost too.
         if let Some(had) = append.acknowledged
-            && matches!(taken, Ok(AppendEntriesResponse::Conflict))
+            && matches!(taken, Ok(Err(AppendError::Conflict { .. })))
             && append
                 .previous
                 .is_some_and(|previous| previous.index <= had.index)
@@ -379,9 +371,11 @@ impl Server {
             self.links.contacts().record_append(word);
         }
         let response = taken.map(|taken| PeerResponse::Append {
-            outcome: match append_outcome(taken) {
-                AppendOutcome::Success if part.is_some() => AppendOutcome::Partial(part),
-                outcome => outcome,
+            outcome: match taken {
+                Ok(_) if part.is_some() => AppendOutcome::Partial(part),
+                Ok(_) => AppendOutcome::Success,
+                Err(AppendError::Conflict { .. }) => AppendOutcome::Conflict,
+                Err(AppendError::HigherVote(vote)) => AppendOutcome::HigherVote((&vote).into()),
             },
             low_space,
             mark: self.links.contacts().mark(),
@@ -419,21 +413,8 @@ impl Server {
 }
 
 /// Whether this node accepted the sender as its leader.
-fn is_taken(response: &AppendEntriesResponse<crate::consensus::types::Types>) -> bool {
-    !matches!(response, AppendEntriesResponse::HigherVote(_))
-}
-
-fn append_outcome(
-    response: AppendEntriesResponse<crate::consensus::types::Types>,
-) -> AppendOutcome {
-    match response {
-        AppendEntriesResponse::Success => AppendOutcome::Success,
-        AppendEntriesResponse::PartialSuccess(upto) => {
-            AppendOutcome::Partial(upto.as_ref().map(position))
-        }
-        AppendEntriesResponse::Conflict => AppendOutcome::Conflict,
-        AppendEntriesResponse::HigherVote(vote) => AppendOutcome::HigherVote(WireVote::from(&vote)),
-    }
+fn is_taken(response: &AppendResult<crate::consensus::types::Types>) -> bool {
+    !matches!(response, Err(AppendError::HigherVote(_)))
 }
 
 fn refusal(error: TransferLeaderError<crate::consensus::types::Types>) -> TransferRefusal {

@@ -1,55 +1,39 @@
-//! Suspends openraft's timer while the group is healthy.
+//! Schedules a leader's heartbeats.
 //!
-//! It ticks five times per heartbeat interval, which would be most of an idle node's wake-ups. A
-//! leader needs one tick per heartbeat, and a follower none until its leader falls silent. While
-//! entries flow, they take the place of heartbeats.
+//! openraft's own timer would wake an idle node more often: these ticks coincide with the node's
+//! others, and a sole member needs none. While entries flow, they take the place of heartbeats.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use openraft::{Instant, RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
 
-use super::{Raft, Timing, failover::Failover, types::Types};
+use super::{Raft, Timing, types::Types};
 use crate::env::{Env, Fatal};
 
-/// The interval of a leader without other members, which has nobody to send heartbeats to.
-const SOLITARY_TICK: Duration = Duration::from_secs(1);
-
 /// Runs until the node stops.
-pub(super) async fn run(
-    env: Env,
-    raft: Raft,
-    failover: Arc<Failover>,
-    timing: Timing,
-) -> Result<(), Fatal> {
+pub(super) async fn run(env: Env, raft: Raft, timing: Timing) -> Result<(), Fatal> {
     let mut server = raft.server_metrics();
     let mut last_index = None;
     loop {
-        let leads = server.borrow_watched().state == ServerState::Leader;
-        let members = server.borrow_watched().membership_config.nodes().count();
-        let now = env.clock.mono();
-        let quiet_until = if leads {
-            postponement(&raft.metrics().borrow_watched(), &mut last_index, timing)
-                .map(|delay| now + delay)
-        } else {
-            // No election is due before then.
-            failover.last_contact().map(|at| at + timing.election_min)
+        let has_followers = {
+            let server = server.borrow_watched();
+            let mut members = server.membership_config.nodes();
+            server.state == ServerState::Leader && members.any(|(id, _)| *id != server.id)
         };
-        let quiet_until = quiet_until.filter(|until| *until > now);
-        raft.runtime_config().tick(!leads && quiet_until.is_none());
-        if leads && quiet_until.is_none() {
+        let beat = async {
+            let delay = postponement(&raft.metrics().borrow_watched(), &mut last_index, timing);
+            if let Some(delay) = delay.filter(|delay| !delay.is_zero()) {
+                return env.sleep(delay).await;
+            }
             // Fails only if Raft has stopped.
             let _ = raft.trigger().heartbeat().await;
-        }
-        let next = match quiet_until {
-            Some(until) => env.clock.sleep_until(until),
-            None if leads && members == 1 => env.tick(SOLITARY_TICK),
-            None => env.tick(timing.heartbeat),
+            env.tick(timing.heartbeat).await;
         };
         tokio::select! {
             biased;
             () = env.tasks.stopping() => return Ok(()),
             Ok(()) = server.changed() => {}
-            () = next => {}
+            () = beat, if has_followers => {}
         }
     }
 }

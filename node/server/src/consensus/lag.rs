@@ -1,0 +1,210 @@
+//! Reports which members have fallen behind, how they catch up, and what that costs.
+
+mod cost;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use flower_api::{
+    MemberId,
+    internal::catch_up::{CatchUpReport, FollowerCatchUp, Method},
+    limits::MIB,
+    report::{FollowerLag, SnapshotProgress},
+};
+use flower_store::{StateView, compaction};
+use parking_lot::Mutex;
+
+use self::cost::{Replay, Sample};
+use super::{
+    local::LocalRaft, snapshot::refusals::Refusals, storage::retained::RetainedLog,
+    voters::VoterPositions,
+};
+use crate::env::Fatal;
+
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// A member with a smaller backlog has not fallen behind.
+const MIN_BACKLOG_BYTES: u64 = MIB;
+/// Nor has one that responds, and lacks only as many entries as can be in flight.
+const IN_FLIGHT_ENTRIES: u64 = 8;
+/// A member is absent after this time without a response.
+const ABSENT_MS: u64 = 2_000;
+
+/// A member that has fallen behind.
+struct Straggler {
+    member: MemberId,
+    method: Method,
+    responds: bool,
+    next_index: u64,
+    entry_bytes: u64,
+    backlog_bytes: u64,
+    transfer: Option<SnapshotProgress>,
+}
+
+/// The source of the catch-up section of the node's report.
+pub(crate) struct CatchUps {
+    local: Arc<LocalRaft>,
+    voters: Arc<VoterPositions>,
+    retained: Arc<RetainedLog>,
+    refusals: Arc<Mutex<Refusals>>,
+    /// The members that wait for a requested snapshot.
+    requested: Mutex<BTreeSet<MemberId>>,
+    replays: Mutex<BTreeMap<MemberId, Replay>>,
+}
+
+impl CatchUps {
+    pub(super) fn new(
+        local: &Arc<LocalRaft>,
+        voters: &Arc<VoterPositions>,
+        retained: &Arc<RetainedLog>,
+        refusals: &Arc<Mutex<Refusals>>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            local: local.clone(),
+            voters: voters.clone(),
+            retained: retained.clone(),
+            refusals: refusals.clone(),
+            requested: Mutex::default(),
+            replays: Mutex::default(),
+        })
+    }
+
+    pub(super) fn note_request(&self, member: MemberId) {
+        self.requested.lock().insert(member);
+    }
+
+    /// Measures the progress of replays until the node stops.
+    pub(super) async fn run(self: Arc<Self>) -> Result<(), Fatal> {
+        let env = &self.local.env;
+        loop {
+            let next = async {
+                env.tick(SAMPLE_INTERVAL).await;
+                if self.local.elected().is_some() {
+                    self.voters.refresh().await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = env.tasks.stopping() => return Ok(()),
+                () = next => self.sample(),
+            }
+        }
+    }
+
+    fn sample(&self) {
+        let mut stragglers = self.stragglers();
+        self.requested.lock().retain(|member| {
+            (stragglers.iter())
+                .any(|other| other.member == *member && other.method != Method::Replay)
+        });
+        stragglers.retain(|straggler| straggler.responds && straggler.method == Method::Replay);
+        let mut replays = self.replays.lock();
+        replays.retain(|member, _| stragglers.iter().any(|other| other.member == *member));
+        for straggler in stragglers {
+            let sample = Sample {
+                at: self.local.env.clock.mono(),
+                next_index: straggler.next_index,
+                backlog_bytes: straggler.backlog_bytes,
+            };
+            let replay = replays.entry(straggler.member).or_default();
+            replay.record(sample, straggler.entry_bytes);
+        }
+    }
+
+    /// Empty unless this node leads.
+    fn stragglers(&self) -> Vec<Straggler> {
+        let metrics = self.local.metrics();
+        let log = self.local.log.reader();
+        let bounds = log.bounds();
+        let end = bounds.last.map_or(0, |at| at.index + 1);
+        let entries = end - bounds.purged.map_or(0, |at| at.index + 1);
+        let entry_bytes = log.log_bytes() / entries.max(1);
+        let first_kept = self.local.first_kept();
+        let describe = |follower: FollowerLag| {
+            let member = follower.member;
+            let is_voter = metrics
+                .membership_config
+                .voter_ids()
+                .any(|id| id == member.0);
+            let next_index = match follower.matched {
+                Some(matched) => matched + 1,
+                None if is_voter => self.voters.next_index(member)?,
+                None => 0,
+            };
+            let method = if next_index >= first_kept && follower.image.is_none() {
+                Method::Replay
+            } else if self.requested.lock().contains(&member) {
+                Method::RequestedSnapshot
+            } else if next_index == 0 && !is_voter {
+                Method::InitialSnapshot
+            } else {
+                Method::Snapshot
+            };
+            let responds = follower.contact_ms.is_some_and(|ms| ms < ABSENT_MS);
+            let missing = end.saturating_sub(next_index);
+            let backlog_bytes = missing.saturating_mul(entry_bytes);
+            let is_current =
+                backlog_bytes < MIN_BACKLOG_BYTES || responds && missing <= IN_FLIGHT_ENTRIES;
+            (method != Method::Replay || !is_current).then_some(Straggler {
+                member,
+                method,
+                responds,
+                next_index,
+                entry_bytes,
+                backlog_bytes,
+                transfer: follower.image,
+            })
+        };
+        let followers = self.local.followers(&metrics).into_iter();
+        followers.filter_map(describe).collect()
+    }
+
+    pub(crate) fn report(&self, view: &StateView) -> CatchUpReport {
+        let env = &self.local.env;
+        let refusal = self.refusals.lock().report(env.clock.mono());
+        let stragglers = self.stragglers();
+        CatchUpReport {
+            retained_log_bytes: self.retained.bytes(),
+            snapshot_bytes: view.encoded_bytes(),
+            snapshot_file_bytes: compaction::needs_bytes_on(&*env.disk, view),
+            refusal,
+            followers: stragglers
+                .iter()
+                .map(|straggler| self.progress(straggler, view))
+                .collect(),
+        }
+    }
+
+    fn progress(&self, straggler: &Straggler, view: &StateView) -> FollowerCatchUp {
+        let snapshot_bytes = view.encoded_bytes();
+        let stored_bytes = view.committed_totals().stored_bytes();
+        let outgoing = &self.local.outgoing;
+        let sent_bytes = straggler.transfer.map_or(0, |transfer| transfer.sent_bytes);
+        let transfer = straggler.transfer.filter(|_| sent_bytes > 0);
+        let total_bytes = transfer.map_or(snapshot_bytes, |transfer| transfer.total_bytes);
+        let by_snapshot = FollowerCatchUp {
+            member: straggler.member,
+            method: straggler.method,
+            done_bytes: sent_bytes,
+            remaining_bytes: total_bytes.saturating_sub(sent_bytes),
+            seconds_left: transfer.and_then(|_| outgoing.seconds_left(self.local.env.clock.mono())),
+            replay_ms: None,
+            snapshot_ms: cost::snapshot_ms(stored_bytes, snapshot_bytes, outgoing.bandwidth()),
+        };
+        if straggler.method != Method::Replay {
+            return by_snapshot;
+        }
+        let replays = self.replays.lock();
+        let unstarted = Replay::default();
+        let replay = replays.get(&straggler.member).unwrap_or(&unstarted);
+        FollowerCatchUp {
+            done_bytes: replay.done_bytes,
+            remaining_bytes: straggler.backlog_bytes,
+            seconds_left: replay.time_left().map(|left| left.as_secs() + 1),
+            replay_ms: replay.estimate_ms(straggler.backlog_bytes),
+            ..by_snapshot
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Retains the log that an absent or lagging voter needs, so that its return costs what it missed
+//! and not the size of the data. That log only borrows free space, and its file shrinks afterwards.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use flower_api::{limits::MIB, report::Disk};
+use parking_lot::Mutex;
+
+use super::space::{Measurement, Space};
+use crate::{
+    consensus::{local::LocalRaft, voters::VoterPositions},
+    env::Fatal,
+};
+
+/// The log may grow to this multiple of the stored data; beyond it, a snapshot is surely cheaper.
+const DATA_FACTOR: u64 = 2;
+/// However small the data, it may grow to this multiple of its usual size, which leaves the
+/// operator time to choose.
+const USUAL_FACTOR: u64 = 16;
+/// A file with more than this multiple of its entries is worth shrinking.
+const SPARSE_FACTOR: u64 = 3;
+/// Writes wait while the file shrinks, so that is put off until the log is at most this multiple
+/// of its usual size, or the space is needed.
+const SHRINK_FACTOR: u64 = 2;
+
+/// The log that is retained for voters, and the space that it takes.
+pub(crate) struct RetainedLog {
+    local: Arc<LocalRaft>,
+    voters: Arc<VoterPositions>,
+    space: Space,
+    /// The size at which the log is purged.
+    usual_bytes: u64,
+    configured_limit: Mutex<Option<u64>>,
+    /// Whether the file has grown for a voter, and has not shrunk since.
+    is_enlarged: AtomicBool,
+}
+
+impl RetainedLog {
+    pub(in crate::consensus) fn new(
+        local: &Arc<LocalRaft>,
+        voters: &Arc<VoterPositions>,
+        space: &Space,
+        usual_bytes: u64,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            local: local.clone(),
+            voters: voters.clone(),
+            space: space.clone(),
+            usual_bytes,
+            configured_limit: Mutex::default(),
+            // The previous process may have left it so.
+            is_enlarged: (space.latest().log_bytes > 2 * usual_file_bytes(usual_bytes)).into(),
+        })
+    }
+
+    /// Replaces the limit that follows the size of the data.
+    pub(crate) fn set_limit(&self, bytes: Option<u64>) {
+        *self.configured_limit.lock() = bytes;
+    }
+
+    /// The disk space that will be given back.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes_in(&self.space.latest())
+    }
+
+    pub(super) fn bytes_in(&self, measurement: &Measurement) -> u64 {
+        match self.is_enlarged.load(Ordering::Relaxed) {
+            true => (measurement.log_bytes).saturating_sub(usual_file_bytes(self.usual_bytes)),
+            false => 0,
+        }
+    }
+
+    /// The volume, with that space counted as free.
+    pub(crate) fn available(&self) -> Disk {
+        let measurement = self.space.latest();
+        Disk {
+            free_bytes: measurement.disk.free_bytes + self.bytes_in(&measurement),
+            ..measurement.disk
+        }
+    }
+
+    /// The first entry to retain for a voter, if a purge through `upto` would take it.
+    pub(super) async fn first_retained(&self, upto: u64) -> Option<u64> {
+        self.voters.refresh().await;
+        let needed = self.voters.first_needed().filter(|index| *index <= upto)?;
+        let log_bytes = self.local.log.reader().log_bytes();
+        let limit = self.configured_limit.lock().unwrap_or_else(|| {
+            let stored_bytes = self.local.view().committed_totals().stored_bytes();
+            automatic_limit(self.usual_bytes, stored_bytes)
+        });
+        let measurement = self.space.latest();
+        if log_bytes >= limit || !fits(measurement.log_bytes.max(log_bytes), &measurement.disk) {
+            return None;
+        }
+        if log_bytes > self.usual_bytes + self.usual_bytes / 2 {
+            self.is_enlarged.store(true, Ordering::Relaxed);
+        }
+        Some(needed)
+    }
+
+    /// Shrinks the file once the retained entries have been purged.
+    pub(super) async fn give_back(&self) -> Result<(), Fatal> {
+        if !self.is_enlarged.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let log_bytes = self.local.log.reader().log_bytes();
+        let is_short = log_bytes <= self.usual_bytes * SHRINK_FACTOR;
+        let latest = self.space.latest();
+        if !is_short && fits(latest.log_bytes, &latest.disk) {
+            return Ok(());
+        }
+        let file_bytes = self.space.refresh(&self.local.env).await.log_bytes;
+        if file_bytes > usual_file_bytes(self.usual_bytes).max(log_bytes * SPARSE_FACTOR) {
+            let begun = self.local.env.clock.mono();
+            self.local.log.shrink().await?;
+            let took = self.local.env.clock.mono() - begun;
+            let after_bytes = self.space.refresh(&self.local.env).await.log_bytes;
+            info!(
+                before_bytes = file_bytes,
+                after_bytes,
+                ?took,
+                "shrank the log's file"
+            );
+            // A file that cannot shrink must not be tried again and again.
+            if !is_short && after_bytes <= log_bytes * SPARSE_FACTOR {
+                return Ok(());
+            }
+        } else if log_bytes >= self.usual_bytes {
+            return Ok(());
+        }
+        self.is_enlarged.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+/// The size that the file reaches while no voter lags. Its pages are about half full.
+fn usual_file_bytes(usual_bytes: u64) -> u64 {
+    2 * usual_bytes + MIB
+}
+
+fn automatic_limit(usual_bytes: u64, stored_bytes: u64) -> u64 {
+    (stored_bytes.saturating_mul(DATA_FACTOR)).max(usual_bytes.saturating_mul(USUAL_FACTOR))
+}
+
+/// Whether the file leaves as much free as it takes, beyond twice the reserve. The larger the log,
+/// the earlier it therefore gives way, and nothing else that needs space notices it.
+fn fits(file_bytes: u64, disk: &Disk) -> bool {
+    file_bytes < disk.free_bytes.saturating_sub(2 * disk.reserve_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retention_follows_the_data_within_the_free_space() {
+        assert_eq!(automatic_limit(16, 1), 256);
+        assert_eq!(automatic_limit(16, 200), 400);
+        let disk = |free_bytes| Disk {
+            capacity_bytes: 10_000,
+            free_bytes,
+            reserve_bytes: 500,
+        };
+        assert!(fits(400, &disk(1_401)));
+        assert!(!fits(400, &disk(1_400)));
+        assert!(!fits(0, &disk(900)));
+        assert!(!fits(0, &Disk::default()));
+    }
+}
