@@ -176,6 +176,10 @@ pub const ALL: &[Part] = &[
                 "tenant-model",
                 Selection::Ignored("project::longer_histories_of_tenants"),
             ),
+            Check::rust_tests(
+                "large-tenants",
+                Selection::Ignored("project::large_tenants"),
+            ),
         ],
         ..EMPTY
     },

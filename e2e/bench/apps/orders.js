@@ -5,7 +5,11 @@ export const latest = sdk.query({ args: { count: sdk.t.int(1) } }, (db, { count 
   Array.from(db.orders.range().desc().take(count), (order) => order.id),
 );
 
-// Returns the total that the order's materialized value must have afterwards.
+/**
+ * Returns the total that the order's materialized value must have afterwards.
+ * @param {sdk.Tx} tx
+ * @param {string} order
+ */
 function addItemTo(tx, order) {
   const items = tx.lines.byOrder.range({ order }).all();
   tx.lines.patch(items[0].id, { qty: items[0].qty + 1 });

@@ -180,8 +180,6 @@ impl Consensus {
             logged_refusals: Arc::default(),
         };
         env.tasks.spawn("peer port", server.clone().run(listener));
-        let heartbeats = heartbeats::run(env.clone(), raft.clone(), settings.timing);
-        env.tasks.spawn("heartbeats", heartbeats);
         let local = Arc::new(LocalRaft {
             env: env.clone(),
             me,
@@ -190,8 +188,13 @@ impl Consensus {
             outgoing,
             log,
             state,
+            group_changes: watch::Sender::new(()),
             opened: env.clock.mono(),
         });
+        env.tasks.spawn(
+            "heartbeats",
+            heartbeats::run(local.clone(), settings.timing),
+        );
         let opened = Self::assemble(local, &server, &settings, full_repairs, listening);
         opened.spawn_monitors(&server);
         Ok(opened)
@@ -205,8 +208,9 @@ impl Consensus {
         full_repairs: u64,
         listening: std::net::SocketAddr,
     ) -> Self {
-        let (env, raft, state, space) = (&local.env, &local.raft, &local.state, &server.space);
-        let watched = leadership::watch(env, raft, state, &local.me);
+        let LocalRaft { env, raft, .. } = &*local;
+        let space = &server.space;
+        let watched = leadership::watch(&local);
         let usual_log_bytes = settings.snapshot_after_log_bytes;
         let voters = voters::VoterPositions::new(&local);
         let retained = RetainedLog::new(&local, &voters, space, usual_log_bytes);

@@ -14,7 +14,6 @@ use std::{
 use flower_api::MemberId;
 use flower_store::sabotage::{FeatureBug, is_injected};
 use futures::future::join_all;
-use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -194,7 +193,7 @@ impl ClockMonitor {
     /// Compares the clocks periodically, when this node's jumps, and when the group changes.
     pub(crate) async fn run(self: Arc<Self>) -> Result<(), Fatal> {
         let (env, clock) = (&self.local.env, &self.clock);
-        let mut changes = self.local.raft.server_metrics();
+        let mut changes = self.local.group_changes.subscribe();
         let rounds = async {
             loop {
                 let verdict = self.compare().await;

@@ -19,7 +19,6 @@ use flower_api::{
 };
 use flower_store::sabotage::{Fix, is_reverted};
 use futures::future::join_all;
-use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 
 use super::{
@@ -204,7 +203,7 @@ impl DamageMonitor {
     /// Runs until a snapshot has replaced the damaged file.
     async fn contain_damage(&self) -> Result<(), Fatal> {
         let (env, state) = (&self.local.env, &self.integrity);
-        let (found, mut changes) = (env.clock.mono(), self.local.raft.server_metrics());
+        let (found, mut changes) = (env.clock.mono(), self.local.group_changes.subscribe());
         env.tasks.set_damaged(true);
         self.decide(true);
         self.local.checkpoint().await?;

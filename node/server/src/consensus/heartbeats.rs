@@ -3,16 +3,18 @@
 //! openraft's own timer would wake an idle node more often: these ticks coincide with the node's
 //! others, and a sole member needs none. While entries flow, they take the place of heartbeats.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use openraft::{Instant, RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
 
-use super::{Raft, Timing, types::Types};
-use crate::env::{Env, Fatal};
+use super::{Timing, local::LocalRaft, types::Types};
+use crate::env::Fatal;
 
 /// Runs until the node stops.
-pub(super) async fn run(env: Env, raft: Raft, timing: Timing) -> Result<(), Fatal> {
-    let mut server = raft.server_metrics();
+pub(super) async fn run(local: Arc<LocalRaft>, timing: Timing) -> Result<(), Fatal> {
+    let LocalRaft { env, raft, .. } = &*local;
+    let server = raft.server_metrics();
+    let mut changes = local.group_changes.subscribe();
     let mut last_index = None;
     loop {
         let has_followers = {
@@ -32,7 +34,7 @@ pub(super) async fn run(env: Env, raft: Raft, timing: Timing) -> Result<(), Fata
         tokio::select! {
             biased;
             () = env.tasks.stopping() => return Ok(()),
-            Ok(()) = server.changed() => {}
+            Ok(()) = changes.changed() => {}
             () = beat, if has_followers => {}
         }
     }

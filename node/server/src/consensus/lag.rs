@@ -19,8 +19,11 @@ use parking_lot::Mutex;
 
 use self::cost::{Replay, Sample};
 use super::{
-    local::LocalRaft, snapshot::refusals::Refusals, storage::retained::RetainedLog,
-    voters::VoterPositions,
+    local::LocalRaft,
+    snapshot::refusals::Refusals,
+    storage::retained::RetainedLog,
+    transport::wire::{PeerRequest, PeerResponse, Purpose},
+    voters::{ASK_LIMIT, VoterPositions},
 };
 use crate::env::Fatal;
 
@@ -37,9 +40,12 @@ struct Straggler {
     member: MemberId,
     method: Method,
     responds: bool,
+    /// The first entry that it is not known to have applied.
     next_index: u64,
     entry_bytes: u64,
     backlog_bytes: u64,
+    /// The part of the backlog that is not in its log.
+    unsent_bytes: u64,
     transfer: Option<SnapshotProgress>,
 }
 
@@ -51,6 +57,8 @@ pub(crate) struct CatchUps {
     refusals: Arc<Mutex<Refusals>>,
     /// The members that wait for a requested snapshot.
     requested: Mutex<BTreeSet<MemberId>>,
+    /// The stragglers of the last sample, and the last entry that each is known to have applied.
+    applied: Mutex<BTreeMap<MemberId, Option<u64>>>,
     replays: Mutex<BTreeMap<MemberId, Replay>>,
 }
 
@@ -67,6 +75,7 @@ impl CatchUps {
             retained: retained.clone(),
             refusals: refusals.clone(),
             requested: Mutex::default(),
+            applied: Mutex::default(),
             replays: Mutex::default(),
         })
     }
@@ -83,6 +92,7 @@ impl CatchUps {
                 env.tick(SAMPLE_INTERVAL).await;
                 if self.local.elected().is_some() {
                     self.voters.refresh().await;
+                    self.ask_stragglers().await;
                 }
             };
             tokio::select! {
@@ -93,8 +103,38 @@ impl CatchUps {
         }
     }
 
+    /// A member receives entries faster than it applies them, and only it knows how far it is.
+    async fn ask_stragglers(&self) {
+        let members = self.local.metrics().membership_config;
+        let stragglers = Vec::from_iter(self.applied.lock().keys().copied());
+        for member in stragglers {
+            let Some(peer) = members.get_node(&member.0) else {
+                continue;
+            };
+            let links = &self.local.links;
+            let response = links.call(
+                member,
+                &peer.address,
+                Purpose::ReadIndex,
+                PeerRequest::Applied,
+                ASK_LIMIT,
+            );
+            let applied = match response.await {
+                Ok(PeerResponse::Applied(index)) => index,
+                _ => None,
+            };
+            self.applied.lock().insert(member, applied);
+        }
+    }
+
     fn sample(&self) {
         let mut stragglers = self.stragglers();
+        let mut applied = self.applied.lock();
+        let members = stragglers.iter().map(|straggler| straggler.member);
+        *applied = members
+            .map(|member| (member, applied.get(&member).copied().flatten()))
+            .collect();
+        drop(applied);
         self.requested.lock().retain(|member| {
             (stragglers.iter())
                 .any(|other| other.member == *member && other.method != Method::Replay)
@@ -143,6 +183,9 @@ impl CatchUps {
                 Method::Snapshot
             };
             let responds = follower.contact_ms.is_some_and(|ms| ms < ABSENT_MS);
+            let unsent_bytes = end.saturating_sub(next_index).saturating_mul(entry_bytes);
+            let applied = self.applied.lock().get(&member).copied().flatten();
+            let next_index = applied.map_or(next_index, |index| next_index.min(index + 1));
             let missing = end.saturating_sub(next_index);
             let backlog_bytes = missing.saturating_mul(entry_bytes);
             let is_current =
@@ -154,6 +197,7 @@ impl CatchUps {
                 next_index,
                 entry_bytes,
                 backlog_bytes,
+                unsent_bytes,
                 transfer: follower.image,
             })
         };
@@ -199,11 +243,17 @@ impl CatchUps {
         let replays = self.replays.lock();
         let unstarted = Replay::default();
         let replay = replays.get(&straggler.member).unwrap_or(&unstarted);
+        // The member applies what it has received in any case, so a snapshot saves only the rest.
+        let unsent_share = straggler.unsent_bytes as f64 / straggler.backlog_bytes as f64;
+        let replay_ms = match replay.estimate_ms(straggler.backlog_bytes) {
+            None if straggler.unsent_bytes < MIN_BACKLOG_BYTES => Some(0),
+            estimate => estimate.map(|ms| (ms as f64 * unsent_share) as u64),
+        };
         FollowerCatchUp {
             done_bytes: replay.done_bytes,
             remaining_bytes: straggler.backlog_bytes,
             seconds_left: replay.time_left().map(|left| left.as_secs() + 1),
-            replay_ms: replay.estimate_ms(straggler.backlog_bytes),
+            replay_ms,
             ..by_snapshot
         }
     }

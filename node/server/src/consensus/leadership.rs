@@ -12,8 +12,9 @@ use tokio::sync::watch;
 
 use super::{
     LocalMember, Raft,
-    storage::state::{AppliedAt, StateStore},
-    types::Types,
+    local::LocalRaft,
+    storage::state::AppliedAt,
+    types::{LogId, Types, Vote},
 };
 use crate::env::{Env, Fatal};
 
@@ -56,7 +57,14 @@ pub(crate) struct Watched {
 }
 
 /// Starts the task that watches openraft's metrics.
-pub(crate) fn watch(env: &Env, raft: &Raft, state: &StateStore, me: &Arc<LocalMember>) -> Watched {
+pub(crate) fn watch(local: &LocalRaft) -> Watched {
+    let LocalRaft {
+        env,
+        raft,
+        state,
+        me,
+        ..
+    } = local;
     let (send_leadership, leadership) = watch::channel(None);
     let (send_recovered, recovered) = watch::channel(false);
     let counters = Arc::new(Counters::default());
@@ -68,6 +76,8 @@ pub(crate) fn watch(env: &Env, raft: &Raft, state: &StateStore, me: &Arc<LocalMe
         recovered: send_recovered,
         counters: counters.clone(),
         last_leader: None,
+        last_group: None,
+        group_changes: local.group_changes.clone(),
     };
     env.tasks
         .spawn("leadership", follower.run(raft.clone(), state.applied()));
@@ -86,6 +96,18 @@ struct Follower {
     recovered: watch::Sender<bool>,
     counters: Arc<Counters>,
     last_leader: Option<u64>,
+    last_group: Option<GroupState>,
+    group_changes: watch::Sender<()>,
+}
+
+/// What [`LocalRaft::group_changes`] follows.
+#[derive(Clone, Copy, PartialEq)]
+struct GroupState {
+    vote: Vote,
+    role: ServerState,
+    leader: Option<u64>,
+    membership: Option<LogId>,
+    committed_membership: Option<LogId>,
 }
 
 /// The part of Raft's metrics that matters here. They change several times per entry, and copying
@@ -93,9 +115,8 @@ struct Follower {
 struct Progress {
     failure: Option<String>,
     is_member: bool,
-    state: ServerState,
+    group: GroupState,
     current_term: u64,
-    current_leader: Option<u64>,
     committed: Option<u64>,
     last_log_index: Option<u64>,
 }
@@ -109,9 +130,14 @@ impl Progress {
                 .err()
                 .map(ToString::to_string),
             is_member: metrics.membership_config.get_node(&metrics.id).is_some(),
-            state: metrics.state,
+            group: GroupState {
+                vote: metrics.vote,
+                role: metrics.state,
+                leader: metrics.current_leader,
+                membership: *metrics.membership_config.log_id(),
+                committed_membership: *metrics.committed_membership_config.log_id(),
+            },
             current_term: metrics.current_term,
-            current_leader: metrics.current_leader,
             committed: metrics.cluster_committed.as_ref().map(|id| id.index),
             last_log_index: metrics.last_log_index,
         }
@@ -155,12 +181,16 @@ impl Follower {
     }
 
     fn publish(&mut self, metrics: &Progress, at: AppliedAt) {
-        if metrics.current_leader.is_some() && metrics.current_leader != self.last_leader {
-            self.last_leader = metrics.current_leader;
+        let group = metrics.group;
+        if self.last_group.replace(group) != Some(group) {
+            self.group_changes.send_replace(());
+        }
+        if group.leader.is_some() && group.leader != self.last_leader {
+            self.last_leader = group.leader;
             self.counters.leader_changes.fetch_add(1, Ordering::Relaxed);
             self.env.probe.leader_changed();
         }
-        let now = usable(self.me.member, metrics.state, metrics.current_term, at);
+        let now = usable(self.me.member, group.role, metrics.current_term, at);
         self.leadership.send_if_modified(|before| {
             let changed = *before != now;
             if changed {

@@ -30,6 +30,9 @@ pub(crate) struct LocalRaft {
     pub outgoing: Arc<Outgoing>,
     pub log: FlushedLog,
     pub state: StateStore,
+    /// Signals a change of the vote, role, leader or membership. openraft's server metrics are no
+    /// substitute, because they change with every heartbeat.
+    pub group_changes: tokio::sync::watch::Sender<()>,
     /// When consensus started on this node.
     pub opened: Mono,
 }

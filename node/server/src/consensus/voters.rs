@@ -15,7 +15,7 @@ use super::{
 use crate::env::Mono;
 
 /// Timeout for asking a voter.
-const ASK_LIMIT: Duration = Duration::from_millis(500);
+pub(super) const ASK_LIMIT: Duration = Duration::from_millis(500);
 /// The pause before one that did not respond is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 

@@ -3,7 +3,7 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, Ordering},
+    atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use flower_api::{limits::MIB, report::Disk};
@@ -22,9 +22,9 @@ const DATA_FACTOR: u64 = 2;
 const USUAL_FACTOR: u64 = 16;
 /// A file with more than this multiple of its entries is worth shrinking.
 const SPARSE_FACTOR: u64 = 3;
-/// Writes wait while the file shrinks, so that is put off until the log is at most this multiple
-/// of its usual size, or the space is needed.
-const SHRINK_FACTOR: u64 = 2;
+/// A file also shrinks after its log has exceeded this multiple of the usual size for another
+/// reason, such as a replay.
+const BACKLOG_FACTOR: u64 = 5;
 
 /// The log that is retained for voters, and the space that it takes.
 pub(crate) struct RetainedLog {
@@ -36,6 +36,8 @@ pub(crate) struct RetainedLog {
     configured_limit: Mutex<Option<u64>>,
     /// Whether the file has grown for a voter, and has not shrunk since.
     is_enlarged: AtomicBool,
+    /// The file's size after the last shrinking, which is not repeated at that size.
+    shrunk_bytes: AtomicU64,
 }
 
 impl RetainedLog {
@@ -51,6 +53,7 @@ impl RetainedLog {
             space: space.clone(),
             usual_bytes,
             configured_limit: Mutex::default(),
+            shrunk_bytes: AtomicU64::new(0),
             // The previous process may have left it so.
             is_enlarged: (space.latest().log_bytes > 2 * usual_file_bytes(usual_bytes)).into(),
         })
@@ -102,18 +105,23 @@ impl RetainedLog {
     }
 
     /// Shrinks the file once the retained entries have been purged.
-    pub(super) async fn give_back(&self) -> Result<(), Fatal> {
+    pub(super) async fn give_back(&self, log_bytes: u64) -> Result<(), Fatal> {
+        if log_bytes > self.usual_bytes * BACKLOG_FACTOR {
+            self.is_enlarged.store(true, Ordering::Relaxed);
+        }
         if !self.is_enlarged.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let log_bytes = self.local.log.reader().log_bytes();
-        let is_short = log_bytes <= self.usual_bytes * SHRINK_FACTOR;
+        // Writes wait while the entries are moved, so a long log stays unless its space is needed.
+        let is_short = log_bytes < self.usual_bytes;
         let latest = self.space.latest();
         if !is_short && fits(latest.log_bytes, &latest.disk) {
             return Ok(());
         }
         let file_bytes = self.space.refresh(&self.local.env).await.log_bytes;
-        if file_bytes > usual_file_bytes(self.usual_bytes).max(log_bytes * SPARSE_FACTOR) {
+        let is_sparse =
+            file_bytes > usual_file_bytes(self.usual_bytes).max(log_bytes * SPARSE_FACTOR);
+        if is_sparse && (is_short || file_bytes != self.shrunk_bytes.load(Ordering::Relaxed)) {
             let begun = self.local.env.clock.mono();
             self.local.log.shrink().await?;
             let took = self.local.env.clock.mono() - begun;
@@ -124,14 +132,12 @@ impl RetainedLog {
                 ?took,
                 "shrank the log's file"
             );
-            // A file that cannot shrink must not be tried again and again.
-            if !is_short && after_bytes <= log_bytes * SPARSE_FACTOR {
-                return Ok(());
-            }
-        } else if log_bytes >= self.usual_bytes {
-            return Ok(());
+            self.shrunk_bytes.store(after_bytes, Ordering::Relaxed);
         }
-        self.is_enlarged.store(false, Ordering::Relaxed);
+        if is_short {
+            self.is_enlarged.store(false, Ordering::Relaxed);
+            self.shrunk_bytes.store(0, Ordering::Relaxed);
+        }
         Ok(())
     }
 }
@@ -147,7 +153,7 @@ fn automatic_limit(usual_bytes: u64, stored_bytes: u64) -> u64 {
 
 /// Whether the file leaves as much free as it takes, beyond twice the reserve. The larger the log,
 /// the earlier it therefore gives way, and nothing else that needs space notices it.
-fn fits(file_bytes: u64, disk: &Disk) -> bool {
+pub(in crate::consensus) fn fits(file_bytes: u64, disk: &Disk) -> bool {
     file_bytes < disk.free_bytes.saturating_sub(2 * disk.reserve_bytes)
 }
 

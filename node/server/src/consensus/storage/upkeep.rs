@@ -93,8 +93,9 @@ impl Purge {
         let mut tick = self.local.env.tick(SMALL_LOG_EVERY);
         loop {
             self.release();
-            self.retained.give_back().await?;
-            if self.local.log.reader().log_bytes() >= self.after_bytes {
+            let log_bytes = self.local.log.reader().log_bytes();
+            self.retained.give_back(log_bytes).await?;
+            if log_bytes >= self.after_bytes {
                 break;
             }
             tokio::select! {

@@ -3,8 +3,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use openraft::async_runtime::watch::WatchReceiver;
-
 use crate::{consensus::local::LocalRaft, env::Fatal};
 
 /// Interval between lookups. A restarted pod keeps its name but changes its address.
@@ -13,7 +11,7 @@ const REFRESH_EVERY: Duration = Duration::from_secs(5);
 /// Resolves the members' names periodically, and whenever the membership or the leader changes.
 pub(crate) async fn refresh(local: Arc<LocalRaft>) -> Result<(), Fatal> {
     let env = &local.env;
-    let mut changes = local.raft.server_metrics();
+    let mut changes = local.group_changes.subscribe();
     loop {
         let metrics = local.metrics();
         for (id, peer) in metrics.membership_config.nodes() {

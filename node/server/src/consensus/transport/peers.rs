@@ -4,12 +4,12 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::MemberId;
-use futures::{Stream, StreamExt, future::BoxFuture, stream::BoxStream};
+use futures::{Stream, future::BoxFuture, stream::BoxStream};
 use openraft::{
     RaftNetworkFactory, RaftNetworkV2,
     alias::SnapshotOf,
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
-    network::{Backoff, RPCOption},
+    network::{Backoff, RPCOption, stream_append_sequential},
     raft::{
         AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
         TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -111,9 +111,49 @@ impl Client {
         }
     }
 
-    /// Queues the request when it is first polled.
-    async fn send_append(
+    async fn ask_for_vote(
         &self,
+        rpc: VoteRequest<Types>,
+        pre: bool,
+        option: &RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        let request = PeerRequest::Vote {
+            pre,
+            vote: WireVote::from(&rpc.vote),
+            last: rpc.last_log_id.as_ref().map(position),
+            transfer: rpc.leadership_transfer_from.is_some(),
+        };
+        match self
+            .call(Purpose::Control, request, option.soft_ttl())
+            .await?
+        {
+            PeerResponse::Vote {
+                vote,
+                granted,
+                last,
+            } => Ok(VoteResponse::new(
+                Vote::from(vote),
+                last.map(log_id),
+                granted,
+            )),
+            other => Err(unexpected(&other)),
+        }
+    }
+}
+
+fn network(why: &str) -> RPCError<Types> {
+    RPCError::Network(NetworkError::from_string(why))
+}
+
+fn unexpected(response: &PeerResponse) -> RPCError<Types> {
+    network(&format!("unexpected response: {response:?}"))
+}
+
+impl RaftNetworkV2<Types> for Client {
+    type SnapshotData = SnapshotBody;
+
+    async fn append_entries(
+        &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Rpc<AppendResult<Types>> {
@@ -166,55 +206,6 @@ impl Client {
         Ok(Ok(written.map(log_id).or(previous)))
     }
 
-    async fn ask_for_vote(
-        &self,
-        rpc: VoteRequest<Types>,
-        pre: bool,
-        option: &RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let request = PeerRequest::Vote {
-            pre,
-            vote: WireVote::from(&rpc.vote),
-            last: rpc.last_log_id.as_ref().map(position),
-            transfer: rpc.leadership_transfer_from.is_some(),
-        };
-        match self
-            .call(Purpose::Control, request, option.soft_ttl())
-            .await?
-        {
-            PeerResponse::Vote {
-                vote,
-                granted,
-                last,
-            } => Ok(VoteResponse::new(
-                Vote::from(vote),
-                last.map(log_id),
-                granted,
-            )),
-            other => Err(unexpected(&other)),
-        }
-    }
-}
-
-fn network(why: &str) -> RPCError<Types> {
-    RPCError::Network(NetworkError::from_string(why))
-}
-
-fn unexpected(response: &PeerResponse) -> RPCError<Types> {
-    network(&format!("unexpected response: {response:?}"))
-}
-
-impl RaftNetworkV2<Types> for Client {
-    type SnapshotData = SnapshotBody;
-
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<Types>,
-        option: RPCOption,
-    ) -> Rpc<AppendResult<Types>> {
-        self.send_append(rpc, option).await
-    }
-
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -224,10 +215,7 @@ impl RaftNetworkV2<Types> for Client {
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {
         let input = super::piggyback::filter(self.links.env().clock.clone(), input);
-        let client = &*self;
-        let send = move |append| client.send_append(append, option.clone());
-        let responses = super::pipeline::send(Box::pin(input), send).boxed();
-        Box::pin(std::future::ready(Ok(responses)))
+        stream_append_sequential(self, Box::pin(input), option)
     }
 
     async fn vote(

@@ -47,6 +47,7 @@ use crate::{
         members::identity::Admission,
         snapshot::{receive::Receiver, refusals::Refusals},
         storage::{
+            retained,
             space::{self, Space},
             state::StateStore,
         },
@@ -63,6 +64,8 @@ const IDLE_LIMIT: Duration = Duration::from_secs(60);
 const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum number of distinct refusals logged per interval.
 const MAX_LOGGED_REFUSALS: usize = 64;
+/// How long an append waits for earlier entries to be applied; less than its sender waits.
+const APPLY_WAIT: Duration = Duration::from_secs(2);
 /// Backoff after a failed accept, most likely for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -313,6 +316,9 @@ impl Server {
             }
             PeerRequest::ReadIndex => return Ok(self.read_index().await),
             PeerRequest::Clock => return Ok(PeerResponse::Clock(self.clock.own_ms())),
+            PeerRequest::Applied => Ok(PeerResponse::Applied(
+                self.state.view().applied().map(|at| at.index),
+            )),
             PeerRequest::Health { damaged_for } => {
                 let since = Mono(self.env.clock.mono().0.saturating_sub(damaged_for));
                 let is_damaged = self.state.view().damage().is_some();
@@ -333,6 +339,13 @@ impl Server {
             });
         let mut records = decoded.collect::<io::Result<Vec<_>>>()?;
         let mut committed = append.committed;
+        let is_replay = records
+            .last()
+            .is_some_and(|last| Some(last.position) < committed);
+        if is_replay && !self.keeps_pace().await {
+            let why = "it has little free space, and is still applying earlier entries";
+            return Ok(PeerResponse::Failed(why.into()));
+        }
         let mut part = None;
         match self.takes(&records).await {
             Err(why) => return Ok(PeerResponse::Failed(why)),
@@ -381,6 +394,20 @@ impl Server {
             mark: self.links.contacts().mark(),
         });
         Ok(response.unwrap_or_else(|error| PeerResponse::Failed(error.to_string())))
+    }
+
+    /// A replay arrives faster than it is applied. Where its log could take the space that the state
+    /// needs, this waits for the earlier entries to be applied; false on timeout.
+    async fn keeps_pace(&self) -> bool {
+        let volume = self.space.latest();
+        if retained::fits(volume.log_bytes.saturating_mul(2), &volume.disk) {
+            return true;
+        }
+        let committed = self.raft.metrics().borrow_watched().local_committed;
+        let committed = committed.as_ref().map(position);
+        let mut applied = self.state.applied();
+        let wait = applied.wait_for(|at| at.position >= committed);
+        self.env.within(APPLY_WAIT, wait).await.is_some()
     }
 
     /// How many of the leader's entries fit on the disk. Entries already in the log cost nothing;

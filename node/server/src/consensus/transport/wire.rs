@@ -74,6 +74,8 @@ pub(crate) enum PeerRequest {
     /// The health of the member's state file, asked by one whose own has been damaged this long.
     /// Older releases close the connection.
     Health { damaged_for: Duration },
+    /// How far the member has applied its log. Older releases close the connection.
+    Applied,
 }
 
 /// The health of a member's state file.
@@ -126,6 +128,8 @@ pub(crate) enum PeerResponse {
     Clock(u64),
     /// To `Health`.
     Health(Health),
+    /// To `Applied`: the index of the last applied entry.
+    Applied(Option<u64>),
 }
 
 /// The outcome of an append.
