@@ -59,7 +59,7 @@ export function deletionsIn(rows, notes, revoke) {
      */
     purge(tx, organization) {
       const keys = rows.has("apikey") ? rows.entities("apikey").find(tx, { referenceId: organization.id }, BATCH_SIZE) : [];
-      for (const key of keys) rows.entities("apikey").remove(tx, key);
+      for (const key of keys) rows.entities("apikey").remove(tx, key, {});
       return keys.length > 0 || !organizations.removeGradually(tx, organization, {});
     },
   };

@@ -12,7 +12,7 @@ import { backendExtension, organizationManager } from "./backend.js";
 import { credentialExtension } from "./credentials.js";
 import { deletionsIn } from "./deletions.js";
 import { invitationExtension } from "./invitations.js";
-import { keyExtension } from "./keys.js";
+import { keyCreatorExtension, keyExtension } from "./keys.js";
 import { declareCounters } from "./limits.js";
 import { declareMail } from "./mail.js";
 import { memberCopyExtension } from "./member-copy.js";
@@ -105,6 +105,7 @@ export function flowerAuth(given = {}) {
     if (rows.has("apikey", "referenceId")) extensions.push(keyExtension(rows, hasTenants));
     if (hasTenants) extensions.push(membershipExtension(rows, organizations?.options?.organizationLimit), backendExtension(rows));
     if (organizations) extensions.push(seatExtension(rows, rolesOfPlugin(organizations)), invitationExtension(rows, rolesOfPlugin(organizations), hasTenants));
+    if (organizations && rows.has("apikey", "referenceId")) extensions.push(keyCreatorExtension(rows, notes, rolesOfPlugin(organizations)));
     if (organizations && rows.has("teamMember")) extensions.push(teamExtension(rows));
     if (revocations && options.tenants) extensions.push(tenantExtension(rows, options.tenants, authTenants, deletionsIn(rows, notes, revocations.revoke)));
     if (options.tenants?.members) extensions.push(memberCopyExtension(rows, authTenants));

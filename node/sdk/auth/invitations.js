@@ -1,7 +1,7 @@
 // An invitation works only while its sender could still send it. That is checked whenever it is read,
 // which also covers bans, grace periods and rows that the application has changed itself.
 
-import { roleList } from "./member-rules.js";
+import { roleList, rolesThatCreate } from "./member-rules.js";
 import { BATCH_SIZE, refusal } from "./rows.js";
 import { isBanned } from "./sessions.js";
 
@@ -17,7 +17,7 @@ export function invitationExtension(rows, declaredRoles, hasTenants) {
   /** @type {(db: Unchecked, roles: Roles, organizationId: string) => string[]} */
   function inviters(db, roles, organizationId) {
     const own = roles.isDynamic ? rows.entities("organizationRole").find(db, { organizationId }) : [];
-    return [...roles.inviters, ...own.filter(({ permission }) => JSON.parse(permission).invitation?.includes("create")).map(({ role }) => role)];
+    return [...roles.inviters, ...rolesThatCreate(own, "invitation")];
   }
 
   /**

@@ -14,6 +14,7 @@ import { fieldName } from "./tables.js";
  * @property {string} owner
  * @property {string[]} names
  * @property {string[]} inviters Those that may invite.
+ * @property {string[]} keyCreators Those that may create API keys, as an owner always may.
  * @property {boolean} isDynamic Whether organizations can define further ones.
  */
 
@@ -23,13 +24,21 @@ const MEMBERSHIP_LIMIT = 100;
 /** @type {(text?: string) => string[]} */
 export const roleList = (text = "") => [...new Set(text.trim().split(/\s*,\s*/))];
 
+/**
+ * Among the roles that an organization has defined, the names of those that may create a resource.
+ * @type {(defined: Unchecked[], resource: string) => string[]}
+ */
+export const rolesThatCreate = (defined, resource) => defined.filter(({ permission }) => JSON.parse(permission)[resource]?.includes("create")).map(({ role }) => role);
+
 /** @type {(plugin: Unchecked) => Roles} */
 export function rolesOfPlugin({ options }) {
   const roles = options?.roles ?? defaultRoles;
+  const creatorsOf = (/** @type {string} */ resource) => Object.keys(roles).filter((name) => roles[name]?.authorize({ [resource]: ["create"] }).success);
   return {
     owner: options?.creatorRole || "owner",
     names: Object.keys({ ...defaultRoles, ...roles }),
-    inviters: Object.keys(roles).filter((name) => roles[name]?.authorize({ invitation: ["create"] }).success),
+    inviters: creatorsOf("invitation"),
+    keyCreators: creatorsOf("apiKey"),
     isDynamic: Boolean(options?.dynamicAccessControl?.enabled && options.ac),
   };
 }
@@ -64,6 +73,10 @@ export function memberRulesFor(store, organizationPlugin, { route, hasTenants })
     const is = (/** @type {string} */ key) => args.model === call?.context.tables[key]?.modelName;
     if (args.op === "create" && is("member") && (call.path === "/organization/accept-invitation" || route === "addMember")) {
       return store.write({ ...args, origin: { membershipLimit: await limitFor(args.data) } });
+    }
+    if (args.op === "create" && is("apikey") && call.path === "/api-key/create") {
+      const userId = call.context.session?.user.id ?? String(call.body.userId);
+      if (args.data[fieldName(call.context.tables, "apikey", "referenceId")] === String(call.body.organizationId)) return store.write({ ...args, origin: { keyCreator: userId } });
     }
     if (args.op === "deleteMany" && (is("member") || is("invitation")) && call.path === "/organization/delete") {
       // A tenant keeps all its rows until its partition is gone, so that the deletion can be called off.

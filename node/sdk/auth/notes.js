@@ -16,10 +16,10 @@ export function notesIn(rows) {
 
   /**
    * The notes of one kind on one subject, oldest first.
-   * @type {(db: Unchecked, kind: string, subject: string) => Entity[]}
+   * @type {(db: Unchecked, kind: string, subject: string, limit?: number) => Entity[]}
    */
-  const list = (db, kind, subject) =>
-    verifications.find(db, { identifier: `${PREFIX}${kind}:${subject}` }).map(({ value, rowId, expiresAt }) => ({ ...JSON.parse(value), rowId, expiresAt }));
+  const list = (db, kind, subject, limit) =>
+    verifications.find(db, { identifier: `${PREFIX}${kind}:${subject}` }, limit).map(({ value, rowId, expiresAt }) => ({ ...JSON.parse(value), rowId, expiresAt }));
 
   return {
     list,

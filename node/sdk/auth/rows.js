@@ -21,6 +21,7 @@ import { checkField, find } from "./where.js";
  * @property {string} [token] That of its caller's session.
  * @property {import("./member-rules.js").Roles} [roles]
  * @property {number} [membershipLimit] That of the organization to which the operation adds a member.
+ * @property {string} [keyCreator] The user for whom the operation creates an organization's API key.
  */
 
 /**

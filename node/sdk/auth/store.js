@@ -18,7 +18,7 @@ import { find } from "./where.js";
  * @property {Record<string, (tx: Tx, args: Unchecked) => unknown>} [writes] Further operations of the mutation.
  * @property {(tx: Tx, change: Change) => void} [observe] Follows each change of a row. It undoes the operation by throwing.
  * @property {(db: Unchecked, model: Model, origin: Origin) => Search["filter"]} [filter] Selects the rows that better-auth can see.
- * @property {(db: Unchecked, model: Model, found: Row[], search: Search) => Row[]} [prune] Likewise, among the rows that the query has found.
+ * @property {(db: Unchecked, model: Model, found: Row[], search: Search, origin: Origin) => Row[]} [prune] Likewise, among the rows that the query has found.
  * @property {(db: Unchecked, model: Model, search: Search) => number | undefined} [count] Counts without reading the rows, where it can.
  * @property {(model: Model, search: Search) => number | undefined} [maxDeleted] Limits a deletion that can be left unfinished.
  * @property {(tx: Tx, model: Model, row: Row) => boolean} [retains] Returns true in place of a deletion.
@@ -51,7 +51,7 @@ export function declareStore(schema, extend = () => []) {
   }
 
   /** @type {typeof visible} */
-  const read = (db, model, search, origin) => extensions.reduce((found, { prune }) => prune?.(db, model, found, search) ?? found, visible(db, model, search, origin));
+  const read = (db, model, search, origin) => extensions.reduce((found, { prune }) => prune?.(db, model, found, search, origin) ?? found, visible(db, model, search, origin));
 
   /** @type {(tx: Tx, model: Model, row: Row, origin: Origin) => void} */
   function remove(tx, model, row, origin) {

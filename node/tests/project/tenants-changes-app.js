@@ -3,9 +3,13 @@
 import { apiKey } from "@better-auth/api-key";
 import { flowerAuth } from "@flower/auth";
 import { action, mutation, query } from "@flower/sdk";
+import { createAccessControl } from "better-auth/plugins/access";
 import { admin } from "better-auth/plugins/admin";
 import { organization } from "better-auth/plugins/organization";
-import { defaultAc } from "better-auth/plugins/organization/access";
+import { defaultRoles, defaultStatements } from "better-auth/plugins/organization/access";
+
+const ac = createAccessControl({ ...defaultStatements, apiKey: ["create"] });
+const roles = { ...defaultRoles, developer: ac.newRole({ apiKey: ["create"] }) };
 
 async function welcome(ctx, { id, name }) {
   if (name === "founder") await authApi(ctx, (methods) => methods.createOrganization({ body: { name: "Own", slug: id, userId: id } }));
@@ -15,7 +19,7 @@ const { authApi, manageOrganization, ...logins } = flowerAuth({
   emailAndPassword: { enabled: true, requireEmailVerification: false },
   rateLimit: { enabled: false },
   plugins: [
-    organization({ membershipLimit: 3, teams: { enabled: true }, ac: defaultAc, dynamicAccessControl: { enabled: true } }),
+    organization({ membershipLimit: 3, teams: { enabled: true }, ac, roles, dynamicAccessControl: { enabled: true } }),
     admin(),
     apiKey([{ configId: "default" }, { configId: "shared", references: "organization" }]),
   ],
@@ -29,9 +33,10 @@ const errorOf = (error) => error.body?.code ?? error.code ?? error.name;
 export const save = mutation({ allow: "users" }, () => "saved");
 export const names = query((db) => db.authTenantMember.all().map(({ name }) => name).toSorted());
 export const count = query((db, { table }) => db[table].count());
+export const keyNotes = query((db) => db.authVerification.all().filter(({ identifier }) => /^flower:(key-creator|created-key):/.test(identifier)).length);
 export const drop = mutation((tx, { table, authId }) => tx[table].delete(tx[table].byAuthId.range({ authId }).first().id));
 export const insert = mutation((tx, { table, rows }) => rows.map((row) => tx[table].insert({ createdAt: tx.now, ...row })).length);
-export const api = action((ctx, { method, body }) => authApi(ctx, (methods) => methods[method]({ body })).then(({ valid }) => valid));
+export const api = action((ctx, { method, body }) => authApi(ctx, (methods) => methods[method]({ body })).then(({ valid, key }) => valid ?? key));
 export const manage = action((ctx, { id, method, args = [] }) => manageOrganization(ctx, { id }).then((managed) => managed[method](...args)).catch(errorOf));
 
 const changeQuota = (ctx, { partition, quota }) => ctx.setQuota(partition, quota).catch(errorOf);

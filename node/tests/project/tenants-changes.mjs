@@ -117,6 +117,35 @@ test("changes of a tenant", async (t) => {
     assert.equal((await (await bob.request("/token")).json()).code, "UNAUTHORIZED");
   });
 
+  await t.test("an organization's key ends with its creator's right to create it, and does not return", async () => {
+    const eve = await signUp("eve");
+    const shared = { configId: "shared", organizationId };
+    const create = (user) => user.call("/api-key/create", shared);
+    await accept(eve, await invite(ann, eve, "owner"));
+    const [anns, personal, first] = [await create(ann), await eve.call("/api-key/create", { organizationId }), await create(eve)];
+    await app.client.mutate("insert", { table: "authOrganizationRole", rows: [{ authId: "r", organizationId, role: "integrator", permission: '{"apiKey":["create"]}' }] });
+    for (const [role, works] of Object.entries({ developer: true, integrator: true, member: false, owner: false })) {
+      await manage("setRole", eve.id, role);
+      assert.equal(await verify(first), works, role);
+    }
+
+    const second = { key: await app.client.action("api", { method: "createApiKey", body: { ...shared, userId: eve.id } }) };
+    assert.equal(await verify(second), true);
+    await ann.call("/organization/remove-member", { organizationId, memberIdOrEmail: eve.email });
+    await accept(eve, await invite(ann, eve, "owner"));
+    assert.deepEqual([await verify(second), await verify(personal)], [false, true]);
+
+    const third = await create(eve);
+    await ann.call("/admin/ban-user", { userId: eve.id, banExpiresIn: 10 });
+    assert.equal(await verify(third), false);
+    await app.advance(11_000);
+    assert.equal(await verify(third), true);
+    await editInConsole(app, "authUser", eve.id);
+    assert.deepEqual([await verify(third), await verify(anns)], [false, true]);
+    await ann.call("/api-key/delete", { configId: "shared", keyId: anns.id });
+    assert.equal(await app.client.query("keyNotes"), 0);
+  });
+
   await t.test("an organization's keys are deleted with it", async () => {
     const before = await count("authApikey");
     const key = await ann.call("/api-key/create", { configId: "shared", organizationId });
@@ -126,6 +155,7 @@ test("changes of a tenant", async (t) => {
     await editInConsole(app, "authOrganization", organizationId);
     await app.advance(60_000);
     assert.deepEqual([await verify(key), await count("authApikey"), await count("authOrganization")], [false, before, 0]);
+    assert.equal(await app.client.query("keyNotes"), 0);
   });
 
   await t.test("a hook can call the server API within a call of it", async () => {

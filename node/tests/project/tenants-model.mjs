@@ -234,7 +234,9 @@ test(`every call, watch and download agrees with the model (SEED=${SEED} ROUNDS=
       const demotion = owner.request("/organization/update-member-role", { organizationId, memberId: tenant.members.get(owner).id, role: "member" });
       const [isDemoted, hasLeft] = await statuses([demotion, winner.request("/organization/leave", { organizationId })]);
       assert.notEqual(isDemoted, hasLeft, "exactly one owner steps down");
+      if (isDemoted) end(keys, owner, tenant);
       await manage(tenant, "setRole", owner.id, "owner");
+      if (isDemoted) keys.push({ user: owner, tenant, key: (await owner.call("/api-key/create", { configId: "shared", organizationId })).key });
       assert.equal(await manage(tenant, "removeMember", winner.id), !hasLeft);
       await setSeats(100);
     },
@@ -338,7 +340,7 @@ test(`every call, watch and download agrees with the model (SEED=${SEED} ROUNDS=
     tenants.push({ id, partition, slug, group, owner: founder, members, notes: [`${slug} by ${founder.name}`], files: [], past: [] });
     const tenant = tenants.at(-1);
     dev.client.partition(partition).watch("people", {}, (watched) => Object.assign(tenant, { watched }));
-    keys.push({ tenant, key: (await founder.call("/api-key/create", { configId: "shared", organizationId: id })).key });
+    keys.push({ user: founder, tenant, key: (await founder.call("/api-key/create", { configId: "shared", organizationId: id })).key });
   }
   const sentinel = await moderator.call("/organization/create", { name: "sentinel", slug: "sentinel" });
   await steps.signUp();
