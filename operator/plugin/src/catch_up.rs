@@ -36,8 +36,9 @@ fn describe_follower(leader: &Report, follower: &FollowerCatchUp) -> Option<Stri
     let pod = address.split('.').next()?;
     let method = method_text(follower.method);
     let responds = leader.followers.iter().any(|lag| {
+        let is_receiving = lag.image.is_some_and(|image| image.sent_bytes > 0);
         lag.member == follower.member
-            && (lag.image.is_some() || lag.contact_ms.is_some_and(|ms| ms <= CONTACT_MS))
+            && (is_receiving || lag.contact_ms.is_some_and(|ms| ms <= CONTACT_MS))
     });
     let outlook = match responds {
         true => time_left(follower.seconds_left),

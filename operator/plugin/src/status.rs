@@ -164,6 +164,8 @@ fn pod_row(cluster: &Cluster, pod: &Pod, leaders: &[Report]) -> [String; 8] {
     let member = cluster.member(&pod.name);
     let mut followers = leaders.iter().flat_map(|report| &report.followers);
     let follower = followers.find(|follower| member["member"] == follower.member.to_string());
+    // A leader does not know the position of a member that has never responded to it.
+    let follower = follower.filter(|follower| follower.matched.is_some());
     [
         pod.name.clone(),
         cell(&member["role"]),

@@ -103,6 +103,20 @@ async fn the_status_follows_a_transfer() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_attempt_to_connect_is_not_a_transfer() {
+    let env = TestEnv::sizable(json!({})).await;
+    env.node(2, |node| {
+        node.receiving = Some(SnapshotProgress {
+            sent_bytes: 0,
+            total_bytes: 100,
+        })
+    });
+    env.reconcile().await;
+    assert_eq!(env.status().snapshot, None);
+    assert!(!env.published("SnapshotProgress"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_silent_or_stalled_follower_gets_a_snapshot_if_that_is_faster_and_fits() {
     for (data_mib, backlog_mib, responds, costs) in [
         (200, 20, false, None),

@@ -113,6 +113,13 @@ pub(super) fn is_under_way(facts: Facts<'_>, view: &RaftView) -> bool {
 /// because every change of the status triggers a reconciliation.
 pub(super) fn describe(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<String> {
     let follower = view.catch_up(facts.observed, facts.observed.member(ordinal)?)?;
+    let awaits_snapshot = follower.method != Method::Replay && follower.done_bytes == 0;
+    if awaits_snapshot && !space::can_send(facts, view.leader_ordinal) {
+        return Some(format!(
+            "needs a snapshot, but the leader {} has too little free space to send one; raise spec.storage.size if the StorageClass allows expansion, or else see the FlowerDiskFull runbook",
+            facts.pod(view.leader_ordinal)
+        ));
+    }
     Some(format!(
         "is catching up {} ({}% done)",
         method_text(follower.method),

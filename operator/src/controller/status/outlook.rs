@@ -88,6 +88,10 @@ fn snapshot(old: Option<&SnapshotStatus>, inputs: &Inputs<'_>) -> Option<Snapsho
         .followers
         .values()
         .find_map(|lag| Some((lag.member, lag.image?)))?;
+    // The leader also reports its attempts to connect to an absent member.
+    if image.sent_bytes == 0 {
+        return None;
+    }
     let percent = (image.sent_bytes * 100 / image.total_bytes.max(1)).min(99);
     let leader = inputs.observed.report(view.leader_ordinal)?;
     let new = SnapshotStatus {

@@ -92,7 +92,7 @@ pub(super) fn no_room_for_snapshot(inputs: &Inputs<'_>) -> Option<String> {
     };
     (cluster.replicas > 1 && !pods.is_empty()).then(|| {
         format!(
-            "a snapshot would not fit beside the data on {}, so a member that falls too far behind {remedy}",
+            "a snapshot may not fit beside the data on {}; if it does not, a member that falls too far behind {remedy}",
             pods.join(", ")
         )
     })

@@ -31,7 +31,7 @@ use crate::{
         transport::{
             links::{CallError, Links, Stream, lost},
             wire::{
-                ACCEPTS_BLOCKS, SMALL_FRAME, SnapshotResponse, SnapshotStart, read_frame,
+                ACCEPTS_BLOCKS, Purpose, SMALL_FRAME, SnapshotResponse, SnapshotStart, read_frame,
                 write_frame,
             },
         },
@@ -188,13 +188,7 @@ pub(crate) async fn send(
         },
     ));
     let _in_progress = InProgress(outgoing);
-    let stream = links
-        .connect(
-            member,
-            address,
-            crate::consensus::transport::wire::Purpose::Image,
-        )
-        .await?;
+    let stream = links.connect(member, address, Purpose::Image).await?;
     let _memory = links.env().memory().charge(Owner::Snapshots, WINDOW_BYTES);
     links.forget_acknowledged(member);
     info!(to = %member, address, total_bytes, "sending a snapshot");
