@@ -100,7 +100,7 @@ struct Follower {
     group_changes: watch::Sender<()>,
 }
 
-/// What [`LocalRaft::group_changes`] follows.
+/// The state whose changes [`LocalRaft::group_changes`] signals.
 #[derive(Clone, Copy, PartialEq)]
 struct GroupState {
     vote: Vote,

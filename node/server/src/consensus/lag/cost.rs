@@ -9,7 +9,7 @@ use crate::env::Mono;
 /// Assumed bytes per second. A replay writes each byte twice, and changes pages in any order.
 const REPLAY_RATE: u64 = 24 * MIB;
 const SNAPSHOT_RATE: u64 = 72 * MIB;
-/// What even an empty snapshot takes: the purge, a new file and its installation.
+/// The fixed cost of a snapshot: the purge, a new file and its installation.
 const SNAPSHOT_OVERHEAD_MS: u64 = 500;
 /// The period over which a replay is measured. Only a whole one replaces the assumed rate.
 const PERIOD: Duration = Duration::from_secs(15);

@@ -56,7 +56,7 @@ pub(crate) struct Receiver {
 struct Progress {
     total_bytes: u64,
     received_bytes: u64,
-    /// What had been received at the last check of the free space.
+    /// The bytes received at the last check of the free space.
     checked_bytes: u64,
 }
 
