@@ -4,6 +4,7 @@
 /// The samples between two decisions.
 const PERIOD_SAMPLES: u32 = 5;
 /// A release is repeated at this many samples, because it can miss a thread that waits for a CPU.
+/// After a further call, that is left to the next period.
 const REPEATS: u32 = 2;
 /// A period with fewer calls than this has a light load.
 const LIGHT_CALLS: u64 = 1_000;
@@ -30,7 +31,8 @@ impl ReleaseSchedule {
     pub fn observe(&mut self, activity: Activity) -> bool {
         self.samples = (self.samples + 1) % PERIOD_SAMPLES;
         if self.samples > 0 {
-            return self.is_releasing && self.samples <= REPEATS;
+            let is_idle = activity.calls == self.calls_at_period_start;
+            return self.is_releasing && self.samples <= REPEATS && is_idle;
         }
         let before = std::mem::replace(&mut self.calls_at_period_start, activity.calls);
         self.is_releasing = activity.calls.abs_diff(before) < LIGHT_CALLS
@@ -50,7 +52,7 @@ mod tests {
         for (calls, expected) in [
             (5_000, 0),
             (1, 1),
-            (1, 3),
+            (1, 1),
             (0, 2),
             (5_000, 0),
             (0, 1),
