@@ -215,6 +215,7 @@ impl Log {
         tail.bounds.last = last;
         tail.pending.rewrite(index.map_or(0, |index| index + 1));
         tail.pending.truncated = true;
+        tail.recount();
         Ok(())
     }
 
@@ -281,6 +282,7 @@ impl Log {
         }
         tail.bounds.purged = Some(upto);
         tail.pending.purged = true;
+        tail.recount();
         Ok(())
     }
 

@@ -186,6 +186,26 @@ fn purging_stops_at_the_checkpoint() {
 }
 
 #[test]
+fn the_size_includes_records_that_are_not_in_the_file() {
+    let (_, disk) = disk();
+    let log = open_log(&disk, 1 << 20);
+    let (reader, size) = (log.reader(), padded(1, 0, 100).size());
+    log.append((0..10).map(|i| padded(1, i, 100)));
+    assert_eq!(reader.log_bytes(), 10 * size);
+    log.truncate_after(Some(7)).unwrap();
+    assert_eq!(reader.log_bytes(), 8 * size);
+    log.purge(at(1, 2), &Checkpointed::pretend(at(1, 2)))
+        .unwrap();
+    assert_eq!(reader.log_bytes(), 5 * size);
+    log.flush().unwrap();
+    let in_file = reader.log_bytes();
+    log.append([padded(1, 8, 100)]);
+    assert_eq!(reader.log_bytes(), in_file + size);
+    drop((log, reader));
+    assert_eq!(open_log(&disk, 0).reader().log_bytes(), in_file);
+}
+
+#[test]
 fn a_snapshot_purges_past_the_end_and_the_log_continues_after_it() {
     let (_, disk) = disk();
     let log = open_log(&disk, 1 << 20);

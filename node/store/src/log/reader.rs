@@ -97,7 +97,7 @@ impl LogReader {
     /// The size of all records. Much cheaper than [`Self::stats`].
     pub fn log_bytes(&self) -> u64 {
         let tail = self.shared.tail.read();
-        tail.disk_bytes + tail.unflushed().map(LogRecord::size).sum::<u64>()
+        tail.disk_bytes + tail.unflushed_bytes
     }
 }
 

@@ -25,6 +25,8 @@ pub(super) struct Tail {
     pub(super) bytes: u64,
     /// Bytes of the records in the file.
     pub(super) disk_bytes: u64,
+    /// Bytes of the records that the file lacks. With a journal, there can be thousands.
+    pub(super) unflushed_bytes: u64,
     pub(super) bounds: Bounds,
     /// The first index of a log that has never been purged.
     pub(super) begins: u64,
@@ -90,14 +92,20 @@ impl Tail {
         self.pending.rewrite(index);
         self.bounds.last = Some(record.position);
         self.bytes += record.size();
+        self.unflushed_bytes += record.size();
         self.records.push_back(record);
     }
 
     /// The records that the file lacks.
-    pub(super) fn unflushed(&self) -> impl Iterator<Item = &LogRecord> {
+    fn unflushed(&self) -> impl Iterator<Item = &LogRecord> {
         let from = self.pending.rewrite_from.unwrap_or(u64::MAX);
         let skip = self.records.partition_point(|r| r.position.index < from);
         self.records.range(skip..)
+    }
+
+    /// Updates `unflushed_bytes` after a truncation or a purge.
+    pub(super) fn recount(&mut self) {
+        self.unflushed_bytes = self.unflushed().map(LogRecord::size).sum();
     }
 
     /// The unflushed records from `index` on, unless other changes need a commit anyway.
@@ -150,6 +158,7 @@ impl Tail {
         if self.pending.is_due() {
             changes.records = self.unflushed().cloned().collect();
             changes.pending = std::mem::take(&mut self.pending);
+            self.unflushed_bytes = 0;
         }
         changes
     }
