@@ -17,7 +17,8 @@ COPY . .
 RUN --mount=type=cache,id=flower-registry-${TARGETARCH},target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,id=flower-target-${TARGETARCH},target=/src/target,sharing=locked \
     if [ -f .cargo/flower.profdata ]; then \
-        set -- --config 'build.rustflags=["-Cprofile-use=/src/.cargo/flower.profdata"]'; \
+        set -- --config .cargo/pgo.toml \
+            --config 'build.rustflags=["-Cprofile-use=/src/.cargo/flower.profdata"]'; \
     fi \
     && find . -path ./target -prune -o -type f -exec touch {} + \
     && cargo build --locked --release --config .cargo/release.toml "$@" ${CARGO_ARGS} \

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::flavor::RELEASED_PACKAGES;
+use crate::flavor::{node_build, release_build};
 use crate::host::on_path;
 use crate::paths::{root, target};
 use crate::programs;
@@ -170,27 +170,6 @@ pub fn driver() -> PathBuf {
 /// The command that builds [`driver`].
 pub fn driver_build() -> tokio::process::Command {
     release_build(&["--package=flower-compare"])
-}
-
-/// The command that builds the node without a profile. It selects all released packages: their
-/// features enter the symbol names, by which a profile finds its functions.
-pub fn node_build() -> tokio::process::Command {
-    let mut cargo = release_build(&RELEASED_PACKAGES);
-    cargo.arg("--bin=flower");
-    cargo
-}
-
-/// The command for a release build of the selected packages, without a profile.
-fn release_build(packages: &[&str]) -> tokio::process::Command {
-    let mut cargo = tokio::process::Command::new("cargo");
-    cargo
-        .args(["build", "--locked"])
-        .args(crate::flavor::RELEASE)
-        .args(packages)
-        // Features of the other workspace members would enable the test hooks.
-        .env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION")
-        .current_dir(root());
-    cargo
 }
 
 fn has_postgres() -> bool {

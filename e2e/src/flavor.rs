@@ -10,7 +10,7 @@ use crate::progress::heading;
 use crate::run::{run_in, show};
 
 /// Cargo arguments for release images and benchmarks.
-pub(crate) const RELEASE: [&str; 3] = ["--release", "--config", ".cargo/release.toml"];
+const RELEASE: [&str; 3] = ["--release", "--config", ".cargo/release.toml"];
 
 /// Cargo arguments that select the packages of a release.
 pub const RELEASED_PACKAGES: [&str; 3] = [
@@ -75,19 +75,15 @@ impl Flavor {
     /// Builds the binaries and returns their folder.
     pub async fn compile(self) -> Result<PathBuf> {
         heading(&format!("Building the binaries for tag {}", self.tag()));
-        let mut cargo = Command::new("cargo");
-        cargo
-            .args(["build", "--locked", "--bins"])
-            .current_dir(self.source());
         match self {
             Self::Release => {
-                // Features of the other workspace members would enable the test hooks.
-                cargo.env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION");
-                cargo
-                    .args(RELEASE)
-                    .args(crate::pgo::optimized())
-                    .args(RELEASED_PACKAGES);
-                show(cargo).await?;
+                // The profile covers only the node, and its settings lengthen a build.
+                let mut node = node_build();
+                node.args(crate::pgo::optimized());
+                show(node).await?;
+                let mut others = release_build(&RELEASED_PACKAGES);
+                others.args(["--bin=flower-operator", "--bin=kubectl-flower"]);
+                show(others).await?;
                 let binaries = target().join("release");
                 check_hooks(&binaries, false).await?;
                 Ok(binaries)
@@ -101,6 +97,9 @@ impl Flavor {
             }
             Self::Previous(commit) => {
                 check_out(commit, &self.source()).await?;
+                let mut cargo = Command::new("cargo");
+                cargo.args(["build", "--locked", "--bins"]);
+                cargo.current_dir(self.source());
                 cargo.env("RUSTFLAGS", "--cfg tokio_unstable");
                 // As in this version's debug build, to save time.
                 cargo.env("CARGO_PROFILE_DEV_DEBUG", "false");
@@ -113,6 +112,27 @@ impl Flavor {
             }
         }
     }
+}
+
+/// The command that builds the node without a profile. It selects all released packages: their
+/// features enter the symbol names, by which a profile finds its functions.
+pub fn node_build() -> Command {
+    let mut cargo = release_build(&RELEASED_PACKAGES);
+    cargo.arg("--bin=flower");
+    cargo
+}
+
+/// The command for a release build of the selected packages, without a profile.
+pub fn release_build(packages: &[&str]) -> Command {
+    let mut cargo = Command::new("cargo");
+    cargo
+        .args(["build", "--locked"])
+        .args(RELEASE)
+        .args(packages)
+        // Features of the other workspace members would enable the test hooks.
+        .env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION")
+        .current_dir(root());
+    cargo
 }
 
 async fn check_out(commit: &str, folder: &Path) -> Result<()> {

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 
-use crate::bench::node_build;
+use crate::flavor::node_build;
 use crate::paths::{root, target};
 use crate::progress::heading;
 use crate::run::{run, show};
 
 const PROFILE: &str = ".cargo/flower.profdata";
+const SETTINGS: &str = ".cargo/pgo.toml";
 
 /// The training runs, as arguments of `flower-compare`. Code that they miss is optimized as usual.
 const TRAINING: [&str; 4] = [
@@ -32,15 +33,19 @@ pub fn training_benchmarks() -> Vec<&'static str> {
 pub fn optimized() -> Vec<String> {
     let profile = root().join(PROFILE);
     match profile.exists() {
-        true => rustflag("profile-use", &profile).into(),
+        true => cargo_args("profile-use", &profile).into(),
         false => Vec::new(),
     }
 }
 
-/// The path must be absolute, because Cargo compiles each dependency in its own folder.
-fn rustflag(name: &str, path: &Path) -> [String; 2] {
-    let flags = serde_json::json!([format!("-C{name}={}", path.display())]);
-    ["--config".into(), format!("build.rustflags={flags}")]
+/// The arguments of a build that records or uses a profile. The path must be absolute, because
+/// Cargo compiles each dependency in its own folder.
+fn cargo_args(flag: &str, path: &Path) -> [String; 2] {
+    let flags = serde_json::json!([format!("-C{flag}={}", path.display())]);
+    [
+        format!("--config={SETTINGS}"),
+        format!("--config=build.rustflags={flags}"),
+    ]
 }
 
 /// Builds an instrumented node, runs the training workloads and replaces the profile.
@@ -50,7 +55,7 @@ pub async fn record() -> Result<()> {
     heading("Building an instrumented node");
     let mut instrumented = node_build();
     instrumented
-        .args(rustflag("profile-generate", &folder.join("unused")))
+        .args(cargo_args("profile-generate", &folder.join("unused")))
         .arg("--target-dir")
         .arg(&folder);
     show(instrumented).await?;

@@ -72,7 +72,7 @@ pub fn summary(all: &[Measurement]) -> Summary {
     ];
     results(rows.map(|(title, case, metric)| {
         let words = describe(metric, find_labelled(all, case, RATIO, metric));
-        (format!("{title} without the profile"), words)
+        (format!("{title} of the plain build"), words)
     }))
     .into()
 }

@@ -122,7 +122,7 @@ fn the_plain_build_is_compared_with_node_through_the_same_binary() -> Result<()>
     let path = directory.path();
     let ratios = [READS, WRITES].map(|case| (case, "Flower, plain / with profile", 0.75));
     publish(path, Name::Pgo, &report("a", Metric::GoodputRatio, &ratios))?;
-    assert!(page(path)?.contains("| Reads/s without the profile | 1.3 times slower |"));
+    assert!(page(path)?.contains("| Reads/s of the plain build | 1.3 times slower |"));
     let rates = [
         (READS, "Flower, all nodes", 2400.0),
         (READS, "Node with PostgreSQL", 1000.0),
