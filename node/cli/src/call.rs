@@ -129,10 +129,7 @@ async fn persist(
     let unknown = |why: &str| match key {
         Some(key) => Failure::unknown(key, why),
         // A query has no effect, so a lost response only means that the node is unreachable.
-        None => Failure::from(NoAnswer::Lost {
-            url: api.base().to_owned(),
-            why: why.to_owned(),
-        }),
+        None => Failure::no_response(why),
     };
     let start = Instant::now();
     let mut doubt: Option<String> = None;
@@ -401,6 +398,17 @@ mod tests {
             let failure = after_a_lost_response(key, Problem::new(status, code, "t", "d")).await;
             assert_eq!(failure.code(), expected, "{code} {key:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn an_unanswered_query_names_the_node_once() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let api = Api::new(&url, None).unwrap();
+        let query = persist(&api, "/", &[], None, "{}", Duration::ZERO);
+        let failure = query.await.unwrap_err();
+        assert_eq!(failure.code(), exit::UNREACHABLE);
+        assert_eq!(format!("{failure:?}").matches(&url).count(), 1);
     }
 
     #[test]

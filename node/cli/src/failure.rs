@@ -77,6 +77,15 @@ impl Failure {
         }
     }
 
+    /// A request to the client API that got no usable response.
+    pub(super) fn no_response(why: &str) -> Self {
+        Self {
+            code: exit::UNREACHABLE,
+            message: format!("{why}\n  set the address with --url or FLOWER_URL"),
+            problem: None,
+        }
+    }
+
     /// The same failure with another message, made from the current one.
     pub(super) fn reworded(self, reword: impl FnOnce(&str) -> String) -> Self {
         let message = reword(&self.message);
@@ -156,12 +165,7 @@ impl Failure {
 
 impl From<NoAnswer> for Failure {
     fn from(no_response: NoAnswer) -> Self {
-        let message = format!("{no_response}\n  set the address with --url or FLOWER_URL");
-        Self {
-            code: exit::UNREACHABLE,
-            message,
-            problem: None,
-        }
+        Self::no_response(&no_response.to_string())
     }
 }
 
