@@ -23,7 +23,9 @@ pub async fn start(postgres: &mut Group, issuer: &Issuer) -> Result<Vec<u16>> {
         let port = free_port()?;
         let mut command = process::command("node".as_ref());
         command
-            .arg("server.mjs")
+            // V8 would shrink its heap during the other systems' turns, and then run slowly for
+            // seconds. A server under steady load has no such pauses.
+            .args(["--no-memory-reducer", "server.mjs"])
             .current_dir(&directory)
             .env("NODE_ENV", "production")
             .env("PORT", port.to_string())
