@@ -218,7 +218,7 @@ pub fn summary(all: &[Measurement]) -> Summary {
     let rows = [
         ("Memory after loading, MiB", LOAD, Metric::ResidentMib),
         ("Peak memory after updates, MiB", UPDATES, Metric::PeakMib),
-        ("Database file, MiB", LOAD, Metric::DataMib),
+        ("File after loading, MiB", LOAD, Metric::DataMib),
         ("Bytes on disk per order", LOAD, Metric::BytesPerOrder),
         ("Cold updates/s", UPDATES, Metric::CallsPerSecond),
         ("Cold update p99, ms", UPDATES, Metric::P99Ms),
