@@ -114,7 +114,10 @@ async fn main() -> ExitCode {
 async fn execute(command: Command) -> Result<ExitCode> {
     let paths = Paths::from_env();
     match command {
-        Command::Up { only_kubernetes } => up(&paths, only_kubernetes).await?,
+        Command::Up { only_kubernetes } => {
+            let example = up(&paths, only_kubernetes).await?;
+            deploy::print_next_steps(&paths, example)?;
+        }
         Command::Down => {
             progress::heading("Taking everything down");
             down::down(&paths).await?;
@@ -148,7 +151,8 @@ async fn execute(command: Command) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn up(paths: &Paths, only_kubernetes: bool) -> Result<()> {
+/// Starts the local Kubernetes; true when it runs the example cluster.
+async fn up(paths: &Paths, only_kubernetes: bool) -> Result<bool> {
     let start = std::time::Instant::now();
     progress::heading(&format!(
         "Bringing up Kubernetes in {}",
@@ -164,7 +168,7 @@ async fn up(paths: &Paths, only_kubernetes: bool) -> Result<()> {
         example = deploy::up(paths).await?;
     }
     progress::heading(&format!("Up after {}", progress::seconds(start.elapsed())));
-    deploy::print_next_steps(paths, example)
+    Ok(example)
 }
 
 /// Replaces this process with another program that uses this cluster's kubeconfig.
