@@ -109,15 +109,22 @@ fn a_damaged_leader_hands_over_keeps_voting_and_spreads_nothing() {
         nodes[0].stop();
         nodes[0].restart(&[]);
         nodes[2].kill();
-        eventually("a write commits", || {
-            let key = ["call", "raise", "{}", "--key", "once"];
-            (at(&nodes[1], &key).0 == 0).then_some(())
-        });
+        let write = |node: &Node, name| {
+            eventually("a write commits", || {
+                (at(node, &["call", name, "{}", "--key", name]).0 == 0).then_some(())
+            });
+        };
+        write(&nodes[1], "open");
+
+        // Only it has that write now, so it wins the election. It must not run the next mutation.
+        nodes[1].kill();
+        nodes[2].restart(&[]);
+        write(&nodes[2], "raise");
         assert_eq!(
-            query(&nodes[1], "balances", "{}"),
-            serde_json::json!([1_000_001])
+            query(&nodes[2], "balances", "{}"),
+            serde_json::json!([1_000_001, 8])
         );
-        let applied = group::leads(&nodes[1]).positions.applied;
+        let applied = group::leads(&nodes[2]).positions.applied;
         nodes[0].report("it applies the log", |report| {
             report.positions.checkpoint >= applied
         });

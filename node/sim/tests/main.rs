@@ -2,6 +2,7 @@
 
 mod bounds;
 mod campaign;
+mod damaged_leader;
 mod failover;
 mod forecast;
 mod injected_bugs;

@@ -4,8 +4,9 @@
 //! in its place, it takes no calls and gives up leadership. It also asks the other voters to scrub
 //! their files, which the operator waits for before it replaces this one.
 
+mod service;
+
 use std::{
-    collections::BTreeMap,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -21,6 +22,7 @@ use flower_store::sabotage::{Fix, is_reverted};
 use futures::future::join_all;
 use parking_lot::Mutex;
 
+use self::service::{MemberRole, Peers, Service};
 use super::{
     local::LocalRaft,
     members::{membership::Members, plan::REACHABLE},
@@ -30,14 +32,16 @@ use super::{
 use crate::env::{Fatal, Mono};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval while a new leader looks for a successor, during which the group runs no writes.
+const SUCCESSOR_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The state file's integrity, as this member knows it.
 #[derive(Default)]
 pub(crate) struct IntegrityState {
     pub(super) scrubs: Arc<Scrubs>,
     withdrawn: AtomicBool,
-    /// The voters' last responses; `None` for one that is running but cannot tell.
-    peers: Mutex<BTreeMap<MemberId, Option<Health>>>,
+    refuses_writes: AtomicBool,
+    peers: Mutex<Peers>,
     sample: Mutex<Option<ChecksumSample>>,
 }
 
@@ -53,37 +57,19 @@ impl IntegrityState {
             },
         }
     }
-}
 
-/// A damaged member's role in the group.
-enum MemberRole {
-    /// It leads. These voters respond and need no snapshot, the most advanced one first.
-    Leader(Vec<MemberId>),
-    Follower(MemberId),
-    /// No leader is known. Whether there are other voters.
-    Leaderless(bool),
-}
-
-/// The voter to which a damaged leader should hand over.
-fn successor(voters: &[MemberId], peers: &BTreeMap<MemberId, Option<Health>>) -> Option<MemberId> {
-    let is_damaged = |id: &&MemberId| matches!(peers.get(id), Some(Some(Health::Damaged { .. })));
-    voters.iter().find(|id| !is_damaged(id)).copied()
-}
-
-/// Whether another member can serve in place of a damaged one. Without a leader that is unknown, so
-/// the last decision stands.
-fn others_can_serve(
-    role: &MemberRole,
-    peers: &BTreeMap<MemberId, Option<Health>>,
-    last: Option<bool>,
-) -> bool {
-    match role {
-        MemberRole::Leader(voters) => successor(voters, peers).is_some(),
-        MemberRole::Follower(leader) => {
-            peers.get(leader) != Some(&Some(Health::Damaged { serving: true }))
-        }
-        MemberRole::Leaderless(has_peers) => last.unwrap_or(*has_peers),
+    fn set_service(&self, service: Service) {
+        (self.refuses_writes).store(service < Service::Writes, Relaxed);
+        self.withdrawn.store(service < Service::Reads, Relaxed);
     }
+}
+
+/// What a damaged member remembers between its decisions.
+#[derive(Default)]
+struct Containment {
+    service: Option<Service>,
+    /// The last term in which it led, and when it noticed that.
+    elected: Option<(u64, Mono)>,
 }
 
 /// Detects damage to the state file, and contains it.
@@ -99,16 +85,31 @@ impl DamageMonitor {
         members: &Arc<Members>,
         integrity: Arc<IntegrityState>,
     ) -> Arc<Self> {
-        Arc::new(Self {
+        let monitor = Self {
             local: local.clone(),
             members: members.clone(),
             integrity,
-        })
+        };
+        // A call can arrive before `run` has started.
+        if monitor.finding().is_some() {
+            monitor.integrity.set_service(Service::Nothing);
+        }
+        Arc::new(monitor)
+    }
+
+    fn finding(&self) -> Option<String> {
+        let damage = self.local.view().damage().map(str::to_owned);
+        damage.filter(|_| !is_reverted(Fix::DamagedMemberWithdraws))
     }
 
     /// Whether this member takes no calls, because its state file is damaged and another can.
     pub(crate) fn is_withdrawn(&self) -> bool {
         self.integrity.withdrawn.load(Relaxed)
+    }
+
+    /// Whether this member runs no writes, because they could spread its damage to a sound one.
+    pub(crate) fn refuses_writes(&self) -> bool {
+        self.integrity.refuses_writes.load(Relaxed)
     }
 
     /// Starts a scrub of the state file, or restarts the current one.
@@ -135,12 +136,16 @@ impl DamageMonitor {
         }
     }
 
-    fn role(&self) -> MemberRole {
+    fn role(&self, elected: &mut Option<(u64, Mono)>) -> MemberRole {
         let (metrics, me) = (self.local.metrics(), self.local.me.member);
         let voters: Vec<_> = metrics.membership_config.voter_ids().collect();
-        match metrics.current_leader.map(MemberId) {
-            Some(leader) if leader != me => MemberRole::Follower(leader),
-            Some(_) if self.local.elected().is_some() => {
+        match (metrics.current_leader.map(MemberId), self.local.elected()) {
+            _ if voters == [me.0] => MemberRole::OnlyVoter,
+            (Some(leader), _) if leader != me => MemberRole::Follower(leader),
+            (Some(_), Some(term)) => {
+                let now = self.local.env.clock.mono();
+                elected.take_if(|(last, _)| *last != term);
+                let (_, since) = *elected.get_or_insert((term, now));
                 let mut followers = self.local.followers(&metrics);
                 followers.retain(|one| {
                     voters.contains(&one.member.0)
@@ -148,14 +153,18 @@ impl DamageMonitor {
                         && (one.contact_ms).is_some_and(|ms| u128::from(ms) < REACHABLE.as_millis())
                 });
                 followers.sort_by_key(|one| one.lag_entries);
-                MemberRole::Leader(followers.iter().map(|one| one.member).collect())
+                MemberRole::Leader {
+                    followers: followers.iter().map(|one| one.member).collect(),
+                    voters: voters.len(),
+                    is_new: now - since < REACHABLE,
+                }
             }
-            _ => MemberRole::Leaderless(voters.iter().any(|id| *id != me.0)),
+            _ => MemberRole::Leaderless,
         }
     }
 
     /// Asks the other voters for their health, and so for a scrub.
-    async fn survey_health(&self, found: Mono) -> BTreeMap<MemberId, Option<Health>> {
+    async fn survey_health(&self, found: Mono) -> Peers {
         let metrics = self.local.metrics();
         let membership = &metrics.membership_config;
         let question = &PeerRequest::Health {
@@ -182,22 +191,22 @@ impl DamageMonitor {
             .collect()
     }
 
-    /// Decides whether to serve, and returns the member that should lead instead of this one.
-    fn decide(&self, is_first: bool) -> Option<MemberId> {
-        let (role, state) = (self.role(), &self.integrity);
-        let peers = state.peers.lock();
-        let last = (!is_first).then(|| self.is_withdrawn());
-        let withdraws = others_can_serve(&role, &peers, last);
-        state.withdrawn.store(withdraws, Relaxed);
-        match withdraws {
-            _ if last == Some(withdraws) => {}
-            true => warn!("taking no calls, because the state file is damaged"),
-            false => warn!("serving from a damaged state file, because no other member can"),
+    /// Decides what to serve, and returns the role in which it did.
+    fn decide(&self, containment: &mut Containment) -> MemberRole {
+        let (role, state) = (self.role(&mut containment.elected), &self.integrity);
+        let last = containment.service;
+        let service = role.service(&state.peers.lock(), last.unwrap_or(Service::Nothing));
+        containment.service = Some(service);
+        state.set_service(service);
+        match service {
+            _ if last == Some(service) => {}
+            Service::Nothing => warn!("taking no calls, because the state file is damaged"),
+            Service::Reads | Service::Writes => warn!(
+                runs_writes = service == Service::Writes,
+                "serving from a damaged state file, because no other member can"
+            ),
         }
-        match role {
-            MemberRole::Leader(voters) => successor(&voters, &peers),
-            _ => None,
-        }
+        role
     }
 
     /// Runs until a snapshot has replaced the damaged file.
@@ -205,27 +214,33 @@ impl DamageMonitor {
         let (env, state) = (&self.local.env, &self.integrity);
         let (found, mut changes) = (env.clock.mono(), self.local.group_changes.subscribe());
         env.tasks.set_damaged(true);
-        self.decide(true);
+        let containment = &mut Containment::default();
+        self.decide(containment);
         self.local.checkpoint().await?;
+        // A survey waits for hosts that are gone, so a handover after an election starts none.
+        let mut is_survey_due = true;
         while self.local.view().damage().is_some() {
-            let peers = self.survey_health(found).await;
-            *state.peers.lock() = peers;
-            if let Some(member) = self.decide(false)
+            if is_survey_due {
+                let peers = self.survey_health(found).await;
+                *state.peers.lock() = peers;
+            }
+            let role = self.decide(containment);
+            let successor = role.successor(&state.peers.lock());
+            if let Some(member) = successor
                 && let Err(problem) = self.members.hand_over_to(member).await
             {
                 warn!(%problem, "cannot hand over to a member with a sound state file");
             }
-            tokio::select! {
+            is_survey_due = tokio::select! {
                 biased;
-                Ok(()) = changes.changed() => {
-                    self.decide(false);
-                }
-                () = env.tick(CHECK_INTERVAL) => {}
-            }
+                () = env.tick(CHECK_INTERVAL) => true,
+                Ok(()) = changes.changed() => false,
+                () = env.sleep(SUCCESSOR_INTERVAL), if role.awaits_followers() => false,
+            };
         }
         info!("a snapshot has replaced the damaged state file");
         env.tasks.set_damaged(false);
-        state.withdrawn.store(false, Relaxed);
+        state.set_service(Service::Writes);
         state.peers.lock().clear();
         self.request_scrub();
         Ok(())
@@ -236,8 +251,7 @@ impl DamageMonitor {
         let (env, state) = (&self.local.env, &self.integrity);
         let rounds = async {
             loop {
-                let damage = self.local.view().damage().map(str::to_owned);
-                if let Some(why) = damage.filter(|_| !is_reverted(Fix::DamagedMemberWithdraws)) {
+                if let Some(why) = self.finding() {
                     error!(
                         why,
                         "the state file is damaged; see the FlowerStorageDamaged runbook"
@@ -258,40 +272,6 @@ impl DamageMonitor {
             biased;
             () = env.tasks.stopping() => Ok(()),
             result = rounds => result,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_damaged_member_serves_only_if_no_other_can() {
-        let (a, b) = (MemberId(1), MemberId(2));
-        let damaged = |serving| Some(Health::Damaged { serving });
-        let sound = Some(Health::Sound { scrubbed: false });
-        for (role, of_a, last, expected) in [
-            (MemberRole::Leader(vec![]), sound, None, false),
-            (MemberRole::Leader(vec![a]), sound, None, true),
-            // An older release cannot tell.
-            (MemberRole::Leader(vec![a]), None, None, true),
-            (
-                MemberRole::Leader(vec![a]),
-                damaged(false),
-                Some(true),
-                false,
-            ),
-            (MemberRole::Leader(vec![a, b]), damaged(false), None, true),
-            (MemberRole::Follower(a), sound, Some(false), true),
-            (MemberRole::Follower(a), damaged(false), None, true),
-            (MemberRole::Follower(a), damaged(true), Some(true), false),
-            (MemberRole::Leaderless(true), sound, None, true),
-            (MemberRole::Leaderless(true), sound, Some(false), false),
-            (MemberRole::Leaderless(false), None, None, false),
-        ] {
-            let peers = BTreeMap::from([(a, of_a)]);
-            assert_eq!(others_can_serve(&role, &peers, last), expected, "{of_a:?}");
         }
     }
 }

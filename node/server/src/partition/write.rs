@@ -116,7 +116,7 @@ impl Writer {
         permit: MemoryPermit,
         deadline: Mono,
     ) -> Result<Reply, Refusal> {
-        if self.0.gate.consensus.damage().is_withdrawn() {
+        if self.0.gate.consensus.damage().refuses_writes() {
             return Err(Refusal::NotLeading);
         }
         if self.0.startup.is_closed() && !prepare::is_upkeep(&command) {
