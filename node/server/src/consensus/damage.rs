@@ -4,7 +4,7 @@
 //! in its place, it takes no calls and gives up leadership. It also asks the other voters to scrub
 //! their files, which the operator waits for before it replaces this one.
 
-mod service;
+mod mode;
 
 use std::{
     sync::{
@@ -22,17 +22,18 @@ use flower_store::sabotage::{Fix, is_reverted};
 use futures::future::join_all;
 use parking_lot::Mutex;
 
-use self::service::{MemberRole, Peers, Service};
+use self::mode::{MemberRole, Mode, Peers};
 use super::{
     local::LocalRaft,
     members::{membership::Members, plan::REACHABLE},
+    report::is_alone,
     storage::scrub::Scrubs,
     transport::wire::{Health, PeerRequest, PeerResponse},
 };
 use crate::env::{Fatal, Mono};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval while a new leader looks for a successor, during which the group runs no writes.
+/// The check interval of a new leader without a successor. It is short because writes are waiting.
 const SUCCESSOR_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The state file's integrity, as this member knows it.
@@ -58,17 +59,17 @@ impl IntegrityState {
         }
     }
 
-    fn set_service(&self, service: Service) {
-        (self.refuses_writes).store(service < Service::Writes, Relaxed);
-        self.withdrawn.store(service < Service::Reads, Relaxed);
+    fn set_mode(&self, mode: Mode) {
+        (self.refuses_writes).store(mode < Mode::ReadWrite, Relaxed);
+        self.withdrawn.store(mode < Mode::ReadOnly, Relaxed);
     }
 }
 
-/// What a damaged member remembers between its decisions.
+/// The state that the monitor keeps between checks of a damaged member.
 #[derive(Default)]
 struct Containment {
-    service: Option<Service>,
-    /// The last term in which it led, and when it noticed that.
+    mode: Option<Mode>,
+    /// The last term in which the member led, and the time of the first check in that term.
     elected: Option<(u64, Mono)>,
 }
 
@@ -85,21 +86,11 @@ impl DamageMonitor {
         members: &Arc<Members>,
         integrity: Arc<IntegrityState>,
     ) -> Arc<Self> {
-        let monitor = Self {
+        Arc::new(Self {
             local: local.clone(),
             members: members.clone(),
             integrity,
-        };
-        // A call can arrive before `run` has started.
-        if monitor.finding().is_some() {
-            monitor.integrity.set_service(Service::Nothing);
-        }
-        Arc::new(monitor)
-    }
-
-    fn finding(&self) -> Option<String> {
-        let damage = self.local.view().damage().map(str::to_owned);
-        damage.filter(|_| !is_reverted(Fix::DamagedMemberWithdraws))
+        })
     }
 
     /// Whether this member takes no calls, because its state file is damaged and another can.
@@ -140,7 +131,7 @@ impl DamageMonitor {
         let (metrics, me) = (self.local.metrics(), self.local.me.member);
         let voters: Vec<_> = metrics.membership_config.voter_ids().collect();
         match (metrics.current_leader.map(MemberId), self.local.elected()) {
-            _ if voters == [me.0] => MemberRole::OnlyVoter,
+            _ if is_alone(&metrics) => MemberRole::OnlyVoter,
             (Some(leader), _) if leader != me => MemberRole::Follower(leader),
             (Some(_), Some(term)) => {
                 let now = self.local.env.clock.mono();
@@ -191,18 +182,18 @@ impl DamageMonitor {
             .collect()
     }
 
-    /// Decides what to serve, and returns the role in which it did.
+    /// Updates the mode, and returns the role that it is based on.
     fn decide(&self, containment: &mut Containment) -> MemberRole {
         let (role, state) = (self.role(&mut containment.elected), &self.integrity);
-        let last = containment.service;
-        let service = role.service(&state.peers.lock(), last.unwrap_or(Service::Nothing));
-        containment.service = Some(service);
-        state.set_service(service);
-        match service {
-            _ if last == Some(service) => {}
-            Service::Nothing => warn!("taking no calls, because the state file is damaged"),
-            Service::Reads | Service::Writes => warn!(
-                runs_writes = service == Service::Writes,
+        let last = containment.mode;
+        let mode = role.mode(&state.peers.lock(), last.unwrap_or(Mode::Withdrawn));
+        containment.mode = Some(mode);
+        state.set_mode(mode);
+        match mode {
+            _ if last == Some(mode) => {}
+            Mode::Withdrawn => warn!("taking no calls, because the state file is damaged"),
+            Mode::ReadOnly | Mode::ReadWrite => warn!(
+                runs_writes = mode == Mode::ReadWrite,
                 "serving from a damaged state file, because no other member can"
             ),
         }
@@ -217,7 +208,7 @@ impl DamageMonitor {
         let containment = &mut Containment::default();
         self.decide(containment);
         self.local.checkpoint().await?;
-        // A survey waits for hosts that are gone, so a handover after an election starts none.
+        // A survey can take seconds if a host is down, so only the periodic check runs one.
         let mut is_survey_due = true;
         while self.local.view().damage().is_some() {
             if is_survey_due {
@@ -240,7 +231,7 @@ impl DamageMonitor {
         }
         info!("a snapshot has replaced the damaged state file");
         env.tasks.set_damaged(false);
-        state.set_service(Service::Writes);
+        state.set_mode(Mode::ReadWrite);
         state.peers.lock().clear();
         self.request_scrub();
         Ok(())
@@ -251,7 +242,8 @@ impl DamageMonitor {
         let (env, state) = (&self.local.env, &self.integrity);
         let rounds = async {
             loop {
-                if let Some(why) = self.finding() {
+                let damage = self.local.view().damage().map(str::to_owned);
+                if let Some(why) = damage.filter(|_| !is_reverted(Fix::DamagedMemberWithdraws)) {
                     error!(
                         why,
                         "the state file is damaged; see the FlowerStorageDamaged runbook"

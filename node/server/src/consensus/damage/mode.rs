@@ -1,4 +1,4 @@
-//! Decides what a damaged member serves, and who leads in its place. The functions are pure.
+//! Pure functions that choose a damaged member's mode and its successor as leader.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,15 @@ use crate::consensus::transport::wire::Health;
 /// The voters' last responses; `None` for one that is running but cannot tell.
 pub(super) type Peers = BTreeMap<MemberId, Option<Health>>;
 
-/// What a damaged member does with its own state.
+/// The calls that a damaged member runs on its own state file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Service {
+pub(super) enum Mode {
     /// It takes no calls.
-    Nothing,
+    Withdrawn,
     /// It takes calls, but runs no writes.
-    Reads,
+    ReadOnly,
     /// It also runs writes, which may store wrong values if its file has no page checksums.
-    Writes,
+    ReadWrite,
 }
 
 /// A damaged member's role in the group.
@@ -51,24 +51,24 @@ impl MemberRole {
         matches!(self, Self::Leader { followers, voters, is_new: true } if followers.len() + 1 < *voters)
     }
 
-    /// What it serves. While it is unknown whether another member can, the `last` decision stands
-    /// for reads.
+    /// The mode for this role. Until it is known whether another member can serve, the member
+    /// keeps its `last` mode, but runs no writes.
     ///
-    /// It runs writes only if damaged members alone form the quorum. Any other write would be
-    /// committed by a sound voter, which should run it instead.
-    pub(super) fn service(&self, peers: &Peers, last: Service) -> Service {
-        let undecided = last.min(Service::Reads);
+    /// Writes are allowed only if damaged members alone form the quorum. Otherwise a commit needs
+    /// a sound voter, which should run the write instead.
+    pub(super) fn mode(&self, peers: &Peers, last: Mode) -> Mode {
+        let undecided = last.min(Mode::ReadOnly);
         match self {
-            Self::OnlyVoter => Service::Writes,
-            Self::Leader { .. } if self.successor(peers).is_some() => Service::Nothing,
+            Self::OnlyVoter => Mode::ReadWrite,
+            Self::Leader { .. } if self.successor(peers).is_some() => Mode::Withdrawn,
             Self::Leader { .. } if self.awaits_followers() => undecided,
             Self::Leader {
                 followers, voters, ..
-            } if followers.len() + 1 > voters / 2 => Service::Writes,
-            Self::Leader { .. } => Service::Reads,
+            } if followers.len() + 1 > voters / 2 => Mode::ReadWrite,
+            Self::Leader { .. } => Mode::ReadOnly,
             Self::Follower(leader) => match peers.get(leader) {
-                Some(Some(Health::Damaged { serving: true })) => Service::Reads,
-                _ => Service::Nothing,
+                Some(Some(Health::Damaged { serving: true })) => Mode::ReadOnly,
+                _ => Mode::Withdrawn,
             },
             Self::Leaderless => undecided,
         }
@@ -77,7 +77,7 @@ impl MemberRole {
 
 #[cfg(test)]
 mod tests {
-    use super::{MemberRole::*, Service::*, *};
+    use super::{MemberRole::*, Mode::*, *};
 
     #[test]
     fn a_damaged_member_serves_only_if_no_other_can() {
@@ -90,32 +90,37 @@ mod tests {
             is_new,
         };
         let cases = [
-            (OnlyVoter, None, Nothing, Writes),
-            (leader(&[a], 3, false), sound, Writes, Nothing),
+            (OnlyVoter, None, Withdrawn, ReadWrite),
+            (leader(&[a], 3, false), sound, ReadWrite, Withdrawn),
             // An older release cannot tell.
-            (leader(&[a], 3, false), None, Writes, Nothing),
-            (leader(&[a, b], 3, false), damaged(false), Writes, Nothing),
-            (leader(&[a], 3, false), damaged(false), Nothing, Writes),
+            (leader(&[a], 3, false), None, ReadWrite, Withdrawn),
+            (
+                leader(&[a, b], 3, false),
+                damaged(false),
+                ReadWrite,
+                Withdrawn,
+            ),
+            (leader(&[a], 3, false), damaged(false), Withdrawn, ReadWrite),
             // The quorum needs a voter that may be sound.
-            (leader(&[], 3, false), sound, Nothing, Reads),
-            (leader(&[], 2, false), sound, Writes, Reads),
-            (leader(&[a], 4, false), damaged(false), Writes, Reads),
-            (leader(&[a], 5, false), damaged(false), Writes, Reads),
+            (leader(&[], 3, false), sound, Withdrawn, ReadOnly),
+            (leader(&[], 2, false), sound, ReadWrite, ReadOnly),
+            (leader(&[a], 4, false), damaged(false), ReadWrite, ReadOnly),
+            (leader(&[a], 5, false), damaged(false), ReadWrite, ReadOnly),
             // Just elected.
-            (leader(&[], 3, true), sound, Nothing, Nothing),
-            (leader(&[a], 3, true), sound, Reads, Nothing),
-            (leader(&[a], 3, true), damaged(false), Nothing, Nothing),
-            (leader(&[a], 3, true), damaged(true), Writes, Reads),
-            (leader(&[a], 2, true), damaged(false), Nothing, Writes),
-            (Follower(a), sound, Writes, Nothing),
-            (Follower(a), damaged(false), Reads, Nothing),
-            (Follower(a), damaged(true), Nothing, Reads),
-            (Leaderless, sound, Nothing, Nothing),
-            (Leaderless, sound, Writes, Reads),
+            (leader(&[], 3, true), sound, Withdrawn, Withdrawn),
+            (leader(&[a], 3, true), sound, ReadOnly, Withdrawn),
+            (leader(&[a], 3, true), damaged(false), Withdrawn, Withdrawn),
+            (leader(&[a], 3, true), damaged(true), ReadWrite, ReadOnly),
+            (leader(&[a], 2, true), damaged(false), Withdrawn, ReadWrite),
+            (Follower(a), sound, ReadWrite, Withdrawn),
+            (Follower(a), damaged(false), ReadOnly, Withdrawn),
+            (Follower(a), damaged(true), Withdrawn, ReadOnly),
+            (Leaderless, sound, Withdrawn, Withdrawn),
+            (Leaderless, sound, ReadWrite, ReadOnly),
         ];
         for (case, (role, of_a, last, expected)) in cases.into_iter().enumerate() {
             let peers = Peers::from([(a, of_a)]);
-            assert_eq!(role.service(&peers, last), expected, "case {case}");
+            assert_eq!(role.mode(&peers, last), expected, "case {case}");
         }
     }
 }
