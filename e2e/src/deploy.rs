@@ -219,13 +219,12 @@ async fn example(paths: &Paths) -> Result<bool> {
 }
 
 /// Suggests commands to try next. Each line works when pasted.
-pub fn print_next_steps(paths: &Paths, example: bool) -> Result<()> {
-    let programs = programs::link_tools()?;
+pub fn print_next_steps(paths: &Paths, example: bool) {
     println!("\nTo try:\n");
     println!(
         "export KUBECONFIG={} PATH={}:$PATH",
         paths.kubeconfig("admin").display(),
-        programs.display()
+        paths.tools().display()
     );
     println!("kubectl get nodes");
     if example {
@@ -238,5 +237,4 @@ pub fn print_next_steps(paths: &Paths, example: bool) -> Result<()> {
     }
     println!("cargo e2e status");
     println!("cargo e2e down");
-    Ok(())
 }

@@ -116,7 +116,7 @@ async fn execute(command: Command) -> Result<ExitCode> {
     match command {
         Command::Up { only_kubernetes } => {
             let example = up(&paths, only_kubernetes).await?;
-            deploy::print_next_steps(&paths, example)?;
+            deploy::print_next_steps(&paths, example);
         }
         Command::Down => {
             progress::heading("Taking everything down");
@@ -162,6 +162,7 @@ async fn up(paths: &Paths, only_kubernetes: bool) -> Result<bool> {
     host::packages().await?;
     programs::install_cluster().await?;
     kube::up(paths).await?;
+    programs::link_tools(paths)?;
     let mut example = false;
     if !only_kubernetes {
         progress::heading("Installing Flower");

@@ -43,6 +43,11 @@ impl Paths {
         Ok(path)
     }
 
+    /// The folder of programs for the PATH: kubectl, Helm, `flower` and the kubectl plugin.
+    pub fn tools(&self) -> PathBuf {
+        self.state.join("bin")
+    }
+
     /// The log of one program.
     pub fn log(&self, program: &str) -> PathBuf {
         self.state.join("logs").join(format!("{program}.log"))

@@ -7,7 +7,7 @@ pub use flower_e2e_setup::programs::path;
 use flower_e2e_setup::{debian, programs};
 use tokio::task::spawn_blocking;
 
-use crate::paths::{program_cache, target};
+use crate::paths::{Paths, program_cache, target};
 
 /// Installs or builds the programs of the local Kubernetes that are missing.
 pub async fn install_cluster() -> Result<()> {
@@ -31,9 +31,9 @@ pub fn home(program: &str) -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// Links the user-facing programs into `~/.cache/flower/bin`, for the PATH.
-pub fn link_tools() -> Result<PathBuf> {
-    let folder = program_cache().with_file_name("bin");
+/// Links the programs that people run into the cluster's folder of tools.
+pub fn link_tools(paths: &Paths) -> Result<()> {
+    let folder = paths.tools();
     std::fs::create_dir_all(&folder)?;
     let flower = target().join("debug/flower");
     for (name, program) in [
@@ -47,5 +47,5 @@ pub fn link_tools() -> Result<PathBuf> {
         std::os::unix::fs::symlink(program, &part)?;
         std::fs::rename(part, folder.join(name))?;
     }
-    Ok(folder)
+    Ok(())
 }

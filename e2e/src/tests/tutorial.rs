@@ -6,8 +6,8 @@ use tokio::process::Command;
 use super::Test;
 use crate::cluster::Fixture;
 use crate::paths::{root, target};
+use crate::run::show;
 use crate::s3::find_weed;
-use crate::{programs, run::show};
 
 /// The `tutorial` test.
 pub const TEST: Test = Test {
@@ -17,7 +17,7 @@ pub const TEST: Test = Test {
 };
 
 async fn run(fixture: Fixture) -> Result<String> {
-    let mut path = vec![programs::link_tools()?];
+    let mut path = vec![fixture.cluster.paths.tools()];
     let inherited = std::env::var_os("PATH").unwrap_or_default();
     path.extend(std::env::split_paths(&inherited));
     path.push(find_weed().await?.with_file_name(""));
