@@ -1,11 +1,23 @@
 # Shared by the checks that take their tools from Debian.
 
-# require PACKAGE...: installs the packages that are missing.
+# require NEED[=PACKAGE]...: exits unless this is root and every NEED exists, whatever provides it.
+# A NEED is a program on the PATH, or an absolute path. PACKAGE is Debian's, if its name differs.
 require() {
+    local need name missing='' packages=''
     [ "$(id -u)" = 0 ] || { echo "$0 needs root" >&2; exit 1; }
-    dpkg-query --status "$@" &>/dev/null && return
-    apt-get update -qq >&2
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >&2
+    for need in "$@"; do
+        name=${need%=*}
+        case $name in
+            /*) [ ! -e "$name" ] || continue ;;
+            *) ! type -P "$name" >/dev/null || continue ;;
+        esac
+        missing+="${missing:+,} $name"
+        packages+=" ${need#*=}"
+    done
+    [ -n "$missing" ] || return 0
+    echo "$0 cannot find$missing. It installs nothing itself; on Debian, run:" >&2
+    echo "  apt-get install --no-remove --no-install-recommends$packages" >&2
+    exit 1
 }
 
 # bootstrap FOLDER OPTION...: unpacks Debian 12 into FOLDER with mmdebstrap, unless it exists.
