@@ -13,7 +13,9 @@ use flower_server::{
 };
 use serde_json::{Value, json};
 
-use super::sample::{DDBD74A, F759853, Sample, V5B47ADB, V26CF4D7, file_url, until_ready};
+use super::sample::{
+    DDBD74A, F759853, Sample, V5B47ADB, V26CF4D7, V83964B5, file_url, until_ready,
+};
 use crate::{
     common,
     support::{TestNode, no_preconditions, quick, until},
@@ -28,7 +30,7 @@ struct Archive {
     last_time: &'static str,
 }
 
-const ARCHIVES: [Archive; 4] = [
+const ARCHIVES: [Archive; 5] = [
     Archive {
         sample: V26CF4D7,
         first_revision: 9,
@@ -52,6 +54,12 @@ const ARCHIVES: [Archive; 4] = [
         first_revision: 3,
         last_revision: 97,
         last_time: "2027-01-02T06:38:19Z",
+    },
+    Archive {
+        sample: V83964B5,
+        first_revision: 13,
+        last_revision: 97,
+        last_time: "2027-01-04T15:37:46.9Z",
     },
 ];
 
