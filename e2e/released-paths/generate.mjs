@@ -1,16 +1,25 @@
-// Prints the public paths of crates as calls of the macros in src/lib.rs. In a checkout of a release:
+// Adds the public paths of crates to src/paths.rs, as calls of the macros in src/lib.rs. In a checkout of a release:
 //
 //   RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS='-Zunstable-options --output-format=json --document-hidden-items --cfg tokio_unstable' \
 //     cargo doc --workspace --no-deps --lib
-//   node generate.mjs target/doc/flower_{api,cli,engine,load,node,operator,server,store}.json > src/COMMIT.rs
-import { readFileSync } from "node:fs";
+//
+// Then, in this checkout:
+//
+//   node e2e/released-paths/generate.mjs RELEASE/target/doc/flower_{api,cli,engine,load,node,operator,server,store}.json
+//
+// An argument that ends in .rs is another list, which is merged in the same way.
+import { readFileSync, writeFileSync } from "node:fs";
+import { List } from "./list.mjs";
+
+const FILE = new URL("src/paths.rs", import.meta.url);
+const list = new List();
 
 /** @typedef {{ id: number, name: string, attrs: unknown[], visibility: unknown, inner: any }} Item */
 
 /** The items of the current crate, by id. @type {Record<number, Item>} */
 let index = {};
-/** The types whose members have been printed. @type {Set<number>} */
-const printed = new Set();
+/** The types whose members have been listed. @type {Set<number>} */
+const listed = new Set();
 
 /** @param {string} name */
 const identifier = (name) => (["type", "ref", "match", "move", "gen"].includes(name) ? `r#${name}` : name);
@@ -53,10 +62,10 @@ function fields(kind, open) {
  * @param {string} path
  * @param {Item} item
  */
-function printType(path, item) {
+function addType(path, item) {
   const type = item.inner.struct ?? item.inner.enum;
-  if (!type || isGeneric(type) || printed.has(item.id)) return;
-  printed.add(item.id);
+  if (!type || isGeneric(type) || listed.has(item.id)) return;
+  listed.add(item.id);
   if (type.variants) {
     const patterns = type.variants.map((/** @type {number} */ id) => {
       const { name, inner } = index[id];
@@ -64,10 +73,10 @@ function printType(path, item) {
       return inner.variant.kind === "plain" && !pattern ? `E::${name}` : `E::${name} {${pattern}}`;
     });
     if (isOpen(item) || type.has_stripped_variants) patterns.push("_");
-    if (patterns.length > 0) console.log(`variants!(${path} { ${patterns.join(" | ")} });`);
+    if (patterns.length > 0) list.add(`variants!(${path} { ${patterns.join(" | ")} });`);
   } else {
     const pattern = fields(type.kind, isOpen(item));
-    if (pattern !== "..") console.log(`fields!(${path} { ${pattern} });`);
+    if (pattern !== "..") list.add(`fields!(${path} { ${pattern} });`);
   }
   const names = type.impls
     .map((/** @type {number} */ id) => index[id].inner.impl)
@@ -75,28 +84,34 @@ function printType(path, item) {
     .flatMap((/** @type {any} */ impl) => publicItems(impl.items))
     .filter((/** @type {Item} */ member) => !isGeneric(member.inner.function ?? {}))
     .map((/** @type {Item} */ member) => identifier(member.name));
-  if (names.length > 0) console.log(`members!(${path} { ${names.join(" ")} });`);
+  if (names.length > 0) list.add(`members!(${path} { ${names.join(" ")} });`);
 }
 
 /**
  * @param {string} path
  * @param {Item} module
  */
-function printModule(path, module) {
+function addModule(path, module) {
   // Modules of this name are not offered to other programs.
   const entries = exported(module).filter(([name]) => name !== "internal");
   const names = new Set(entries.map(([name]) => identifier(name)));
-  if (names.size > 0) console.log(`items!(${path} { ${[...names].sort().join(" ")} });`);
+  if (names.size > 0) list.add(`items!(${path} { ${[...names].sort().join(" ")} });`);
   for (const [name, item] of entries) {
-    if (item?.inner.module) printModule(`${path}::${name}`, item);
-    else if (item) printType(`${path}::${name}`, item);
+    if (item?.inner.module) addModule(`${path}::${name}`, item);
+    else if (item) addType(`${path}::${name}`, item);
   }
 }
 
-console.log("// Written by generate.mjs from a released commit. Never remove a name.");
+list.addAll(readFileSync(FILE, "utf8"));
 for (const file of process.argv.slice(2)) {
-  const crate = JSON.parse(readFileSync(file, "utf8"));
+  const text = readFileSync(file, "utf8");
+  if (file.endsWith(".rs")) {
+    list.addAll(text);
+    continue;
+  }
+  const crate = JSON.parse(text);
   index = crate.index;
-  printed.clear();
-  printModule(index[crate.root].name, index[crate.root]);
+  listed.clear();
+  addModule(index[crate.root].name, index[crate.root]);
 }
+writeFileSync(FILE, list.toString());

@@ -2,10 +2,11 @@
 //!
 //! It covers modules, their items, the fields of structs, the variants of enums and the names of
 //! methods and associated constants. It does not check signatures, trait implementations, or
-//! members that need type arguments. `generate.mjs` writes the lists.
+//! members that need type arguments. `generate.mjs` adds a release to the list, `paths.rs`.
 //!
 //! A new field or variant of a released type also fails. Types that mirror a growing format, such
-//! as the report, the manifest and the CRDs, are exempt: their lines end in `..` or `| _`.
+//! as the report, the manifest and the CRDs, are exempt: end the line in `..` or `| _`,
+//! and add the comment `// A format that grows.`, which keeps it so when a release is added.
 
 #![cfg(feature = "check")]
 #![allow(unused, deprecated)]
@@ -47,7 +48,4 @@ macro_rules! variants {
     };
 }
 
-include!("26cf4d7.rs");
-include!("ddbd74a.rs");
-include!("f759853.rs");
-include!("5b47adb.rs");
+include!("paths.rs");
