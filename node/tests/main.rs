@@ -16,6 +16,7 @@ mod jobs;
 mod killed;
 mod loopback;
 mod network;
+mod npm;
 mod partitions;
 mod project;
 mod recover;

@@ -33,11 +33,13 @@ pub fn assert_passed(verdict: &RunResult) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "seeds replay only on Linux")]
 fn seed_1_reproduces_its_run() {
     assert_passed(&process::run_twice(program(), &settings(1)).unwrap());
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "seeds replay only on Linux")]
 fn seed_2_reproduces_its_run() {
     assert_passed(&process::run_twice(program(), &settings(2)).unwrap());
 }
@@ -67,6 +69,7 @@ fn campaign(command: &mut Command) -> Output {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "seeds replay only on Linux")]
 fn results_do_not_depend_on_the_number_of_jobs() {
     let [serial, parallel] = ["1", "4"].map(|jobs| {
         let seeds = ["--seed", "1", "--seeds", "4", "--seconds", "1"];
