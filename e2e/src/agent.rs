@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::kube::client;
+use crate::kube::{client, namespaces::start};
 use crate::paths::{Paths, write_atomically};
-use crate::process::{Daemon, start};
+use crate::process::Daemon;
 
 pub mod monitors;
 pub mod volumes;

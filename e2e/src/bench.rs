@@ -7,9 +7,9 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use crate::flavor::{node_build, release_build};
-use crate::host::on_path;
 use crate::paths::{root, target};
 use crate::programs;
+use crate::programs::on_path;
 use crate::run::show;
 
 const NAMES: [&str; 25] = [
@@ -120,14 +120,14 @@ async fn prepare(options: &Options) -> Result<Command> {
     let others = ["notes", "accounts", "tpc-b", "search"];
     let needs_postgres = compares || others.iter().any(|name| options.wants(name));
     if needs_postgres && !has_postgres() && on_path("apt-get") {
-        programs::install_packages(vec!["postgresql"]).await?;
+        programs::install_package("postgresql").await?;
     }
     if compares || options.wants("garden") {
         programs::install("etcd").await?;
         command.arg("--etcd").arg(programs::path("etcd")?);
     }
     if options.wants("density") && !on_path("redis-server") && on_path("apt-get") {
-        programs::install_packages(vec!["redis-server"]).await?;
+        programs::install_package("redis-server").await?;
     }
     if options.wants("allocator") {
         // The profile fits only the default features, so neither side uses it.

@@ -38,7 +38,11 @@ impl Tests {
 }
 
 /// Builds the programs, once per run: a later call would wait for Clippy's lock on the folder.
+/// With `FLOWER_E2E_PREBUILT`, as in a virtual machine without Cargo, it takes them as they are.
 pub async fn programs() -> Result<()> {
+    if std::env::var_os("FLOWER_E2E_PREBUILT").is_some() {
+        return Ok(());
+    }
     static BUILT: OnceCell<()> = OnceCell::const_new();
     let programs = || build(&["--locked", "--bins"]);
     BUILT.get_or_try_init(programs).await.copied()

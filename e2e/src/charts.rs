@@ -4,12 +4,13 @@
 pub mod packaging;
 
 use anyhow::{Context, Result, ensure};
+use flower_e2e_setup::debian::PROMETHEUS;
 
 use crate::deploy::helm;
 use crate::golden::golden;
-use crate::host::on_path;
 use crate::paths::{Paths, root, target};
 use crate::programs;
+use crate::programs::on_path;
 use crate::report::Unavailable;
 use crate::run::{run, run_in};
 
@@ -145,7 +146,8 @@ fn abridged(mut rendering: String) -> Result<String> {
 
 /// Runs the alert rules' unit tests on the chart's rendered rules.
 pub async fn alert_rules() -> Result<String> {
-    ensure!(on_path("promtool"), Unavailable("needs promtool".into()));
+    let promtool = PROMETHEUS.program("promtool");
+    let promtool = promtool.map_err(|why| Unavailable(why.to_string()))?;
     let folder = root().join("charts/flower-operator/tests");
     let files: Vec<_> = std::fs::read_dir(&folder)
         .with_context(|| format!("there are no rule tests in {}", folder.display()))?
@@ -160,7 +162,7 @@ pub async fn alert_rules() -> Result<String> {
     );
     let mut args = vec!["test".to_owned(), "rules".to_owned()];
     args.extend(files.iter().cloned());
-    run("promtool", &args).await?;
+    run(promtool, &args).await?;
     Ok(format!("{} files of rule tests", files.len()))
 }
 

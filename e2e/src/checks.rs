@@ -3,14 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use flower_e2e_setup::cargo::packages;
+use flower_e2e_setup::{debian, host};
 use futures::future::BoxFuture;
 use tokio::process::Command;
 use tokio::sync::OnceCell;
 
-use crate::host::{self, on_path};
 use crate::paths::{Paths, root, target};
+use crate::programs::on_path;
 use crate::report::Unavailable;
 use crate::run::{output, run};
 use crate::rust_tests::{self, Selection};
@@ -34,7 +35,7 @@ impl Context {
     pub fn new(paths: &Paths, release: Option<PathBuf>) -> Self {
         Self {
             paths: paths.clone(),
-            unsupported: host::check(paths).err().map(|why| why.to_string()),
+            unsupported: host::check(paths.state()).err(),
             release: OnceCell::new_with(release),
         }
     }
@@ -124,11 +125,23 @@ pub fn command(line: &str) -> Command {
     // Backtraces would push the failure out of the excerpt.
     command.env("RUST_BACKTRACE", "0");
     // A node refuses to start with an unknown `FLOWER_` variable.
-    for name in ["FLOWER_KUBE_BIN", "FLOWER_E2E_STATE", "FLOWER_E2E_BLESS"] {
-        command.env_remove(name);
+    for name in [
+        "KUBE_BIN",
+        "E2E_STATE",
+        "E2E_BLESS",
+        "E2E_SLOWDOWN",
+        "E2E_PREBUILT",
+    ] {
+        command.env_remove(format!("FLOWER_{name}"));
     }
-    if on_path("promtool") {
+    let unpacked = debian::PROMETHEUS.unpacked_programs();
+    if unpacked.is_some() || on_path("promtool") {
         command.env("FLOWER_TEST_TOOLS", "1");
+    }
+    if let Some(folder) = unpacked {
+        let mut path = std::env::var_os("PATH").unwrap_or_default();
+        path.extend([":".as_ref(), folder.as_os_str()]);
+        command.env("PATH", path);
     }
     command
 }
@@ -170,14 +183,14 @@ pub async fn browser() -> Result<String> {
         .into_iter()
         .any(on_path);
     if !found && std::env::var_os("CHROMIUM").is_none() {
-        let installed = programs::install_packages(vec!["chromium"]).await;
+        let installed = programs::install_package("chromium").await;
         installed.map_err(|why| Unavailable(format!("{why:#}")))?;
     }
     build::programs().await?;
     execute("e2e/browser/run").await
 }
 
-/// Runs a packaging script that installs Debian packages.
+/// Runs a script that needs root on a Linux host.
 pub async fn as_root(context: &Context, script: &str) -> Result<String> {
     context.require_kubernetes()?;
     execute(script).await
@@ -204,15 +217,15 @@ pub async fn release_registries(context: &Context) -> Result<String> {
     Ok(output(script, None).await?.trim().to_owned())
 }
 
-/// Checks that `down` leaves nothing behind.
-pub async fn leftovers(context: &Context) -> Result<String> {
+/// Checks that a cluster of its own works on a host with other software, and leaves it as it was.
+pub async fn other_hosts(context: &Context) -> Result<String> {
     context.require_kubernetes()?;
     programs::install_cluster().await?;
-    ensure!(
-        !context.paths.state().exists(),
-        Unavailable("a cluster is up; run `cargo e2e down` first".into())
-    );
-    crate::leftovers::check(&context.paths).await
+    let mut script = command("e2e/host/check");
+    script.arg(target().join("debug/flower-e2e"));
+    script.env("PATH", debian::CLUSTER.search_path()?);
+    script.envs(std::env::var_os("FLOWER_KUBE_BIN").map(|folder| ("FLOWER_KUBE_BIN", folder)));
+    Ok(output(script, None).await?.trim().to_owned())
 }
 
 /// The lines with figures, without the dots that the test runner prints before them.

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 
 use crate::flavor::Flavor;
 use crate::kube::{containerd, kubectl, kubectl_apply, prometheus};
-use crate::net::{Node, PROMETHEUS_PORT};
+use crate::net::{GATEWAY, Node, PROMETHEUS_PORT};
 use crate::paths::{Paths, root};
 use crate::progress::{note, step, wait_for};
 use crate::run::run;
@@ -103,8 +103,9 @@ fn chart_exists(name: &str) -> bool {
 /// Runs helm as the administrator.
 pub async fn helm(paths: &Paths, args: &[&str]) -> Result<String> {
     let config = paths.kubeconfig("admin").display().to_string();
-    let folder = programs::home("helm")?.display().to_string();
-    // Use a harness folder, to isolate helm from the user's settings and caches.
+    let home = tempfile::tempdir()?;
+    let folder = home.path().display().to_string();
+    // An empty folder isolates helm from the user's settings and caches.
     let own = [
         format!("HELM_CACHE_HOME={folder}"),
         format!("HELM_CONFIG_HOME={folder}"),
@@ -233,7 +234,7 @@ pub fn print_next_steps(paths: &Paths, example: bool) {
         println!("kubectl flower call orders addCustomer '{{\"name\": \"Ada\"}}'");
         println!("kubectl flower query orders listCustomers");
         println!("kubectl get flower orders -o yaml");
-        println!("curl -s 'http://127.0.0.1:{PROMETHEUS_PORT}/api/v1/query?query=up'");
+        println!("curl -s 'http://{GATEWAY}:{PROMETHEUS_PORT}/api/v1/query?query=up'");
     }
     println!("cargo e2e status");
     println!("cargo e2e down");

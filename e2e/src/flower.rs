@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Fixture, ensure_condition};
 use crate::http::{http1, send};
+use crate::kube::{cgroups, namespaces};
 use crate::progress::{WAIT_LIMIT, wait_for, wait_within};
 
 /// The application that the tests deploy.
@@ -173,7 +174,8 @@ impl Flower {
         let volume = claim["spec"]["volumeName"]
             .as_str()
             .context("the claim has no volume")?;
-        self.fixture.cluster.paths.at(format!("mounts/{volume}"))
+        let paths = &self.fixture.cluster.paths;
+        namespaces::path(paths, &paths.state().join("mounts").join(volume))
     }
 
     /// The pods of the group, by name.
@@ -362,7 +364,9 @@ impl Flower {
                 .into_iter()
                 .flatten()
                 .filter_map(|status| status["containerID"].as_str()?.split_once("://"));
-            for pid in ids.flat_map(|(_, id)| processes_of(id)) {
+            for pid in
+                ids.flat_map(|(_, id)| cgroups::of_container(&self.fixture.cluster.paths, id))
+            {
                 // It may have ended since.
                 let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
             }
@@ -380,7 +384,7 @@ impl Flower {
         });
         let mut all = Vec::new();
         for id in ids {
-            all.extend(processes_of(id));
+            all.extend(cgroups::of_container(&self.fixture.cluster.paths, id));
         }
         Ok(all)
     }
@@ -399,34 +403,6 @@ pub async fn report(address: &str, token: &str) -> Result<Report> {
     let (status, body) = send(&http1(), request, Duration::from_secs(3)).await?;
     ensure!(status.is_success(), "{url}: {status}: {body}");
     Ok(serde_json::from_str(&body)?)
-}
-
-/// The processes of a container, by its cgroup.
-fn processes_of(container: &str) -> Vec<i32> {
-    let base = PathBuf::from("/sys/fs/cgroup");
-    let tree = if base.join("pids").is_dir() {
-        base.join("pids")
-    } else {
-        base
-    };
-    let mut folders = vec![tree.join("flower-e2e")];
-    while let Some(folder) = folders.pop() {
-        // Other tests' pods come and go meanwhile.
-        for entry in std::fs::read_dir(&folder)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .filter(|entry| entry.path().is_dir())
-        {
-            if entry.file_name().to_string_lossy().contains(container) {
-                let text =
-                    std::fs::read_to_string(entry.path().join("cgroup.procs")).unwrap_or_default();
-                return text.lines().filter_map(|line| line.parse().ok()).collect();
-            }
-            folders.push(entry.path());
-        }
-    }
-    Vec::new()
 }
 
 /// Merges one JSON object into another. A null removes the key.

@@ -9,6 +9,8 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 
+use crate::progress::slowed;
+
 /// A client that keeps connections.
 pub type HttpClient = Client<HttpConnector, Full<Bytes>>;
 
@@ -37,7 +39,7 @@ fn connector() -> HttpConnector {
 /// GETs a page. An unsuccessful status is an error that includes the body.
 pub async fn get(url: &str) -> Result<String> {
     let request = http::Request::get(url).body(Full::default())?;
-    let (status, body) = send(&http1(), request, Duration::from_secs(5)).await?;
+    let (status, body) = send(&http1(), request, slowed(Duration::from_secs(5))).await?;
     ensure!(status.is_success(), "{url}: {status}: {body}");
     Ok(body)
 }

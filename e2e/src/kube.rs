@@ -1,21 +1,27 @@
 //! The Kubernetes components, one per file, and their startup order.
 
-use anyhow::{Context, Result, ensure};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
 
 use crate::net::Node;
 use crate::paths::Paths;
-use crate::progress::step;
+use crate::progress::{slowed, step};
 use crate::run::{run, run_with_input};
 use crate::{image, programs};
 
 pub mod apiserver;
+pub mod cgroups;
 pub mod containerd;
 pub mod controllers;
 pub mod coredns;
 pub mod etcd;
 pub mod failure;
 pub mod firewall;
+pub mod kernel;
 pub mod kubelet;
+pub mod namespaces;
 pub mod network;
 pub mod pki;
 pub mod prometheus;
@@ -23,12 +29,21 @@ pub mod proxy;
 
 /// Starts every component that is not running.
 pub async fn up(paths: &Paths) -> Result<()> {
+    paths.create()?;
     step("certificates", async {
         pki::make(paths)?;
         pki::kubeconfigs(paths)
     })
     .await?;
-    step("network", network::up(paths)).await?;
+    step("namespaces and network", async {
+        if !namespaces::are_current(paths)? {
+            crate::down::stop(paths).await?;
+        }
+        kernel::prepare(paths).await?;
+        namespaces::up(paths).await?;
+        network::up(paths).await
+    })
+    .await?;
     step("etcd and API server", async {
         etcd::up(paths).await?;
         apiserver::up(paths).await?;
@@ -54,6 +69,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
         kubectl_apply(paths, include_str!("../manifests/base.yaml")),
     )
     .await?;
+    step("volumes", crate::agent::up(paths)).await?;
     step("three nodes", async {
         for node in Node::ALL {
             kubelet::up(paths, node).await?;
@@ -66,20 +82,12 @@ pub async fn up(paths: &Paths) -> Result<()> {
         coredns::up(paths).await?;
         coredns::ready(paths).await
     })
-    .await?;
-    step("volumes", crate::agent::up(paths)).await
+    .await
 }
 
 /// Undoes a test's leftover faults: thaws volumes, restarts programs and uncordons nodes.
 pub async fn repair(paths: &Paths) -> Result<()> {
-    for mount in std::fs::read_dir(paths.at("mounts")?).into_iter().flatten() {
-        // Fails harmlessly if the volume is not frozen.
-        let _ = run(
-            "fsfreeze",
-            &["--unfreeze".as_ref(), mount?.path().as_os_str()],
-        )
-        .await;
-    }
+    crate::down::thaw(paths).await;
     firewall::down(paths).await?;
     up(paths).await?;
     for node in Node::ALL {
@@ -88,9 +96,20 @@ pub async fn repair(paths: &Paths) -> Result<()> {
     Ok(())
 }
 
+/// The administrator's kubeconfig. Without a running cluster, its address could lead elsewhere.
+pub fn admin_config(paths: &Paths) -> Result<PathBuf> {
+    namespaces::pid(paths).map(|_| paths.kubeconfig("admin"))
+}
+
+/// The flag that makes kubectl give up on an API server that does not respond.
+pub fn request_timeout() -> String {
+    let limit = slowed(Duration::from_secs(5));
+    format!("--request-timeout={}s", limit.as_secs())
+}
+
 /// Runs kubectl as the administrator.
 pub async fn kubectl(paths: &Paths, args: &[&str]) -> Result<String> {
-    let config = format!("--kubeconfig={}", paths.kubeconfig("admin").display());
+    let config = format!("--kubeconfig={}", admin_config(paths)?.display());
     run(
         programs::path("kubectl")?,
         &[&[config.as_str()], args].concat(),
@@ -100,7 +119,7 @@ pub async fn kubectl(paths: &Paths, args: &[&str]) -> Result<String> {
 
 /// Applies a manifest.
 pub async fn kubectl_apply(paths: &Paths, manifest: &str) -> Result<()> {
-    let config = format!("--kubeconfig={}", paths.kubeconfig("admin").display());
+    let config = format!("--kubeconfig={}", admin_config(paths)?.display());
     let args = [
         config.as_str(),
         "apply",
@@ -122,11 +141,7 @@ pub async fn client(paths: &Paths) -> Result<kube::Client> {
 
 /// The administrator's client configuration.
 pub async fn config(paths: &Paths) -> Result<kube::Config> {
-    let file = paths.kubeconfig("admin");
-    ensure!(
-        file.exists(),
-        "no cluster is running; start one with `cargo e2e up`"
-    );
+    let file = admin_config(paths)?;
     let kubeconfig = kube::config::Kubeconfig::read_from(&file)?;
     let options = kube::config::KubeConfigOptions::default();
     Ok(kube::Config::from_custom_kubeconfig(kubeconfig, &options).await?)

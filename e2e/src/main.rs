@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::{Parser, Subcommand};
 
 use crate::paths::Paths;
@@ -24,12 +24,10 @@ mod flavor;
 mod fleet;
 mod flower;
 mod golden;
-mod host;
 mod http;
 mod image;
 mod inventory;
 mod kube;
-mod leftovers;
 mod licences;
 mod net;
 mod parts;
@@ -74,7 +72,7 @@ enum Command {
     Images,
     /// Build the files of a release into `target/dist`
     Dist(dist::Options),
-    /// Run the checks and the cluster tests; starts the local cluster if needed
+    /// Run the checks and the cluster tests; starts the local cluster if needed, and then removes it
     Test(suite::Options),
     /// Benchmark a release build beside PostgreSQL, etcd and Redis; needs no Kubernetes
     Bench(bench::Options),
@@ -99,10 +97,12 @@ enum Command {
     Agent,
 }
 
-#[tokio::main]
-async fn main() -> ExitCode {
+fn main() -> ExitCode {
     let cli = Cli::parse();
-    match execute(cli.command).await {
+    // Every kubectl and Helm that a test starts would otherwise write to `~/.kube`.
+    // SAFETY: no other thread exists yet.
+    unsafe { std::env::set_var("KUBECACHEDIR", paths::target().join("kubectl-cache")) };
+    match execute(cli.command) {
         Ok(code) => code,
         Err(error) => {
             eprintln!("error: {error:#}");
@@ -111,6 +111,7 @@ async fn main() -> ExitCode {
     }
 }
 
+#[tokio::main]
 async fn execute(command: Command) -> Result<ExitCode> {
     let paths = Paths::from_env();
     match command {
@@ -158,8 +159,8 @@ async fn up(paths: &Paths, only_kubernetes: bool) -> Result<bool> {
         "Bringing up Kubernetes in {}",
         paths.state().display()
     ));
-    host::check(paths)?;
-    host::packages().await?;
+    flower_e2e_setup::host::check(paths.state()).map_err(anyhow::Error::msg)?;
+    programs::unpack().await?;
     programs::install_cluster().await?;
     kube::up(paths).await?;
     programs::link_tools(paths)?;
@@ -174,11 +175,7 @@ async fn up(paths: &Paths, only_kubernetes: bool) -> Result<bool> {
 
 /// Replaces this process with another program that uses this cluster's kubeconfig.
 fn pass_through(paths: &Paths, program: &str, args: &[String]) -> Result<ExitCode> {
-    let config = paths.kubeconfig("admin");
-    ensure!(
-        config.exists(),
-        "no cluster is running; start one with `cargo e2e up`"
-    );
+    let config = kube::admin_config(paths)?;
     let mut command = std::process::Command::new(programs::path(program)?);
     command.args(args).env("KUBECONFIG", config);
     Err(std::os::unix::process::CommandExt::exec(&mut command).into())

@@ -1,10 +1,11 @@
-//! The cluster's addresses and ports. Everything uses one bridge, and no traffic leaves the
-//! machine.
+//! The cluster's addresses and ports. Loopback is that of its own network namespace.
 
-/// The bridge that all pods are attached to.
-pub const BRIDGE: &str = "flower-e2e0";
+/// The bridge that all pods and the host's link are attached to.
+pub const BRIDGE: &str = "cluster0";
+/// The host's address on its link, where pods can reach it.
+pub const HOST: &str = "10.97.0.1";
 /// The bridge's own address: the pods' gateway, and where API server, kubelets and DNS listen.
-pub const GATEWAY: &str = "10.97.0.1";
+pub const GATEWAY: &str = "10.97.0.2";
 /// The pod address range.
 pub const PODS: &str = "10.97.0.0/16";
 /// The Service address range.
@@ -25,9 +26,9 @@ pub const SCHEDULER_PORT: u16 = 10259;
 pub const PROXY_HEALTH_PORT: u16 = 10256;
 /// The proxy's metrics port on loopback.
 pub const PROXY_METRICS_PORT: u16 = 10249;
-/// The DNS server's readiness port on loopback.
+/// The DNS server's readiness port on the bridge's address.
 pub const DNS_READY_PORT: u16 = 18181;
-/// Prometheus on loopback.
+/// The port of Prometheus on the bridge's address.
 pub const PROMETHEUS_PORT: u16 = 19090;
 
 /// One node, with its own kubelet and containerd.
@@ -55,30 +56,4 @@ impl Node {
     pub fn health_port(self) -> u16 {
         10280 + self.number
     }
-
-    /// Its cgroup, in every controller.
-    pub fn cgroup(self) -> String {
-        format!("/flower-e2e/{}", self.name())
-    }
-}
-
-/// Every port that the harness listens on, with its address.
-pub fn ports() -> Vec<(&'static str, u16)> {
-    let mut ports = vec![(GATEWAY, API_PORT), (GATEWAY, 53)];
-    let loopback = [
-        ETCD_PORT,
-        ETCD_PEER_PORT,
-        CONTROLLERS_PORT,
-        SCHEDULER_PORT,
-        PROXY_HEALTH_PORT,
-        PROXY_METRICS_PORT,
-        DNS_READY_PORT,
-        PROMETHEUS_PORT,
-    ];
-    ports.extend(loopback.map(|port| ("127.0.0.1", port)));
-    for node in Node::ALL {
-        ports.push((GATEWAY, node.kubelet_port()));
-        ports.push(("127.0.0.1", node.health_port()));
-    }
-    ports
 }

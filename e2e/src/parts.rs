@@ -133,13 +133,14 @@ const CI: Part = Part {
     ..EMPTY
 };
 
-/// All parts, in the order of `--all`. The first needs a host without a running cluster.
+/// All parts, in the order of `--all`. The first compares the host before and after, so it runs
+/// before the cluster starts.
 pub const ALL: &[Part] = &[
     Part {
         name: "tools",
         checks: &[
             Check::function("down-leaves-nothing", |run| {
-                Box::pin(checks::leftovers(run))
+                Box::pin(checks::other_hosts(run))
             }),
             Check::command(
                 "tool-tests",
@@ -461,6 +462,7 @@ pub const ALL: &[Part] = &[
     upgrade(&[t::upgrade::FROM_DDBD74A]),
     upgrade(&[t::upgrade::FROM_F759853]),
     upgrade(&[t::upgrade::FROM_5B47ADB]),
+    upgrade(&[t::upgrade::FROM_83964B5]),
 ];
 
 /// An upgrade test is a part of its own, because it first builds two versions.

@@ -1,10 +1,12 @@
 //! The harness's folders: one for runtime state, one that caches the Kubernetes programs, and those
 //! of the workspace.
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 pub use flower_e2e_setup::folders::{program_cache, root, target};
+use flower_e2e_setup::state;
 
 /// The state folder and its layout.
 #[derive(Debug, Clone)]
@@ -15,11 +17,32 @@ pub struct Paths {
 impl Paths {
     /// The folder that `FLOWER_E2E_STATE` names, else `/var/lib/flower-e2e`.
     pub fn from_env() -> Self {
-        let state =
-            std::env::var_os("FLOWER_E2E_STATE").unwrap_or_else(|| "/var/lib/flower-e2e".into());
         Self {
-            state: state.into(),
+            state: state::folder(),
         }
+    }
+
+    /// Creates the state folder for root alone: the cluster's keys allow privileged pods.
+    pub fn create(&self) -> Result<()> {
+        let folder = self.dir("")?;
+        std::fs::set_permissions(&folder, std::fs::Permissions::from_mode(0o700))
+            .with_context(|| format!("restricting {}", folder.display()))?;
+        write(folder.join(state::MARKER), "")
+    }
+
+    /// Whether a cluster has been created, and not yet removed.
+    pub fn exists(&self) -> bool {
+        self.state.join(state::MARKER).exists()
+    }
+
+    /// The name of the host's link to the cluster.
+    pub fn link(&self) -> String {
+        state::link(&self.state)
+    }
+
+    /// The name of the cgroup of all pods.
+    pub fn cgroup(&self) -> String {
+        state::cgroup(&self.state)
     }
 
     /// The state folder itself.
@@ -76,4 +99,16 @@ pub fn write_atomically(path: &Path, content: &[u8]) -> Result<()> {
     let part = path.with_extension("part");
     std::fs::write(&part, content).with_context(|| format!("writing {}", part.display()))?;
     std::fs::rename(&part, path).with_context(|| format!("writing {}", path.display()))
+}
+
+/// Reads a file, and names it in the error.
+pub fn read(path: impl AsRef<Path>) -> Result<String> {
+    let path = path.as_ref();
+    std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))
+}
+
+/// Writes a short value to a file, and names both in the error.
+pub fn write(path: impl AsRef<Path>, value: &str) -> Result<()> {
+    let path = path.as_ref();
+    std::fs::write(path, value).with_context(|| format!("writing {value:?} to {}", path.display()))
 }

@@ -1,5 +1,5 @@
 //! Daemons. Each runs in its own session, has a pid file, and is marked by an environment variable
-//! so that `down` finds it even without the pid file.
+//! so that `down` finds it and its children.
 
 use std::fs::File;
 use std::os::unix::process::CommandExt as _;
@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use flower_e2e_setup::debian::CLUSTER;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
@@ -56,7 +57,7 @@ impl Running {
 }
 
 /// When a process started, unless it is gone or a zombie.
-pub fn start_time(pid: i32) -> Option<u64> {
+fn start_time(pid: i32) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let mut fields = stat.get(stat.rfind(')')? + 2..)?.split(' ');
     let state = fields.next()?;
@@ -73,25 +74,34 @@ pub fn running(paths: &Paths, name: &str) -> Option<Running> {
     running.alive().then_some(running)
 }
 
+/// Whether a daemon is running with this configuration.
+pub fn is_current(paths: &Paths, daemon: &Daemon) -> Result<bool> {
+    let wanted = config_hash(daemon)?;
+    Ok(running(paths, &daemon.name).is_some_and(|old| old.config_hash == wanted))
+}
+
 /// Starts a daemon unless it is running with the same configuration. One with another configuration
-/// is stopped first.
-pub async fn start(paths: &Paths, daemon: &Daemon) -> Result<()> {
-    let config_hash = config_hash(daemon)?;
-    if let Some(old) = running(paths, &daemon.name) {
-        if old.config_hash == config_hash {
-            return Ok(());
-        }
-        stop(paths, &daemon.name).await?;
+/// is stopped first. The `launcher`, if any, is a command that replaces itself with its arguments.
+pub async fn start(paths: &Paths, daemon: &Daemon, launcher: &[&str]) -> Result<()> {
+    if is_current(paths, daemon)? {
+        return Ok(());
     }
+    stop(paths, &daemon.name).await?;
     for (path, content) in &daemon.files {
         paths.write(path, content)?;
     }
     let log_path = paths.at(format!("logs/{}.log", daemon.name))?;
     let log = File::options().create(true).append(true).open(&log_path)?;
-    let mut command = Command::new(&daemon.exe);
+    let mut command = Command::new("env");
+    // The caller's proxies, sockets and folders do not exist where the daemon runs.
     command
+        .args(launcher)
+        .arg(&daemon.exe)
         .args(&daemon.args)
-        .current_dir(paths.state())
+        .current_dir("/")
+        .env_clear()
+        .env("PATH", CLUSTER.search_path()?)
+        .env("TMPDIR", "/run/tmp")
         .env(MARK, paths.state())
         .envs(daemon.env.iter().cloned())
         .stdin(Stdio::null())
@@ -115,7 +125,7 @@ pub async fn start(paths: &Paths, daemon: &Daemon) -> Result<()> {
     let record = serde_json::to_string(&Running {
         pid,
         start,
-        config_hash,
+        config_hash: config_hash(daemon)?,
     })?;
     paths.write(format!("pids/{}", daemon.name), &record)?;
     Ok(())
@@ -245,7 +255,7 @@ pub fn marked(paths: &Paths) -> Vec<i32> {
 }
 
 /// All process ids on the host.
-pub fn all_pids() -> Vec<i32> {
+fn all_pids() -> Vec<i32> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     entries
         .filter_map(|entry| entry.file_name().to_str()?.parse().ok())

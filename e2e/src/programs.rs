@@ -1,13 +1,12 @@
 //! The harness's access to the Kubernetes programs and to Debian packages.
 
-use std::path::PathBuf;
-
 use anyhow::Result;
+pub use flower_e2e_setup::folders::on_path;
 pub use flower_e2e_setup::programs::path;
 use flower_e2e_setup::{debian, programs};
 use tokio::task::spawn_blocking;
 
-use crate::paths::{Paths, program_cache, target};
+use crate::paths::{Paths, target};
 
 /// Installs or builds the programs of the local Kubernetes that are missing.
 pub async fn install_cluster() -> Result<()> {
@@ -19,16 +18,15 @@ pub async fn install(program: &'static str) -> Result<()> {
     Ok(spawn_blocking(move || programs::install(|name| name == program)).await??)
 }
 
-/// Installs Debian packages.
-pub async fn install_packages(packages: Vec<&'static str>) -> Result<()> {
-    Ok(spawn_blocking(move || debian::install(&packages)).await??)
+/// Unpacks the Debian packages of the local Kubernetes.
+pub async fn unpack() -> Result<()> {
+    spawn_blocking(|| debian::CLUSTER.root().and(debian::PROMETHEUS.root())).await??;
+    Ok(())
 }
 
-/// A folder for a program's own caches and settings.
-pub fn home(program: &str) -> Result<PathBuf> {
-    let folder = program_cache().join("home").join(program);
-    std::fs::create_dir_all(&folder)?;
-    Ok(folder)
+/// Installs a Debian package on the host.
+pub async fn install_package(package: &'static str) -> Result<()> {
+    Ok(spawn_blocking(move || debian::install(package)).await??)
 }
 
 /// Links the programs that people run into the cluster's folder of tools.

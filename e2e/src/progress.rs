@@ -100,6 +100,16 @@ impl std::error::Error for Ended {}
 /// cores, one rollout takes over three minutes.
 pub const WAIT_LIMIT: Duration = Duration::from_secs(600);
 
+/// A time limit, multiplied by `FLOWER_E2E_SLOWDOWN` for an emulated machine.
+pub fn slowed(limit: Duration) -> Duration {
+    let factor = std::env::var("FLOWER_E2E_SLOWDOWN").ok();
+    limit
+        * factor
+            .and_then(|text| text.parse().ok())
+            .unwrap_or(1)
+            .max(1)
+}
+
 /// Polls until `probe` succeeds, for up to [`WAIT_LIMIT`].
 ///
 /// `probe` returns `Ok(value)` when it is ready, or `Err` with the reason it is not. A timeout error
@@ -120,6 +130,7 @@ pub async fn wait_within<T, F>(
 where
     F: Future<Output = Result<T>>,
 {
+    let limit = slowed(limit);
     let start = Instant::now();
     let mut pause = Duration::from_millis(50);
     let mut why = anyhow::anyhow!("no response");

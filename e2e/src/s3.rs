@@ -13,18 +13,19 @@ use hyper_util::rt::TokioIo;
 use s3s::{auth::SimpleAuth, service::S3ServiceBuilder};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::process::{Child, Command};
+use tokio::net::TcpStream;
+use tokio::process::Child;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::cluster::Fixture;
-use crate::host::on_path;
+use crate::kube::namespaces;
 use crate::net::GATEWAY;
-use crate::paths::program_cache;
+use crate::paths::{Paths, program_cache};
+use crate::programs::on_path;
 use crate::progress::wait_for;
 use crate::report::Unavailable;
-use crate::run::{run, run_with_input};
+use crate::run::{output, run};
 
 /// The port of the next server. Tests that run side by side each have their own.
 static NEXT_PORT: AtomicU16 = AtomicU16::new(18_340);
@@ -38,6 +39,7 @@ const WEED_FLAGS: &str = "server -s3 -dir=. -s3.config=s3.json -ip=127.0.0.1 -ma
 
 /// A server and its data. Dropping it removes both.
 pub struct S3 {
+    paths: Paths,
     /// SeaweedFS's program; s3s-fs runs in this process instead if there is none.
     weed: Option<PathBuf>,
     process: Option<Child>,
@@ -62,12 +64,15 @@ impl S3 {
         let weed = find_weed().await?;
         let server = Self::new(Some(weed.clone())).await?;
         let shell = ["shell", "-master=127.0.0.1:18331", "-filer=127.0.0.1:18333"];
-        run_with_input(weed, &shell, &format!("s3.bucket.create -name {BUCKET}\n")).await?;
+        let mut command = namespaces::in_network(&server.paths, weed)?;
+        command.args(shell).current_dir(server.folder.path());
+        output(command, Some(&format!("s3.bucket.create -name {BUCKET}\n"))).await?;
         Ok(server)
     }
 
     async fn new(weed: Option<PathBuf>) -> Result<Self> {
         let mut server = Self {
+            paths: Paths::from_env(),
             weed,
             process: None,
             tasks: JoinSet::new(),
@@ -84,7 +89,7 @@ impl S3 {
     pub async fn start(&mut self) -> Result<()> {
         match &self.weed {
             Some(weed) => self.process = Some(self.spawn(weed)?),
-            None => self.serve().await?,
+            None => self.serve()?,
         }
         wait_for("the S3 server listens", || async {
             TcpStream::connect((GATEWAY, self.port)).await?;
@@ -143,7 +148,7 @@ impl S3 {
         }))
     }
 
-    async fn serve(&mut self) -> Result<()> {
+    fn serve(&mut self) -> Result<()> {
         let files =
             s3s_fs::FileSystem::new(self.folder.path()).map_err(|why| anyhow!("{why:?}"))?;
         let mut builder = S3ServiceBuilder::new(files);
@@ -161,7 +166,7 @@ impl S3 {
                 Service::call(&s3, request).await
             }
         });
-        let listener = TcpListener::bind((GATEWAY, self.port)).await?;
+        let listener = namespaces::listen(&self.paths, (GATEWAY, self.port))?;
         self.tasks.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((socket, _)) = listener.accept().await {
@@ -185,7 +190,7 @@ impl S3 {
             json!({"identities": [identity]}).to_string(),
         )?;
         let log = std::fs::File::create(folder.join("log"))?;
-        Command::new(weed)
+        namespaces::in_network(&self.paths, weed)?
             .arg("-logtostderr")
             .args(WEED_FLAGS.split(' '))
             .args([

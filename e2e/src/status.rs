@@ -10,6 +10,7 @@ use crate::process::running;
 /// Every program that `up` starts.
 pub fn programs() -> Vec<String> {
     let mut names: Vec<_> = [
+        crate::kube::namespaces::HOLDER,
         "etcd",
         "kube-apiserver",
         "kube-controller-manager",

@@ -39,6 +39,9 @@ pub struct Options {
     /// Fail instead of skipping tests that this host cannot run
     #[arg(long)]
     require_kubernetes: bool,
+    /// Leave the local cluster running after the tests
+    #[arg(long)]
+    keep: bool,
     /// How many cluster tests run side by side
     #[arg(long, value_name = "N", default_value = "4")]
     jobs: NonZeroUsize,
@@ -85,8 +88,9 @@ pub async fn run(paths: &Paths, options: &Options) -> Result<bool> {
     }
     let context = Context::new(paths, options.dist.clone());
     if context.unsupported.is_none() && !options.quick {
-        crate::host::packages().await?;
+        crate::programs::unpack().await?;
     }
+    let had_cluster = paths.exists();
     let mut rows = Vec::new();
     for part in &selected {
         let start = Instant::now();
@@ -101,12 +105,20 @@ pub async fn run(paths: &Paths, options: &Options) -> Result<bool> {
             row.outcome = Outcome::Failed;
         }
     }
+    let has_failed = rows.iter().any(|row| row.outcome == Outcome::Failed);
+    if paths.exists() && !had_cluster && !has_failed && !options.keep {
+        let down = async { crate::down::down(paths).await.map(|()| String::new()) };
+        rows.push(Row::timed("cluster-down", down).await);
+    }
     let names: Vec<_> = selected.iter().map(|part| part.name).collect();
     let whole = options.all && options.filter.is_empty();
     let file = report::write(&rows, whole, &names, &options.filter).await?;
     println!("\nJSON report: {}", file.display());
     if !whole {
         println!("This was not the whole suite; --list shows the parts of --all.");
+    }
+    if paths.exists() {
+        println!("The local cluster is still up; `cargo e2e down` removes it.");
     }
     let passed = report::table(&rows);
     let mut tests = selected.iter().flat_map(|part| part.tests());

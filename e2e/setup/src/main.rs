@@ -3,12 +3,11 @@
 
 use std::ffi::OsString;
 use std::io::Result;
-use std::os::unix::{fs::MetadataExt as _, process::CommandExt as _};
-use std::path::Path;
+use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
 use flower_e2e_setup::folders::{on_path, root};
-use flower_e2e_setup::{cargo, debian, programs, step};
+use flower_e2e_setup::{cargo, debian, host, programs, state, step};
 
 /// The commands whose needs are known in advance. For others, the harness installs tools on demand.
 #[derive(Debug, PartialEq, Eq, Clone, Copy)]
@@ -30,7 +29,9 @@ fn task(args: &[OsString]) -> Option<Task> {
     };
     match command.to_str()? {
         "up" if only(&["--only-kubernetes"]) => Some(Task::Up),
-        "test" if only(&["--require-kubernetes", "--all", "--jobs"]) => Some(Task::DefaultTests),
+        "test" if only(&["--require-kubernetes", "--all", "--jobs", "--keep"]) => {
+            Some(Task::DefaultTests)
+        }
         _ => None,
     }
 }
@@ -72,7 +73,7 @@ fn cargo_build() -> Command {
     command
 }
 
-/// Builds and installs side by side, and returns whether the build succeeded.
+/// Checks the host, and then builds and installs side by side. Returns whether the task can go on.
 fn prepare(task: Task) -> bool {
     let mut build = cargo_build();
     build.arg("--timings");
@@ -81,13 +82,16 @@ fn prepare(task: Task) -> bool {
         build.args(cargo::DEFAULT_TARGETS);
         installers.push(test_tools);
     }
-    if may_run_kubernetes() {
-        installers.push(|| debian::install(&debian::missing()));
-        installers.push(programs::install_cluster);
-    } else {
-        eprintln!(
-            "warning: the local Kubernetes cannot run here; it needs root, Go, loop devices and x86-64"
-        );
+    match host::check(&state::folder()) {
+        Ok(()) => {
+            installers.push(unpack_packages);
+            installers.push(programs::install_cluster);
+        }
+        Err(why) if task == Task::Up => {
+            eprintln!("error: {why}");
+            return false;
+        }
+        Err(why) => eprintln!("warning: the cluster tests will not run, because {why}"),
     }
     std::thread::scope(|scope| {
         for install in installers {
@@ -107,12 +111,9 @@ fn prepare(task: Task) -> bool {
     })
 }
 
-/// Whether installing Kubernetes is worthwhile. The harness checks the host in full.
-fn may_run_kubernetes() -> bool {
-    std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
-        && cfg!(target_arch = "x86_64")
-        && Path::new("/dev/loop-control").exists()
-        && on_path("go")
+fn unpack_packages() -> Result<()> {
+    debian::CLUSTER.root()?;
+    debian::PROMETHEUS.root().map(drop)
 }
 
 fn test_tools() -> Result<()> {
@@ -135,6 +136,7 @@ mod tests {
         assert_eq!(of("test"), Some(Task::DefaultTests));
         assert_eq!(of("test --require-kubernetes"), Some(Task::DefaultTests));
         assert_eq!(of("test --jobs 2"), Some(Task::DefaultTests));
+        assert_eq!(of("test --keep"), Some(Task::DefaultTests));
         assert_eq!(of("up"), Some(Task::Up));
         for line in ["", "down", "up --help", "test --list", "test links"] {
             assert_eq!(of(line), None, "{line}");

@@ -103,9 +103,21 @@ fn prefix(module: &Module, version: &str) -> PathBuf {
     program_cache().join(format!("{}-{version}-packages", module.folder))
 }
 
-/// Installs the missing programs, except the firewall, which only one test needs.
+/// All programs but the firewall, which only one test needs.
+fn is_in_cluster(program: &str) -> bool {
+    program != "kube-router"
+}
+
+/// Installs the missing programs of the local Kubernetes.
 pub fn install_cluster() -> Result<()> {
-    install(|program| program != "kube-router")
+    install(is_in_cluster)
+}
+
+/// Whether [`install_cluster`] has nothing to do.
+pub fn cluster_is_installed() -> bool {
+    let programs = MODULES.iter().flat_map(|module| module.programs);
+    let mut programs = programs.filter(|(name, _)| is_in_cluster(name));
+    programs.all(|(name, _)| path(name).is_ok_and(|file| file.exists()))
 }
 
 /// Installs the missing programs that `wanted` accepts, and builds those that have no package.
@@ -135,7 +147,7 @@ fn install_packages(module: &Module, version: &str, packages: &[&str]) -> Result
     command.args(["create", "-y", "-q", "-c", "conda-forge", "-p"]);
     command.arg(prefix(module, version));
     command.args(packages.iter().map(|name| format!("{name}={version}")));
-    step::run(&format!("installing {}", module.folder), &mut command)
+    step::run(&format!("installing {}", module.folder), &mut command).map(drop)
 }
 
 /// Builds one program under a temporary name, so that an interrupted build leaves no partial file.

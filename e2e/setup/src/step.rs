@@ -2,13 +2,26 @@
 
 use std::io::{Error, Result};
 use std::process::Command;
-use std::time::Instant;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
 
-/// Runs a command that must succeed. Its output appears only in the error.
-pub fn run(name: &str, command: &mut Command) -> Result<()> {
-    eprintln!("  … {name}");
+/// A step that finds its work done ends within this time, and prints nothing.
+const QUIET: Duration = Duration::from_secs(1);
+
+/// Runs a command that must succeed, and returns its standard output. The rest of its output
+/// appears only in the error.
+pub fn run(name: &str, command: &mut Command) -> Result<String> {
     let start = Instant::now();
-    let output = command.output().map_err(|error| {
+    let output = std::thread::scope(|scope| {
+        let (_running, ended) = channel::<()>();
+        scope.spawn(move || {
+            if ended.recv_timeout(QUIET) == Err(RecvTimeoutError::Timeout) {
+                eprintln!("  … {name}");
+            }
+        });
+        command.output()
+    });
+    let output = output.map_err(|error| {
         let program = command.get_program().display();
         Error::other(format!("{name}: cannot start {program}: {error}"))
     })?;
@@ -17,6 +30,8 @@ pub fn run(name: &str, command: &mut Command) -> Result<()> {
         let message = format!("{name}: {}\n{}", output.status, printed.trim_end());
         return Err(Error::other(message));
     }
-    eprintln!("  ✓ {name} ({} s)", start.elapsed().as_secs());
-    Ok(())
+    if start.elapsed() >= QUIET {
+        eprintln!("  ✓ {name} ({} s)", start.elapsed().as_secs());
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

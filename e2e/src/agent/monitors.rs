@@ -9,7 +9,7 @@ use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use kube::{Client, ResourceExt as _};
 use serde_json::{Value, json};
 
-use crate::net::PROMETHEUS_PORT;
+use crate::net::{GATEWAY, PROMETHEUS_PORT};
 use crate::paths::Paths;
 use crate::process::running;
 
@@ -111,7 +111,7 @@ pub fn config(paths: &Paths, jobs: &[Value]) -> String {
 }
 
 async fn reload() -> Result<()> {
-    let url = format!("http://127.0.0.1:{PROMETHEUS_PORT}/-/reload");
+    let url = format!("http://{GATEWAY}:{PROMETHEUS_PORT}/-/reload");
     let request = http::Request::post(&url).body(http_body_util::Full::default())?;
     let (status, body) = crate::http::send(
         &crate::http::http1(),

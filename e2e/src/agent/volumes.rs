@@ -193,18 +193,9 @@ impl Volumes {
         let folder = self.paths.dir(format!("mounts/{name}"))?;
         if !is_mounted(&folder)? {
             let image = self.image(name)?.display().to_string();
-            let device = match loop_device(&image).await? {
-                Some(device) => device,
-                None => run("losetup", &["--find", "--show", &image])
-                    .await?
-                    .trim()
-                    .to_owned(),
-            };
-            run(
-                "mount",
-                &["-t", "xfs", &device, &folder.display().to_string()],
-            )
-            .await?;
+            // The kernel frees such a loop device when the volume is unmounted.
+            let folder = folder.display().to_string();
+            run("mount", &["-t", "xfs", "-o", "loop", &image, &folder]).await?;
         }
         Ok(folder)
     }
@@ -216,9 +207,6 @@ impl Volumes {
             run("umount", &[&folder]).await?;
         }
         let image = self.image(name)?;
-        if let Some(device) = loop_device(&image.display().to_string()).await? {
-            run("losetup", &["-d", &device]).await?;
-        }
         for path in [&image, &folder] {
             let gone = if path.is_dir() {
                 std::fs::remove_dir(path)

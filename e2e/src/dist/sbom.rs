@@ -8,9 +8,9 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
 use crate::flavor::RELEASED_PACKAGES;
-use crate::host::on_path;
 use crate::licences::SYSTEM_PACKAGES;
 use crate::paths::root;
+use crate::programs::on_path;
 use crate::progress::note;
 use crate::run::{run, run_in};
 use crate::version::VERSION;

@@ -2,12 +2,12 @@
 
 use anyhow::Result;
 
+use super::{kubectl, namespaces::start, request_timeout};
 use crate::net::{API_PORT, ETCD_PORT, GATEWAY, SERVICES};
 use crate::paths::Paths;
-use crate::process::{Daemon, check, start};
+use crate::process::{Daemon, check};
 use crate::programs;
 use crate::progress::wait_for;
-use crate::run::run;
 
 /// Logs service accounts at Metadata level, for [`crate::audit`].
 const AUDIT_POLICY: &str = "apiVersion: audit.k8s.io/v1
@@ -68,17 +68,11 @@ pub async fn up(paths: &Paths) -> Result<()> {
 
 /// Waits until it responds.
 pub async fn ready(paths: &Paths) -> Result<()> {
-    let kubectl = programs::path("kubectl")?;
-    let config = format!("--kubeconfig={}", paths.kubeconfig("admin").display());
     wait_for("the API server responds", || async {
         check(paths, "etcd")?;
         check(paths, "kube-apiserver")?;
-        run(
-            &kubectl,
-            &[&*config, "get", "--raw", "/readyz", "--request-timeout=2s"],
-        )
-        .await
-        .map(drop)
+        let ready = ["get", "--raw", "/readyz", &request_timeout()];
+        kubectl(paths, &ready).await.map(drop)
     })
     .await
 }

@@ -1,15 +1,18 @@
 //! One containerd per node, with its own root, state, socket and pod network.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
+use flower_e2e_setup::debian::{CLUSTER, cni_plugins};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
+use super::namespaces::start;
 use crate::net::{BRIDGE, GATEWAY, Node, PODS};
 use crate::paths::Paths;
-use crate::process::{Daemon, check, start};
-use crate::progress::wait_for;
+use crate::process::{Daemon, check};
+use crate::progress::{slowed, wait_for};
 use crate::run::run;
 
 /// The pod sandbox image, which the harness builds.
@@ -48,6 +51,8 @@ path = "{folder}/opt"
 [plugins."io.containerd.grpc.v1.cri"]
 sandbox_image = "{PAUSE_IMAGE}"
 restrict_oom_score_adj = true
+# Its profile would be loaded into the host's kernel.
+disable_apparmor = true
 netns_mounts_under_state_dir = true
 stream_server_address = "127.0.0.1"
 
@@ -55,7 +60,7 @@ stream_server_address = "127.0.0.1"
 config_path = "{folder}/{NO_REGISTRY}"
 
 [plugins."io.containerd.grpc.v1.cri".cni]
-bin_dir = "/usr/lib/cni"
+bin_dir = "{plugins}"
 conf_dir = "{folder}/cni"
 
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
@@ -69,10 +74,11 @@ Root = "{folder}/runc"
         state = folder.join("run").display(),
         socket = socket(paths, node).display(),
         folder = folder.display(),
+        plugins = cni_plugins()?.display(),
     );
     let daemon = Daemon {
         name: format!("containerd-{name}"),
-        exe: "/usr/bin/containerd".into(),
+        exe: CLUSTER.program("containerd")?,
         args: vec![
             "--config".to_owned(),
             folder.join("containerd.toml").display().to_string(),
@@ -135,7 +141,7 @@ pub async fn ready(paths: &Paths, node: Node) -> Result<()> {
 pub async fn ctr(paths: &Paths, node: Node, args: &[&str]) -> Result<String> {
     let socket = socket(paths, node).display().to_string();
     run(
-        "ctr",
+        CLUSTER.program("ctr")?,
         &[
             &[
                 "--address",
@@ -143,7 +149,7 @@ pub async fn ctr(paths: &Paths, node: Node, args: &[&str]) -> Result<String> {
                 "--namespace",
                 "k8s.io",
                 "--timeout",
-                "60s",
+                &format!("{}s", slowed(Duration::from_secs(60)).as_secs()),
             ],
             args,
         ]

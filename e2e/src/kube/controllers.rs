@@ -2,9 +2,10 @@
 
 use anyhow::Result;
 
+use super::namespaces::start;
 use crate::net::{CONTROLLERS_PORT, SCHEDULER_PORT};
 use crate::paths::Paths;
-use crate::process::{Daemon, start};
+use crate::process::Daemon;
 use crate::programs;
 
 /// Starts both.
@@ -16,6 +17,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
         format!("--authentication-kubeconfig={config}"),
         format!("--authorization-kubeconfig={config}"),
         "--leader-elect=false".to_owned(),
+        "--flex-volume-plugin-dir=/run/volume-plugins".to_owned(),
         "--use-service-account-credentials=true".to_owned(),
         format!("--root-ca-file={}", pki("ca.crt")),
         format!(

@@ -2,16 +2,17 @@
 
 use anyhow::Result;
 
+use super::namespaces::start;
 use crate::net::{DNS_READY_PORT, GATEWAY};
 use crate::paths::Paths;
-use crate::process::{Daemon, check, start};
+use crate::process::{Daemon, check};
 use crate::programs;
 use crate::progress::wait_for;
 
 /// Starts it.
 pub async fn up(paths: &Paths) -> Result<()> {
     let corefile = format!(
-        ".:53 {{\n    bind {GATEWAY}\n    errors\n    ready 127.0.0.1:{DNS_READY_PORT}\n    \
+        ".:53 {{\n    bind {GATEWAY}\n    errors\n    ready {GATEWAY}:{DNS_READY_PORT}\n    \
          kubernetes cluster.local in-addr.arpa {{\n        kubeconfig {}\n        ttl 1\n    }}\n}}\n",
         paths.kubeconfig("admin").display()
     );
@@ -32,7 +33,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
 pub async fn ready(paths: &Paths) -> Result<()> {
     wait_for("DNS responds", || async {
         check(paths, "coredns")?;
-        crate::http::get(&format!("http://127.0.0.1:{DNS_READY_PORT}/ready"))
+        crate::http::get(&format!("http://{GATEWAY}:{DNS_READY_PORT}/ready"))
             .await
             .map(drop)
     })

@@ -2,9 +2,10 @@
 
 use anyhow::Result;
 
+use super::namespaces::start;
 use crate::net::{ETCD_PEER_PORT, ETCD_PORT};
 use crate::paths::Paths;
-use crate::process::{Daemon, start};
+use crate::process::Daemon;
 use crate::programs;
 
 /// Starts it.

@@ -2,11 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::{containerd, kubectl, kubelet};
-use crate::down::{in_cgroups, shims};
+use super::{cgroups, containerd, kubectl, kubelet};
 use crate::net::Node;
-use crate::paths::Paths;
-use crate::process::{kill_all, running};
+use crate::paths::{Paths, read};
+use crate::process::{kill_all, marked, running};
 use crate::progress::wait_for;
 
 /// The node of this name.
@@ -24,9 +23,20 @@ pub async fn fail(paths: &Paths, node: Node) -> Result<()> {
         let process = running(paths, &program).with_context(|| format!("{program} is gone"))?;
         kill_all(&[process.pid], &program).await?;
     }
-    let folder = paths.state().join("nodes").join(&name);
-    kill_all(&shims(&folder), "the shims").await?;
-    kill_all(&in_cgroups(&node.cgroup()), "the containers").await
+    kill_all(&shims(paths, node), "the shims").await?;
+    let containers = cgroups::processes(&cgroups::of_node(paths, node));
+    kill_all(&containers, "the containers").await
+}
+
+/// The shims of a node's containers, which have its socket among their arguments.
+fn shims(paths: &Paths, node: Node) -> Vec<i32> {
+    let socket = containerd::socket(paths, node).display().to_string();
+    let mut pids = marked(paths);
+    pids.retain(|pid| {
+        let line = read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        line.split('\0').any(|word| word == socket)
+    });
+    pids
 }
 
 /// Restarts the node and waits until it is Ready.

@@ -1,22 +1,25 @@
-//! kube-router as a NetworkPolicy firewall. Its rules match only the addresses of the test
-//! cluster's pods, and it runs only while a test needs it.
+//! kube-router as a NetworkPolicy firewall. It runs only while a test needs it.
 
 use anyhow::Result;
 
-use super::network;
-use crate::net::{Node, SERVICES};
+use super::namespaces::{run, start};
+use crate::net::{HOST, Node, SERVICES};
 use crate::paths::Paths;
-use crate::process::{Daemon, start, stop};
+use crate::process::{Daemon, stop};
 use crate::programs;
-use crate::run::run;
 
 const NAME: &str = "kube-router";
+
+/// The packet mark by which kube-router knows that a policy has admitted a packet.
+const ADMITTED: &str = "0x10000/0x10000";
 
 /// Starts enforcing NetworkPolicies. All nodes share one address, so one process covers them.
 pub async fn up(paths: &Paths) -> Result<()> {
     programs::install(NAME).await?;
-    // kube-router accepts pod traffic ahead of the filter rules that keep it on this machine.
-    network::isolate("mangle").await?;
+    // The tests call every pod from the host, as a node may.
+    let admit =
+        format!("iptables -w -t mangle -A FORWARD -s {HOST} -j MARK --set-xmark {ADMITTED}");
+    run(paths, &admit, None).await?;
     let fixed = "--run-firewall=true --run-router=false --run-service-proxy=false \
                  --run-loadbalancer=false --enable-cni=false --health-port=0";
     let mut args: Vec<String> = fixed.split(' ').map(Into::into).collect();
@@ -35,28 +38,18 @@ pub async fn up(paths: &Paths) -> Result<()> {
     start(paths, &daemon).await
 }
 
-/// Stops it and removes its chains and address sets, if it has run in this cluster.
+/// Stops it, if it has run in this cluster. Its other chains are unreachable without these three.
 pub async fn down(paths: &Paths) -> Result<()> {
     if !paths.log(NAME).exists() {
         return Ok(());
     }
     stop(paths, NAME).await?;
-    network::remove_rules("iptables", is_firewall_object).await?;
-    let sets = run("ipset", &["list", "-name"]).await?;
-    for set in sets.lines().filter(|set| is_firewall_object(set)) {
-        run("ipset", &["destroy", set]).await?;
+    run(paths, "iptables -w -t mangle -F FORWARD", None).await?;
+    let saved = run(paths, "iptables-save -t filter", None).await?;
+    for chain in ["INPUT", "FORWARD", "OUTPUT"].map(|hook| format!("KUBE-ROUTER-{hook}")) {
+        if saved.contains(&format!(":{chain} ")) {
+            run(paths, &format!("iptables -w -F {chain}"), None).await?;
+        }
     }
     Ok(())
-}
-
-fn is_firewall_object(name: &str) -> bool {
-    [
-        "KUBE-ROUTER-",
-        "KUBE-POD-FW-",
-        "KUBE-NWPLCY-",
-        "KUBE-SRC-",
-        "KUBE-DST-",
-    ]
-    .iter()
-    .any(|prefix| name.starts_with(prefix))
 }

@@ -1,24 +1,21 @@
 //! One kubelet per node, each with its own ports on the bridge's address.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::json;
 
+use super::namespaces::{self, start};
+use super::{cgroups, kubectl, request_timeout};
 use crate::net::{GATEWAY, Node};
-use crate::paths::Paths;
-use crate::process::{Daemon, check, start};
+use crate::paths::{Paths, read};
+use crate::process::{Daemon, check};
 use crate::programs;
 use crate::progress::wait_for;
-use crate::run::run;
 
 const DEVICE_SOCKET: &str = "device-plugins/kubelet.sock";
 
-/// The CPU weight of all pods together, for each cgroup version: 16 times the default. They stand
-/// in for many machines, and with the weight of one process they miss heartbeats on a busy host.
-const CPU_WEIGHTS: [(&str, &str); 2] = [("cpu.shares", "16384"), ("cpu.weight", "1600")];
-
 /// Starts the kubelet of `node`.
 pub async fn up(paths: &Paths, node: Node) -> Result<()> {
-    cgroup(node)?;
+    cgroups::create(paths, node)?;
     let name = node.name();
     let folder = paths.dir(format!("nodes/{name}/kubelet"))?;
     // Pods must use only the cluster's DNS, not the host's resolver.
@@ -45,7 +42,8 @@ pub async fn up(paths: &Paths, node: Node) -> Result<()> {
         "resolvConf": resolv,
         "containerRuntimeEndpoint": format!("unix://{}", super::containerd::socket(paths, node).display()),
         "cgroupDriver": "cgroupfs",
-        "cgroupRoot": node.cgroup(),
+        "cgroupRoot": cgroups::of_node(paths, node),
+        "volumePluginDir": "/run/volume-plugins",
         "failCgroupV1": false,
         "failSwapOn": false,
         "oomScoreAdj": 0,
@@ -87,44 +85,8 @@ pub async fn up(paths: &Paths, node: Node) -> Result<()> {
     start(paths, &daemon).await
 }
 
-/// Creates the node's cgroup in every controller.
-fn cgroup(node: Node) -> Result<()> {
-    for root in crate::host::cgroup_roots()? {
-        let parent = root.join("flower-e2e");
-        let folder = root.join(node.cgroup().trim_start_matches('/'));
-        std::fs::create_dir_all(&folder)
-            .with_context(|| format!("creating {}", folder.display()))?;
-        // A new cpuset is empty, and nothing may run in an empty one.
-        for (above, below) in [(&root, &parent), (&parent, &folder)] {
-            for file in ["cpuset.cpus", "cpuset.mems"] {
-                let ours =
-                    std::fs::read_to_string(below.join(file)).unwrap_or_else(|_| "-".to_owned());
-                if ours.trim().is_empty() {
-                    std::fs::write(below.join(file), std::fs::read_to_string(above.join(file))?)?;
-                }
-            }
-            // In the unified hierarchy, a controller is available only if the parent delegates it.
-            if let Ok(controllers) = std::fs::read_to_string(above.join("cgroup.controllers")) {
-                let all: Vec<_> = controllers
-                    .split_whitespace()
-                    .map(|name| format!("+{name}"))
-                    .collect();
-                std::fs::write(above.join("cgroup.subtree_control"), all.join(" "))?;
-            }
-        }
-        for (file, weight) in CPU_WEIGHTS {
-            if parent.join(file).exists() {
-                std::fs::write(parent.join(file), weight)?;
-            }
-        }
-    }
-    Ok(())
-}
-
 /// Waits until all nodes are Ready.
 pub async fn ready(paths: &Paths) -> Result<()> {
-    let kubectl = programs::path("kubectl")?;
-    let config = format!("--kubeconfig={}", paths.kubeconfig("admin").display());
     let path = r#"jsonpath={range .items[*]}{.metadata.name}={.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}"#;
     wait_for("three nodes Ready", || async {
         for node in Node::ALL {
@@ -136,17 +98,13 @@ pub async fn ready(paths: &Paths) -> Result<()> {
             }
         }
         // After a restart, the Ready conditions are stale and would end the wait too early.
-        let sockets = std::fs::read_to_string("/proc/net/unix")?;
+        let sockets = read(format!("/proc/{}/net/unix", namespaces::pid(paths)?))?;
         let started = sockets.matches(DEVICE_SOCKET).count();
         ensure!(
             started >= Node::ALL.len(),
             "{started} kubelets have started"
         );
-        let seen = run(
-            &kubectl,
-            &[&*config, "get", "nodes", "-o", path, "--request-timeout=5s"],
-        )
-        .await?;
+        let seen = kubectl(paths, &["get", "nodes", "-o", path, &request_timeout()]).await?;
         let ready = Node::ALL
             .iter()
             .filter(|node| seen.contains(&format!("{}=True", node.name())))

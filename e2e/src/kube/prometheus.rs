@@ -1,10 +1,12 @@
-//! Debian's Prometheus on loopback. The agent maintains its configuration.
+//! Prometheus on the bridge's address. The agent maintains its configuration.
 
 use anyhow::Result;
+use flower_e2e_setup::debian::PROMETHEUS;
 
-use crate::net::PROMETHEUS_PORT;
+use super::namespaces::start;
+use crate::net::{GATEWAY, PROMETHEUS_PORT};
 use crate::paths::Paths;
-use crate::process::{Daemon, check, start};
+use crate::process::{Daemon, check};
 use crate::progress::wait_for;
 
 /// Starts it with nothing to scrape; the agent then fills the configuration in.
@@ -16,9 +18,9 @@ pub async fn up(paths: &Paths) -> Result<()> {
             &crate::agent::monitors::config(paths, &[]),
         )?;
     }
-    let daemon = Daemon {
+    let mut daemon = Daemon {
         name: "prometheus".to_owned(),
-        exe: "/usr/bin/prometheus".into(),
+        exe: PROMETHEUS.program("prometheus")?,
         args: vec![
             format!("--config.file={}", config.display()),
             format!(
@@ -26,17 +28,23 @@ pub async fn up(paths: &Paths) -> Result<()> {
                 paths.dir("prometheus/data")?.display()
             ),
             "--storage.tsdb.retention.time=1d".to_owned(),
-            format!("--web.listen-address=127.0.0.1:{PROMETHEUS_PORT}"),
+            format!("--web.listen-address={GATEWAY}:{PROMETHEUS_PORT}"),
             "--web.enable-lifecycle".to_owned(),
             "--log.level=warn".to_owned(),
         ],
         files: Vec::new(),
         env: Vec::new(),
     };
+    // Debian's build does not embed its web pages.
+    let pages = PROMETHEUS.root()?.join("usr/share/prometheus/web");
+    if pages.exists() {
+        let flag = format!("--web.local-assets={}", pages.display());
+        daemon.args.push(flag);
+    }
     start(paths, &daemon).await?;
     wait_for("Prometheus responds", || async {
         check(paths, "prometheus")?;
-        crate::http::get(&format!("http://127.0.0.1:{PROMETHEUS_PORT}/-/ready"))
+        crate::http::get(&format!("http://{GATEWAY}:{PROMETHEUS_PORT}/-/ready"))
             .await
             .map(drop)
     })

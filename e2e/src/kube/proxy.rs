@@ -3,9 +3,10 @@
 use anyhow::Result;
 use serde_json::json;
 
+use super::namespaces::start;
 use crate::net::{Node, PODS, PROXY_HEALTH_PORT, PROXY_METRICS_PORT};
 use crate::paths::Paths;
-use crate::process::{Daemon, start};
+use crate::process::Daemon;
 use crate::programs;
 
 /// Starts it.

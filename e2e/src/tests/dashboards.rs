@@ -10,7 +10,7 @@ use tokio::{process::Command, time::sleep};
 use super::{Test, metrics, plugin::plugin};
 use crate::cluster::Fixture;
 use crate::flower::{Flower, JOBS, LEDGER};
-use crate::net::PROMETHEUS_PORT;
+use crate::net::{GATEWAY, PROMETHEUS_PORT};
 use crate::paths::{root, target};
 use crate::progress::{step, wait_for};
 use crate::run::show;
@@ -77,7 +77,7 @@ pub async fn draw(
     command
         .arg(test)
         .env("CARGO_TARGET_DIR", target())
-        .env("PROMETHEUS", format!("http://127.0.0.1:{PROMETHEUS_PORT}"))
+        .env("PROMETHEUS", format!("http://{GATEWAY}:{PROMETHEUS_PORT}"))
         .env("NAMESPACE", &fixture.namespace)
         .env("FROM", range.start.to_string())
         .env("TO", range.end.to_string())

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use flower_e2e_setup::debian::PROMETHEUS;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
@@ -12,7 +13,7 @@ use super::Test;
 use crate::cluster::Fixture;
 use crate::deploy::OPERATOR_NAMESPACE;
 use crate::flower::{Flower, JOBS, LEDGER};
-use crate::net::PROMETHEUS_PORT;
+use crate::net::{GATEWAY, PROMETHEUS_PORT};
 use crate::paths::root;
 use crate::progress::wait_for;
 use crate::run::run_with_input;
@@ -163,7 +164,7 @@ pub async fn query(path: &str, parameters: &[(&str, &str)]) -> Result<Value> {
         .map(|(name, value)| format!("{}={}", escaped(name), escaped(value)))
         .collect();
     let body = crate::http::get(&format!(
-        "http://127.0.0.1:{PROMETHEUS_PORT}/api/v1/{path}?{}",
+        "http://{GATEWAY}:{PROMETHEUS_PORT}/api/v1/{path}?{}",
         text.join("&")
     ))
     .await?;
@@ -285,7 +286,12 @@ async fn well_formed(fixture: &Fixture, flower: &Flower) -> Result<usize> {
             port["containerPort"]
         ))
         .await?;
-        run_with_input("promtool", &["check", "metrics"], &text).await?;
+        run_with_input(
+            PROMETHEUS.program("promtool")?,
+            &["check", "metrics"],
+            &text,
+        )
+        .await?;
         checked += 1;
     }
     Ok(checked)

@@ -7,6 +7,7 @@ use super::Test;
 use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::kube::containerd::NO_REGISTRY;
+use crate::net::HOST;
 use crate::progress::{Ended, wait_for};
 
 /// The `no-registry` test.
@@ -17,7 +18,7 @@ pub const TEST: Test = Test {
 };
 
 async fn run(fixture: Fixture) -> Result<String> {
-    let registry = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let registry = std::net::TcpListener::bind((HOST, 0))?;
     registry.set_nonblocking(true)?;
     let image = format!("{}/flower:typo", registry.local_addr()?);
     let flower = Flower::new(&fixture, "mistyped");

@@ -14,7 +14,6 @@ use super::conditions::reported;
 use super::loaded::Load;
 use crate::cluster::Fixture;
 use crate::flower::Flower;
-use crate::host::free_bytes;
 use crate::progress::{note, wait_for};
 use crate::workload::Caller;
 
@@ -166,4 +165,12 @@ async fn started_again(flower: &Flower, pod: &str) -> Result<()> {
         Ok(())
     })
     .await
+}
+
+/// Free space of the file system that holds `folder`.
+fn free_bytes(folder: &std::path::Path) -> Result<u64> {
+    let stat = nix::sys::statvfs::statvfs(folder)?;
+    // The block count has 32 bits on macOS.
+    #[allow(clippy::useless_conversion)]
+    Ok(u64::from(stat.blocks_available()) * stat.fragment_size())
 }

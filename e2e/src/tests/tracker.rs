@@ -6,7 +6,7 @@ use tokio::process::Command;
 
 use super::Test;
 use crate::cluster::Fixture;
-use crate::net::GATEWAY;
+use crate::net::HOST;
 use crate::paths::{root, target};
 use crate::s3::S3;
 use crate::{programs, run::show};
@@ -34,7 +34,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         .env("KUBECONFIG", fixture.cluster.paths.kubeconfig("admin"))
         .env("NAMESPACE", &fixture.namespace)
         .env("FILE_STORE", store.to_string())
-        .env("GATEWAY", GATEWAY);
+        .env("GATEWAY", HOST);
     show(command).await?;
     Ok("teams signed up in both groups; every pod took webhooks and a rotated secret".into())
 }

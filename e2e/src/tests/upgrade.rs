@@ -51,6 +51,13 @@ pub const FROM_5B47ADB: Test = Test {
     run: |fixture| Box::pin(run(fixture, Previous("5b47adb"))),
 };
 
+/// From release 0.5.0, which has the feature levels of 0.3.0.
+pub const FROM_83964B5: Test = Test {
+    name: "upgrade-83964b5",
+    description: "CRD, operator and image go from 83964b5 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
+    run: |fixture| Box::pin(run(fixture, Previous("83964b5"))),
+};
+
 const WITHOUT_TIMERS: Flavor = Previous("ae76e98");
 
 async fn run(fixture: Fixture, previous: Flavor) -> Result<String> {
