@@ -5,10 +5,11 @@ import { writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 
 export const MIB = 2 ** 20;
-const ROOT = "/sys/fs/cgroup";
+export const ROOT = "/sys/fs/cgroup";
 const V1 = { limit: "memory.limit_in_bytes", swap: "memory.swappiness", events: "memory.oom_control", unreclaimable: ["rss", "shmem"] };
 const V2 = { limit: "memory.max", swap: "memory.swap.max", events: "memory.events", unreclaimable: ["anon", "shmem", "slab_unreclaimable"] };
 
+/** A cgroup that already limits the memory of its children, so that the test changes none but its own. */
 function findParent() {
   const memberships = readFileSync("/proc/self/cgroup", "utf8");
   const v1 = memberships.match(/^\d+:memory:(.*)$/m);
@@ -36,7 +37,7 @@ export class Cgroup {
   /** The sample that was highest in relation to the limit of its time. */
   peak = { totalMib: 0, socketMib: 0, limitMib: 1 };
 
-  /** @param {string} name */
+  /** @param {string} name Its path below the parent. */
   constructor(name) {
     try {
       const parent = findParent();
@@ -63,25 +64,35 @@ export class Cgroup {
     await writeFile(join(this.path, this.version.limit), String(limitMib * MIB));
   }
 
+  /** The command line that runs a program in this cgroup. @param {string[]} program */
+  command(program) {
+    return ["/bin/sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', this.path, ...program];
+  }
+
   /** Updates `peak` with the unreclaimable memory plus the socket buffers. */
   sample() {
-    const stat = this.#read("memory.stat");
-    const sockets = this.version === V1 ? Number(this.#read("memory.kmem.tcp.usage_in_bytes")) : readField(stat, "sock");
+    const stat = this.read("memory.stat");
+    const sockets = this.version === V1 ? Number(this.read("memory.kmem.tcp.usage_in_bytes")) : readField(stat, "sock");
     const totalMib = Math.ceil(this.version.unreclaimable.reduce((sum, name) => sum + readField(stat, name), sockets) / MIB);
     if (totalMib / this.limitMib < this.peak.totalMib / this.peak.limitMib) return;
     this.peak = { totalMib, socketMib: Math.round(sockets / MIB), limitMib: this.limitMib };
   }
 
   oomKills() {
-    return readField(this.#read(this.version.events), "oom_kill");
+    return this.field(this.version.events, "oom_kill");
   }
 
   remove() {
     rmdirSync(this.path);
   }
 
+  /** A number from a file with a name and a value in each line. @param {string} file @param {string} name */
+  field(file, name) {
+    return readField(this.read(file), name);
+  }
+
   /** @param {string} file */
-  #read(file) {
+  read(file) {
     return readFileSync(join(this.path, file), "utf8");
   }
 }

@@ -1,4 +1,4 @@
-// Three `flower serve` processes, each in its own cgroup.
+// A group of `flower serve` processes, each in its own cgroup.
 
 import { execFileSync, spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
@@ -27,8 +27,8 @@ export class Node {
   /** The last page of metrics that it served. */
   metrics = "";
 
-  /** @param {Cluster} cluster @param {number} index @param {import("node:tls").SecureContext} [secureContext] */
-  constructor(cluster, index, secureContext) {
+  /** @param {Cluster} cluster @param {number} index @param {Cgroup} cgroup @param {import("node:tls").SecureContext} [secureContext] */
+  constructor(cluster, index, cgroup, secureContext) {
     const port = FIRST_PORT + 10 * index;
     this.cluster = cluster;
     this.name = `n${index}`;
@@ -36,7 +36,7 @@ export class Node {
     this.peerPort = port + 1;
     this.address = `${HOST}:${this.peerPort}`;
     this.admin = new Client(cluster.scope, port + 2, secureContext);
-    this.cgroup = new Cgroup(`flower-memory-${process.pid}-${this.name}`);
+    this.cgroup = cgroup;
   }
 
   /** @param {Record<string, string>} env */
@@ -45,8 +45,8 @@ export class Node {
     const ports = `--client-port=${this.client.port} --peer-port=${this.peerPort} --admin-port=${this.admin.port}`;
     const args = `serve --name=${this.name} --data=${this.name} --listen=${HOST} --advertise=${this.address} ${ports}`.split(" ");
     const log = openSync(join(logs, `${this.name}.log`), "w");
-    const script = 'echo $$ > "$0/cgroup.procs" && exec "$@"';
-    const child = spawn("/bin/sh", ["-c", script, this.cgroup.path, binary, ...args], { cwd: data, env, stdio: ["ignore", log, log] });
+    const [shell, ...command] = this.cgroup.command([binary, ...args]);
+    const child = spawn(shell, command, { cwd: data, env, stdio: ["ignore", log, log] });
     closeSync(log);
     this.process = child;
     this.exit = new Promise((resolve) => child.on("error", scope.fail).on("close", resolve));
@@ -64,11 +64,11 @@ export class Node {
     this.metrics = expectSuccess(await this.admin.send("/metrics"));
   }
 
-  /** A value from the last scrape. @param {string} name */
+  /** A value from the last scrape. @param {string} name With its labels. */
   metric(name) {
-    const match = this.metrics.match(new RegExp(`^${name} (\\S+)$`, "m"));
-    if (!match) throw new Error(`${this.name} does not report ${name}`);
-    return Number(match[1]);
+    const line = this.metrics.split("\n").find((line) => line.startsWith(`${name} `));
+    if (!line) throw new Error(`${this.name} does not report ${name}`);
+    return Number(line.slice(name.length));
   }
 
   async remove() {
@@ -82,7 +82,7 @@ export class Cluster {
   /** @type {Node[]} */
   nodes = [];
 
-  /** @param {import("./scope.mjs").Scope} scope @param {string} binary @param {string} logs An empty folder. */
+  /** @param {import("./scope.mjs").Scope} scope @param {string} binary @param {string} logs A folder of its own. */
   constructor(scope, binary, logs) {
     this.scope = scope;
     this.binary = binary;
@@ -90,13 +90,19 @@ export class Cluster {
     this.data = join(logs, "data");
   }
 
-  /** @param {import("./plan.mjs").Plan} plan */
+  /** Adds a node, which has yet to start. @param {Cgroup} cgroup @param {import("node:tls").SecureContext} [secureContext] */
+  add(cgroup, secureContext) {
+    const node = new Node(this, this.nodes.length, cgroup, secureContext);
+    this.nodes.push(node);
+    return node;
+  }
+
+  /** Starts three nodes. @param {import("./plan.mjs").Plan} plan */
   async start(plan) {
     for (const name of ["files", "backups"]) mkdirSync(join(this.data, name), { recursive: true });
     const secureContext = plan.tls ? createCertificates(this.data) : undefined;
     for (let index = 0; index < 3; index++) {
-      const node = new Node(this, index, secureContext);
-      this.nodes.push(node);
+      const node = this.add(new Cgroup(`flower-memory-${process.pid}-n${index}`), secureContext);
       await node.cgroup.configure(plan.startLimitMib);
       node.start({
         FLOWER_PROFILE: plan.small ? "small" : "standard",
@@ -114,7 +120,7 @@ export class Cluster {
       const { address } = node;
       const member = await this.scope.retry(`starting ${node.name}`, () => node.member());
       if (node === this.nodes[0]) {
-        await node.admin.json("/v1/admin/bootstrap", { fence: {}, cluster: "memory", group: 0, member, address, size: 3 });
+        await node.admin.json("/v1/admin/bootstrap", { fence: {}, cluster: "memory", group: 0, member, address, size: this.nodes.length });
       } else {
         await this.scope.retry(`adding ${node.name}`, () => this.sendFenced("add-learner", { member, address }));
         await this.scope.retry(`promoting ${node.name}`, () => this.sendFenced("promote", { member }));

@@ -1,7 +1,7 @@
 // Concurrent work that ends together. Callbacks are kept in a set, because an AbortSignal is slow with thousands of listeners.
 
-/** Only a stall should reach this, however slow the machine. */
-const DEADLINE_SECONDS = 120;
+/** Only a stall should reach this, however slow the machine. An emulated one multiplies it. */
+const DEADLINE_SECONDS = 120 * (Number(process.env.FLOWER_E2E_SLOWDOWN) || 1);
 
 export class Scope {
   isOpen = true;
@@ -51,16 +51,17 @@ export class Scope {
   }
 
   /**
-   * Repeats an attempt while it throws, and fails the seed at the deadline.
-   * @template T @param {string} goal @param {() => Promise<T>} attempt @returns {Promise<T>}
+   * Repeats an attempt while it throws, and fails the seed at the deadline. Long work postpones that by calling `onProgress`.
+   * @template T @param {string} goal @param {(onProgress: () => void) => Promise<T>} attempt @returns {Promise<T>}
    */
   async retry(goal, attempt) {
     let lastError = "no response";
     const report = () => this.isOpen && this.fail(new Error(`stalled for ${DEADLINE_SECONDS} s: ${goal} (${lastError})`));
     const deadline = setTimeout(report, DEADLINE_SECONDS * 1000).unref();
+    const onProgress = () => void deadline.refresh();
     for (let pauseMs = 25; ; pauseMs = Math.min(pauseMs * 2, 400)) {
       try {
-        const result = await attempt();
+        const result = await attempt(onProgress);
         clearTimeout(deadline);
         return result;
       } catch (error) {

@@ -17,6 +17,7 @@ import { FRESH } from "./ledger.mjs";
 export const QUIET_TENANT = "quiet";
 const IMPORTED_ROWS = 5000;
 const LIMIT_STEP_MIB = 8;
+const CATCH_UP_ROUNDS = 20;
 
 /** @param {Context} context @param {Node} node */
 async function writeMark({ scope, ledger }, node, client = node.client) {
@@ -80,31 +81,37 @@ function takeBackup({ scope, target }) {
   });
 }
 
-/** Pauses a follower until the leader has purged the entries that it lacks. @param {Context} context */
-function catchUp(context) {
+/**
+ * Pauses a follower until the leader has purged the entries that it lacks. Returns whether it then received a snapshot.
+ * Each step has a deadline of its own.
+ * @param {Context} context
+ */
+async function leaveFollowerBehind(context) {
   const { scope, cluster } = context;
-  return scope.retry("the catch-up", async () => {
-    const { node: leader } = await cluster.findLeader();
-    const follower = cluster.nodes[leader === cluster.nodes[2] ? 1 : 2];
-    const member = await follower.member();
-    await follower.scrape();
-    const received = follower.metric("flower_images_received_total");
-    follower.process?.kill("SIGSTOP");
-    // The follower will still find the first entries in its socket, so the purge must go beyond those.
-    await scope.sleep(1500);
-    const id = await writeMark(context, leader);
-    const writtenMs = performance.now();
-    await scope.retry("purging the log", async () => {
-      const elapsedMs = performance.now() - writtenMs;
-      const { report } = await cluster.findLeader();
-      if (report.backup.unarchivedMs > elapsedMs) throw new Error("the log is not archived yet");
-      await cluster.sendFenced("catch-up", { member });
-    });
-    follower.process?.kill("SIGCONT");
-    await scope.retry(`a read on ${follower.name} after its pause`, () => follower.client.json(`/v1/p/${QUIET_TENANT}/q/getMark`, { id }, FRESH));
-    await follower.scrape();
-    if (follower.metric("flower_images_received_total") === received) throw new Error(`${follower.name} needed no snapshot`);
+  const { node: leader } = await scope.retry("finding the leader", () => cluster.findLeader());
+  const follower = cluster.nodes[leader === cluster.nodes[2] ? 1 : 2];
+  const readReport = () => scope.retry(`the report of ${follower.name}`, () => follower.admin.json("/v1/admin/report"));
+  const { identity, imagesReceived } = await readReport();
+  follower.process?.kill("SIGSTOP");
+  // The follower will still find the first entries in its socket, so the purge must go beyond those.
+  await scope.sleep(1500);
+  const id = await writeMark(context, leader);
+  const writtenMs = performance.now();
+  await scope.retry("purging the log", async () => {
+    const elapsedMs = performance.now() - writtenMs;
+    const { report } = await cluster.findLeader();
+    if (report.backup.unarchivedMs > elapsedMs) throw new Error("the log is not archived yet");
+    await cluster.sendFenced("catch-up", { member: identity.member });
   });
+  follower.process?.kill("SIGCONT");
+  await scope.retry(`a read on ${follower.name} after its pause`, () => follower.client.json(`/v1/p/${QUIET_TENANT}/q/getMark`, { id }, FRESH));
+  return (await readReport()).imagesReceived > imagesReceived;
+}
+
+/** An election can interrupt the snapshot, and the new leader may still have the log. @param {Context} context */
+async function catchUp(context) {
+  for (let round = 0; round < CATCH_UP_ROUNDS; round++) if (await leaveFollowerBehind(context)) return;
+  throw new Error(`no follower needed a snapshot in ${CATCH_UP_ROUNDS} rounds`);
 }
 
 /**
