@@ -193,6 +193,7 @@ pub async fn browser() -> Result<String> {
 /// Runs a script that needs root on a Linux host.
 pub async fn as_root(context: &Context, script: &str) -> Result<String> {
     context.require_kubernetes()?;
+    build::programs().await?;
     execute(script).await
 }
 

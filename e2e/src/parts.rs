@@ -122,6 +122,9 @@ const CI: Part = Part {
         // These wait for the compiler's lock on the build folder.
         Check::rust_tests("unit-tests", Selection::Remainder),
         Check::function("inventory", |_| Box::pin(inventory::check())),
+        Check::function("cgroup2-limits", |run| {
+            Box::pin(checks::as_root(run, "e2e/guest/cgroup2 limits"))
+        }),
         // Last, so that no build takes the CPU that its load needs.
         Check::function("memory-limits", |run| {
             Box::pin(checks::as_root(
@@ -399,6 +402,20 @@ pub const ALL: &[Part] = &[
             capacity::catch_up::TEST,
             capacity::catch_up::REPLAY,
             capacity::resize::SHRINK,
+        ],
+        ..EMPTY
+    },
+    Part {
+        name: "cgroup-v2",
+        build: Some(INTEGRATION_TESTS),
+        checks: &[
+            Check::function("cgroup2-loads", |run| {
+                let script = "e2e/guest/cgroup2 sockets beyond snapshot";
+                Box::pin(checks::as_root(run, script))
+            }),
+            Check::function("cgroup2-seed", |run| {
+                Box::pin(checks::as_root(run, "e2e/guest/cgroup2 memory"))
+            }),
         ],
         ..EMPTY
     },
