@@ -12,7 +12,7 @@ use crate::programs;
 use crate::programs::on_path;
 use crate::run::show;
 
-const NAMES: [&str; 25] = [
+const NAMES: [&str; 26] = [
     "notes",
     "pgo",
     "latency",
@@ -20,6 +20,7 @@ const NAMES: [&str; 25] = [
     "overload",
     "footprint",
     "absence",
+    "volume",
     "sizing",
     "density",
     "history",

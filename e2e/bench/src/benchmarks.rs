@@ -23,6 +23,7 @@ mod tls;
 mod totals;
 mod traceparent;
 mod upkeep;
+pub mod volume;
 mod watches;
 
 use anyhow::{Context, Result};
@@ -56,6 +57,8 @@ pub enum Name {
     Footprint,
     /// The return of a member after a minute, with 500,000 and 5,000,000 orders
     Absence,
+    /// 1.4 GB under a 256 MiB limit on an imitated network volume, beside PostgreSQL
+    Volume,
     /// The memory recommendation beside the disk reads under real limits
     Sizing,
     /// One million values and counters beside Redis
@@ -130,6 +133,7 @@ impl Name {
             Self::Overload => overload::summary,
             Self::Footprint => footprint::summary,
             Self::Absence => absence::summary,
+            Self::Volume => volume::summary,
             Self::Density => density::summary,
             Self::History => history::summary,
             Self::Allocator => allocator::summary,
@@ -159,6 +163,7 @@ impl Name {
             Self::Table => table::checks(all),
             Self::Footprint => footprint::checks(all),
             Self::Absence => absence::checks(all),
+            Self::Volume => volume::checks(all),
             Self::Sizing => sizing::checks(all),
             Self::Density => density::checks(all),
             Self::History => history::checks(all),
@@ -193,6 +198,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         Name::Table => table::run(options, &mut samples).await?,
         Name::Footprint => footprint::run(options, &mut samples).await?,
         Name::Absence => absence::run(options, &mut samples).await?,
+        Name::Volume => volume::run(options, &mut samples).await?,
         Name::Sizing => sizing::run(options, &mut samples).await?,
         Name::Density => density::run(options, &mut samples).await?,
         Name::History => history::run(options, &mut samples).await?,

@@ -4,6 +4,7 @@ pub mod cgroup;
 pub mod process;
 pub mod slow_disk;
 pub mod usage;
+pub mod volume;
 
 use std::fs::Permissions;
 use std::net::TcpListener;

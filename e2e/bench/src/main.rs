@@ -32,10 +32,14 @@ fn main() -> ExitCode {
     // SAFETY: no other thread has started.
     unsafe { std::env::set_var("RUST_LIB_BACKTRACE", "0") };
     let options = Options::parse();
-    let result = match options.serve_echo {
-        Some(port) => systems::echo::serve(port),
-        None if options.render => page::render(options.page_directory()),
-        None => run_until_signal(&options),
+    let result = if let Some(port) = options.serve_echo {
+        systems::echo::serve(port)
+    } else if let Some(directory) = &options.serve_volume {
+        host::volume::server::serve(directory)
+    } else if options.render {
+        page::render(options.page_directory())
+    } else {
+        run_until_signal(&options)
     };
     if let Err(error) = result {
         eprintln!("error: {error:#}");
@@ -44,7 +48,7 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// A signal drops the running benchmark, which removes its processes, directories and cgroups.
+/// A signal drops the running benchmark, which removes its processes, directories, cgroups and volumes.
 #[tokio::main(flavor = "current_thread")]
 async fn run_until_signal(options: &Options) -> Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -79,7 +83,8 @@ async fn run(options: &Options) -> Result<()> {
                 continue;
             }
         };
-        if options.writes_page() && name.is_published() {
+        let has_failed = name == Name::Volume && report.failed_calls().next().is_some();
+        if options.writes_page() && name.is_published() && !has_failed {
             match page::publish(directory, name, &report) {
                 Ok(()) => eprintln!("  updated the performance page"),
                 Err(error) => failures.push(format!("{}: {error:#}", spelling(&name))),
@@ -93,6 +98,8 @@ async fn run(options: &Options) -> Result<()> {
         eprintln!("  finished in {} s\n", start.elapsed().as_secs());
         if options.gate || name == Name::Budgets {
             failures.extend(report.failures());
+        } else if has_failed {
+            failures.extend(report.failed_calls());
         }
         if options.output == Output::Table {
             print(name, &report)?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum, value_parser};
 
-use crate::benchmarks::{Name, density, overload, table::Row};
+use crate::benchmarks::{Name, density, overload, table::Row, volume};
 use crate::garden::settings::{Settings, Target};
 use crate::host::cgroup::CpuQuota;
 use crate::http::Protocol;
@@ -60,7 +60,7 @@ pub struct Options {
     /// Protocols for Flower in the table benchmark; the latency benchmark and --against use the first
     #[arg(long, value_delimiter = ',', default_value = "http1,h2c")]
     pub protocols: Vec<Protocol>,
-    /// Duration of each run [default: 3, or 1 with --quick]
+    /// Duration of each run [default: 3; 9 to 60 in the volume benchmark; 1 with --quick]
     #[arg(long, value_parser = value_parser!(u64).range(1..=3600))]
     seconds: Option<u64>,
     /// Runs of each workload and system [default: 3 to 9, depending on the benchmark; 1 with --quick]
@@ -111,12 +111,18 @@ pub struct Options {
     /// Run the echo server on this port
     #[arg(long, hide = true)]
     pub serve_echo: Option<u16>,
+    /// Serve the imitated volume that has this directory
+    #[arg(long, hide = true)]
+    pub serve_volume: Option<PathBuf>,
     /// The cores that the servers may use. The latency benchmark sets it for some rows.
     #[arg(skip)]
     pub cpu_quota: Option<CpuQuota>,
     /// The time added to each server's fsyncs. The notes benchmark sets it for some rows.
     #[arg(skip)]
     pub fsync_delay_micros: Option<u32>,
+    /// The parts and the data of the volume benchmark.
+    #[command(flatten)]
+    pub volume: volume::Settings,
     /// The workload of the garden benchmark.
     #[command(flatten)]
     pub garden: Settings,
@@ -163,7 +169,12 @@ impl Options {
 
     /// The duration of each run.
     pub fn duration(&self) -> Duration {
-        Duration::from_secs(self.seconds.unwrap_or(self.size(3, 1)))
+        self.duration_or(3)
+    }
+
+    /// Like [`Self::duration`], for a run that needs another default, in seconds.
+    pub fn duration_or(&self, default: u64) -> Duration {
+        Duration::from_secs(self.seconds.unwrap_or(self.size(default, 1)))
     }
 
     /// The number of runs of each workload and system.
@@ -208,11 +219,15 @@ impl Options {
         workload.to_lowercase().contains(&text.to_lowercase())
     }
 
-    /// Fails if `--rows` or `--only` would have no effect on these benchmarks.
+    /// Fails if `--rows`, `--volume-parts` or `--only` would have no effect on these benchmarks.
     pub fn check_selection(&self, names: &[Name]) -> Result<()> {
         ensure!(
             self.rows.is_empty() || names.contains(&Name::Table),
             "--rows applies only to the table benchmark"
+        );
+        ensure!(
+            self.volume.volume_parts.is_empty() || names.contains(&Name::Volume),
+            "--volume-parts applies only to the volume benchmark"
         );
         let filters = |name: &Name| matches!(name, Name::Latency | Name::Notes | Name::Overload);
         ensure!(
@@ -246,6 +261,11 @@ impl Options {
         words.extend(self.only.iter().map(|text| format!("--only {text:?}")));
         if matches!(name, Name::Footprint | Name::Absence) {
             words.extend(self.orders.map(|orders| format!("--orders {orders}")));
+        }
+        if name == Name::Volume {
+            words.extend(selection("--volume-parts", &self.volume.volume_parts));
+            let rows = self.volume.volume_rows;
+            words.extend(rows.map(|rows| format!("--volume-rows {rows}")));
         }
         if name == Name::Overload && self.overload_connections != overload::CONNECTIONS {
             words.push(format!(

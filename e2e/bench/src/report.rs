@@ -57,14 +57,21 @@ impl Report {
             .checks
             .iter()
             .filter(|check| check.required && !check.met());
-        let failed = self.measurements.iter().filter_map(|measured| {
+        missed
+            .map(Check::to_string)
+            .chain(self.failed_calls())
+            .collect()
+    }
+
+    /// A line for each measurement in which calls failed.
+    pub fn failed_calls(&self) -> impl Iterator<Item = String> {
+        self.measurements.iter().filter_map(|measured| {
             let count = measured.get(Metric::Failed).filter(|count| *count > 0.0)?;
             Some(format!(
                 "{} ({}): {count} calls failed",
                 measured.case, measured.system
             ))
-        });
-        missed.map(Check::to_string).chain(failed).collect()
+        })
     }
 }
 

@@ -6,6 +6,7 @@ pub mod etcd;
 pub mod flower;
 pub mod notes;
 pub mod postgres;
+pub mod records;
 pub mod redis;
 
 use std::sync::Arc;
@@ -306,6 +307,8 @@ pub enum Client {
     Bank(bank::Teller),
     /// The calls of signed-in users.
     Notes(notes::Editor),
+    /// Lookups and updates of wide rows.
+    Records(records::Client),
     /// Prepared statements.
     Postgres(postgres::Session),
     /// gRPC.
@@ -329,6 +332,7 @@ impl Client {
             Self::Traced(http) => flower::traced_lookup(http, call).await,
             Self::Bank(teller) => teller.call(call).await,
             Self::Notes(editor) => editor.call(call).await,
+            Self::Records(client) => client.call(call).await,
             Self::Postgres(session) => session.call(call).await,
             Self::Etcd(http) => etcd::call(http, call).await,
             Self::Redis(socket) => redis::call(socket, call).await,

@@ -44,6 +44,16 @@ pub enum Metric {
     ReadP99Ms,
     /// Median time from a mutation's response to a watch update.
     AfterAcknowledgedMs,
+    /// The longest time without a successful call.
+    PauseSeconds,
+    /// The age of the oldest write that a follower lacks, at the end of a load.
+    LagSeconds,
+    /// The highest such age during the load.
+    PeakLagSeconds,
+    /// Megabytes per second that a volume read.
+    ReadMbPerSecond,
+    /// Megabytes per second that reached the recipient.
+    DeliveredMbPerSecond,
     /// CPU time of all replicas.
     ServerMicrosPerCall,
     /// CPU time of the load generator.
@@ -82,6 +92,12 @@ pub enum Metric {
     OpenFiles,
     /// Bytes of keys and values written.
     LogicalBytesPerCall,
+    /// Read requests to the block device.
+    ReadsPerCall,
+    /// Write requests to the block device.
+    WritesPerCall,
+    /// Bytes read from the block device.
+    ReadBytesPerCall,
     /// Bytes written to the block device.
     DiskBytesPerCall,
     /// Bytes of file pages dirtied.
@@ -143,6 +159,11 @@ impl Metric {
             Self::ReadP50Ms => "Read p50 ms",
             Self::ReadP99Ms => "Read p99 ms",
             Self::AfterAcknowledgedMs => "After write p50 ms",
+            Self::PauseSeconds => "Longest pause s",
+            Self::LagSeconds => "Lag s",
+            Self::PeakLagSeconds => "Peak lag s",
+            Self::ReadMbPerSecond => "Read MB/s",
+            Self::DeliveredMbPerSecond => "Delivered MB/s",
             Self::ServerMicrosPerCall => "Server µs/call",
             Self::DriverMicrosPerCall => "Driver µs/call",
             Self::ServerCores => "Server cores",
@@ -162,6 +183,9 @@ impl Metric {
             Self::BytesPerOrder => "Bytes/order",
             Self::OpenFiles => "Open files",
             Self::LogicalBytesPerCall => "Record B/call",
+            Self::ReadsPerCall => "Reads/call",
+            Self::WritesPerCall => "Writes/call",
+            Self::ReadBytesPerCall => "Read B/call",
             Self::DiskBytesPerCall => "Disk B/call",
             Self::DirtiedBytesPerCall => "Dirtied B/call",
             Self::FsyncsPerCall => "Fsyncs/call",
@@ -206,12 +230,14 @@ impl Metric {
                 | Self::GoodputRatio
                 | Self::CoreSecondRatio
                 | Self::MutationsPerEntry
+                | Self::ReadMbPerSecond
+                | Self::DeliveredMbPerSecond
         )
     }
 
     /// Whether it is a time that somebody waits.
     pub fn is_duration(self) -> bool {
-        self == Self::Seconds || self.label().ends_with(" ms")
+        matches!(self, Self::Seconds | Self::PauseSeconds) || self.label().ends_with(" ms")
     }
 }
 

@@ -4,6 +4,7 @@ mod session;
 
 use std::os::unix::{fs::MetadataExt, process::CommandExt};
 use std::path::PathBuf;
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
@@ -48,51 +49,77 @@ pub async fn start(options: &Options) -> Result<Group> {
 /// Like [`start`], or else a single server in a cgroup of 128 MiB.
 pub async fn start_in(options: &Options, cgroup: Option<&Cgroup>) -> Result<Group> {
     let mut group = Group::empty(System::Postgres, options)?;
-    let (programs, directory) = (programs(options)?, group.directory.path().to_owned());
-    let root = directory.metadata()?.uid() == 0;
-    if root {
-        std::os::unix::fs::chown(&directory, Some(NOBODY), Some(NOBODY))?;
-    }
-    let command = |program: &str, node: usize| {
-        let mut command = process::command(&programs.join(program));
-        command
-            .current_dir(&directory)
-            .args(["-D", &node.to_string()]);
-        if root {
-            command.uid(NOBODY).gid(NOBODY);
-        }
-        command
-    };
-    for node in 0..if cgroup.is_some() { 1 } else { 3 } {
-        match group.ports.first() {
-            None => process::output(command("initdb", node).args([
-                "--username=bench",
-                "--auth=trust",
-                "--locale=C",
-            ])),
-            Some(primary) => process::output(
-                command("pg_basebackup", node)
+    if cgroup.is_some() {
+        start_alone(options, &mut group, &[CONFINED], cgroup).await?;
+    } else {
+        start_alone(options, &mut group, &[REPLICATED], None).await?;
+        for _ in 0..2 {
+            let primary = group.ports[0];
+            process::output(
+                command(options, &group, "pg_basebackup")?
                     .args(["--write-recovery-conf", "--checkpoint=fast"])
                     .arg(format!("--dbname=host=127.0.0.1 port={primary} user=bench")),
-            ),
-        }?;
-        let port = free_port()?;
-        let mut server = command("postgres", node);
-        server.args(SETTINGS).arg(format!("--port={port}"));
-        server.arg(cgroup.map_or(REPLICATED, |_| CONFINED));
-        if let Some(cgroup) = cgroup {
-            cgroup.confine(&mut server)?;
+            )?;
+            start_node(options, &mut group, &[REPLICATED], None).await?;
         }
-        group.add(server, port).await?;
-        group
-            .wait("startup", async || Session::open(port).await)
-            .await?;
     }
     let mut session = Session::open(group.ports[group.leader().await?]).await?;
     session
         .query("CREATE TABLE kv (k text PRIMARY KEY, v text NOT NULL)")
         .await?;
     Ok(group)
+}
+
+/// Starts the first server of an empty group. Creates its data directory unless that exists.
+pub async fn start_alone(
+    options: &Options,
+    group: &mut Group,
+    settings: &[&str],
+    cgroup: Option<&Cgroup>,
+) -> Result<()> {
+    let directory = group.directory.path();
+    if directory.metadata()?.uid() == 0 {
+        std::os::unix::fs::chown(directory, Some(NOBODY), Some(NOBODY))?;
+    }
+    if !directory.join("0").exists() {
+        let arguments = ["--username=bench", "--auth=trust", "--locale=C"];
+        process::output(command(options, group, "initdb")?.args(arguments))?;
+    }
+    start_node(options, group, settings, cgroup).await
+}
+
+async fn start_node(
+    options: &Options,
+    group: &mut Group,
+    settings: &[&str],
+    cgroup: Option<&Cgroup>,
+) -> Result<()> {
+    let port = free_port()?;
+    let mut server = command(options, group, "postgres")?;
+    server
+        .args(SETTINGS)
+        .args(settings)
+        .arg(format!("--port={port}"));
+    if let Some(cgroup) = cgroup {
+        cgroup.confine(&mut server)?;
+    }
+    group.add(server, port).await?;
+    group
+        .wait("startup", async || Session::open(port).await.map(drop))
+        .await
+}
+
+/// Runs a program on the data directory of the group's next node, as the owner of the group's.
+fn command(options: &Options, group: &Group, program: &str) -> Result<Command> {
+    let directory = group.directory.path();
+    let mut command = process::command(&programs(options)?.join(program));
+    command
+        .current_dir(directory)
+        .args(["-D", &group.ports.len().to_string()]);
+    if directory.metadata()?.uid() == NOBODY {
+        command.uid(NOBODY).gid(NOBODY);
+    }
+    Ok(command)
 }
 
 /// Fails unless both standbys take part in the commit quorum.
