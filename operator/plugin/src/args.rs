@@ -33,7 +33,7 @@ pub enum Command {
         #[arg(short, long, default_value = "text")]
         output: Output,
     },
-    /// Recommend a memory limit, and predict the disk reads under others.
+    /// Recommend a memory limit, predict the disk reads under others, and say if the disk is the limit.
     Size {
         /// The FlowerCluster.
         cluster: String,

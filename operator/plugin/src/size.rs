@@ -1,5 +1,7 @@
-//! `size`: the memory that a cluster needs, by its members' own measurements.
+//! `size`: the memory that a cluster needs, and what else limits it, by its members' own
+//! measurements.
 
+mod bottleneck;
 mod verdict;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -9,7 +11,7 @@ use flower_api::{
     report::Lifecycle,
 };
 use flower_operator::internal::duration_text;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     args::Output,
@@ -19,7 +21,8 @@ use crate::{
     status::{join, table},
     tunnel::Admin,
 };
-use verdict::{Member, Verdict, percent, quantity};
+use bottleneck::{Bottleneck, percent};
+use verdict::{Member, Verdict, quantity};
 
 /// The length of the longest bar of the curve.
 const BAR_WIDTH: u64 = 30;
@@ -51,17 +54,22 @@ pub async fn run(cluster: &Cluster, output: Output) -> Result<String> {
     if let Output::Text = output {
         return Ok(render(&verdict, &members));
     }
-    let member = |member: &Member| json!({ "pod": member.pod, "advice": member.advice });
-    let document = json!({
+    Ok(format!("{:#}", document(&verdict, &members, &unavailable)))
+}
+
+fn document(verdict: &Verdict, members: &[Member], unavailable: &[String]) -> Value {
+    let disk_limit = |member: &Member| Bottleneck::of(&member.advice)?.disk_limit();
+    let member = |member: &Member| json!({ "pod": member.pod, "advice": member.advice, "diskLimit": disk_limit(member) });
+    json!({
         "recommendedMemory": quantity(verdict.bytes),
         "recommendedBytes": verdict.bytes,
         "reason": verdict.reason,
         "notes": verdict.notes,
+        "diskIsLimit": members.iter().any(|member| disk_limit(member).is_some()),
         "decidingPod": verdict.member.pod,
         "members": members.iter().map(member).collect::<Vec<_>>(),
         "unavailable": unavailable,
-    });
-    Ok(format!("{document:#}"))
+    })
 }
 
 /// The pods, including those of members that have none at the moment.

@@ -5,8 +5,7 @@ use flower_api::{
     limits::{GIB, MIB, parse_bytes},
 };
 
-/// Waits above this share of the time are pointed out.
-const NOTABLE_PERMILLE: u64 = 100;
+use super::bottleneck::Bottleneck;
 
 pub struct Member<'a> {
     pub pod: &'a str,
@@ -18,7 +17,7 @@ pub struct Verdict<'a> {
     /// The member that needs the most.
     pub member: &'a Member<'a>,
     pub reason: String,
-    /// What memory will not fix.
+    /// What memory will not fix, and what else limits the members.
     pub notes: Vec<String>,
 }
 
@@ -62,7 +61,7 @@ impl<'a> Verdict<'a> {
             if other.pod != member.pod || basis != member.advice.peak.basis {
                 notes.extend(inconclusive(other.pod, basis));
             }
-            notes.extend(bottleneck(other));
+            notes.extend(Bottleneck::of(&other.advice).map(|found| found.note(other.pod)));
         }
         Some(Self {
             bytes,
@@ -103,33 +102,12 @@ fn inconclusive(pod: &str, basis: Basis) -> Option<String> {
     }
 }
 
-/// A wait that memory does not cause. The host's pressure may be that of other pods.
-fn bottleneck(Member { pod, advice }: &Member) -> Option<String> {
-    let waits = advice.waits;
-    let notable = |permille: Option<u64>| permille.filter(|share| *share >= NOTABLE_PERMILLE);
-    let own = |permille| notable(permille).filter(|_| !waits.host_wide);
-    let cause = if let Some(share) = notable(waits.throttled_permille).map(percent) {
-        format!("is throttled in {share} of its CPU periods; raise its CPU limit")
-    } else if let Some(share) = own(waits.cpu_pressure_permille).map(percent) {
-        format!("waits for a CPU {share} of the time; raise its CPU request")
-    } else {
-        let io = own(waits.io_pressure_permille).filter(|io| *io > 4 * waits.disk_read_permille);
-        let share = percent(io?);
-        format!("waits {share} of the time for writes or backups; use a faster disk")
-    };
-    Some(format!("{pod} {cause}. Memory will not help with that."))
-}
-
 /// A size as a Kubernetes quantity, rounded up to whole MiB.
 pub fn quantity(bytes: u64) -> String {
     match bytes > 0 && bytes.is_multiple_of(GIB) {
         true => format!("{}Gi", bytes / GIB),
         false => format!("{}Mi", bytes.div_ceil(MIB)),
     }
-}
-
-pub fn percent(permille: u64) -> String {
-    format!("{}%", (permille + 5) / 10)
 }
 
 #[cfg(test)]
@@ -164,13 +142,20 @@ mod tests {
     }
 
     #[test]
-    fn waits_that_memory_does_not_cause_are_named() {
-        let mut member = member(256, 0);
-        member.advice.waits.io_pressure_permille = Some(500);
-        assert!(bottleneck(&member).unwrap().contains("faster disk"));
-        member.advice.waits.host_wide = true;
-        assert_eq!(bottleneck(&member), None);
-        member.advice.waits.throttled_permille = Some(400);
-        assert!(bottleneck(&member).unwrap().contains("throttled in 40%"));
+    fn a_member_that_its_disk_limits_is_named_in_the_notes_and_the_json() {
+        let mut limited = member(256, 0);
+        limited.pod = "db-1";
+        limited.advice.recent.measured_reads_per_second = 3_000;
+        limited.advice.waits.disk_read_permille = 60_000;
+        let members = [member(512, 0), limited];
+        let verdict = Verdict::of(&members, true, None).unwrap();
+        assert_eq!(verdict.notes.len(), 1);
+        assert!(verdict.notes[0].starts_with("The disk is the limit of db-1:"));
+        let document = crate::size::document(&verdict, &members, &[]);
+        assert_eq!(document["diskIsLimit"], true);
+        assert!(document["members"][0]["diskLimit"].is_null());
+        assert_eq!(document["members"][1]["diskLimit"], "throughput");
+        let document = crate::size::document(&verdict, &members[..1], &[]);
+        assert_eq!(document["diskIsLimit"], false);
     }
 }
