@@ -10,7 +10,8 @@ use crate::programs;
 
 const NAME: &str = "kube-router";
 
-/// The packet mark by which kube-router knows that a policy has admitted a packet.
+/// The packet mark by which kube-router knows that a policy has admitted a packet. It holds only
+/// for routed packets, such as the host's: bridged ones are checked again after it is cleared.
 const ADMITTED: &str = "0x10000/0x10000";
 
 /// Starts enforcing NetworkPolicies. All nodes share one address, so one process covers them.

@@ -6,7 +6,7 @@ use flower_e2e_setup::debian::CLUSTER;
 use tokio::process::Command;
 
 use super::namespaces;
-use crate::net::{BRIDGE, GATEWAY, HOST, SERVICES};
+use crate::net::{BRIDGE, GATEWAY, HOST, PODS, SERVICES};
 use crate::paths::Paths;
 use crate::run::output;
 
@@ -33,8 +33,9 @@ pub async fn up(paths: &Paths) -> Result<()> {
     );
     namespaces::run(paths, "ip -batch -", Some(&inside)).await?;
     on_host(&format!(
-        "address replace {HOST}/16 dev {link}
+        "address replace {HOST}/30 dev {link}
          link set {link} up
+         route replace {PODS} via {GATEWAY} dev {link}
          route replace {SERVICES} via {GATEWAY} dev {link}"
     ))
     .await
