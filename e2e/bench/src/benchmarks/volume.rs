@@ -17,7 +17,7 @@ use clap::{Args, ValueEnum, value_parser};
 use crate::host::{scratch, volume::Speed};
 use crate::options::Options;
 use crate::report::Samples;
-use crate::systems::{System, records::Table};
+use crate::systems::{System, postgres, records::Table};
 pub use results::{checks, summary};
 use servers::Servers;
 
@@ -57,6 +57,12 @@ pub enum Part {
 }
 
 impl Part {
+    /// The parts that run on a system, in their order.
+    fn selected(options: &Options, system: System) -> Vec<Self> {
+        let all = Self::value_variants().iter().copied();
+        all.filter(|part| part.runs(options, system)).collect()
+    }
+
     fn runs(self, options: &Options, system: System) -> bool {
         let chosen = &options.volume.volume_parts;
         let is_flower_only = matches!(self, Self::Export | Self::Snapshot | Self::Followers);
@@ -68,6 +74,10 @@ impl Part {
 
 /// Runs the selected parts on one system after the other.
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
+    // A missing PostgreSQL should not be noticed only after Flower's turn.
+    if !Part::selected(options, System::Postgres).is_empty() {
+        postgres::programs(options)?;
+    }
     let rows = options.volume.volume_rows;
     let table = Table {
         rows: rows.unwrap_or(options.size(1_250_000, 30_000)),
@@ -81,8 +91,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     };
     for _ in 0..options.rounds_or(1) {
         for system in [System::Flower, System::Postgres] {
-            let parts = Part::value_variants().iter().copied();
-            let parts = Vec::from_iter(parts.filter(|part| part.runs(options, system)));
+            let parts = Part::selected(options, system);
             if !parts.is_empty() {
                 let data = data::prepare(options, system, table, &kept).await?;
                 run_parts(options, system, table, &data, &parts, samples).await?;
