@@ -13,6 +13,7 @@ mod leadership;
 mod local;
 mod members;
 pub mod node;
+mod pace;
 mod propose;
 mod read_index;
 mod recovery;
@@ -58,6 +59,7 @@ use damage::DamageMonitor;
 use lag::CatchUps;
 use local::{LocalRaft, default_client_address};
 use members::membership::Members;
+use pace::Pacer;
 use propose::Proposer;
 use read_index::ReadIndexBatcher;
 use recovery::recover::QuorumRecovery;
@@ -89,6 +91,7 @@ pub struct Consensus(Arc<Inner>);
 struct Inner {
     local: Arc<LocalRaft>,
     proposer: Proposer,
+    pacer: Arc<Pacer>,
     read_indexes: ReadIndexBatcher,
     members: Arc<Members>,
     recovery: QuorumRecovery,
@@ -226,6 +229,7 @@ impl Consensus {
         });
         Self(Arc::new(Inner {
             proposer: Proposer::new(&local),
+            pacer: Pacer::new(&local),
             read_indexes: ReadIndexBatcher::new(env, raft, &local.links),
             recovery: QuorumRecovery {
                 local: local.clone(),
@@ -270,6 +274,8 @@ impl Consensus {
         let scrubs = server.integrity.scrubs.clone();
         tasks.spawn("scrubs", scrubs.run(local.env.clone(), local.state.clone()));
         tasks.spawn("catch-ups", self.0.snapshots.catch_ups.clone().run());
+        let pacer = self.0.pacer.clone();
+        tasks.spawn("pace", pacer.run(self.0.members.clone(), self.leadership()));
         tasks.spawn("damage", self.0.damage.clone().run());
         tasks.spawn("volume", self.0.hang_detector.clone().run());
         let stuck = stuck::run(self.0.local.clone(), self.0.members.clone());
@@ -278,6 +284,10 @@ impl Consensus {
             "peer addresses",
             transport::addresses::refresh(local.clone()),
         );
+    }
+
+    pub(crate) fn pacer(&self) -> &Pacer {
+        &self.0.pacer
     }
 
     pub(crate) fn snapshots(&self) -> &Snapshots {

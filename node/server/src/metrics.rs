@@ -150,6 +150,7 @@ pub struct Metrics {
     pub(crate) client_calls: CallMetrics,
     pub(crate) address_fallbacks: IntCounter,
     pub(crate) overloaded: IntCounter,
+    pub(crate) writes_held: prometheus::Counter,
     batch_mutations: Histogram,
     conflicts: IntCounter,
     propagation_cells: Histogram,
@@ -201,6 +202,10 @@ impl Metrics {
             ),
             address_fallbacks: counter(&registry, "flower_client_address_fallbacks_total"),
             overloaded: counter(&registry, "flower_overloaded_requests_total"),
+            writes_held: registered(
+                &registry,
+                prometheus::Counter::with_opts(opts("flower_writes_held_seconds_total")),
+            ),
             batch_mutations: histogram(&registry, "flower_batch_mutations", &doubling(1.0, 11)),
             conflicts: counter(&registry, "flower_mutation_conflicts_total"),
             propagation_cells: histogram(&registry, "flower_propagation_cells", &doubling(1.0, 15)),

@@ -178,6 +178,15 @@ impl Cluster {
         }
     }
 
+    /// The value of a metric, named with its labels; `None` if the host does not report it.
+    pub async fn metric(&self, host: &str, name: &str) -> Option<f64> {
+        let authority = format!("{host}:{ADMIN}");
+        let sent = (self.calls).send(&authority, Method::GET, "/metrics", &[], "", CALL_TIMEOUT);
+        let body = sent.await.ok()?.body;
+        let mut lines = str::from_utf8(&body).ok()?.lines();
+        lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
+    }
+
     /// Calls a mutation once.
     pub async fn mutate(&self, host: &str, name: &str, key: &str, args: &Value) -> AttemptResult {
         let path = format!("/v1/p/{}/m/{name}", self.partition);

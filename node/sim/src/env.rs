@@ -2,6 +2,7 @@
 //! dedicated threads whose jobs take virtual time. Every frame is added to the audit.
 
 use std::{
+    collections::BTreeMap,
     io,
     net::SocketAddr,
     pin::Pin,
@@ -35,6 +36,7 @@ struct Settings {
     /// The monotonic clock's reading at a true time, and its rate from then on.
     drift: Mutex<Option<Drift>>,
     stalled_until_ms: AtomicU64,
+    stalled_threads: Mutex<BTreeMap<ThreadId, Duration>>,
     /// Hosts that refuse connections from this one.
     refusing: Mutex<std::collections::BTreeSet<String>>,
     resets: AtomicU64,
@@ -147,12 +149,25 @@ impl Controls {
         let ms = at.as_millis() as u64;
         self.0.stalled_until_ms.store(ms, Ordering::Relaxed);
     }
+    /// Keeps one thread's jobs from starting before `at`, while the rest of the process runs.
+    pub fn stall_thread_until(&self, thread: ThreadId, at: Duration) {
+        self.stalled_threads().insert(thread, at);
+    }
+    fn stalled_threads(&self) -> std::sync::MutexGuard<'_, BTreeMap<ThreadId, Duration>> {
+        let threads = self.0.stalled_threads.lock();
+        threads.unwrap_or_else(PoisonError::into_inner)
+    }
     pub(crate) fn slow_ms(&self, thread: ThreadId) -> u64 {
         let log = match thread {
             ThreadId::Log => self.0.slow_log.load(Ordering::Relaxed),
             _ => 0,
         };
         log.max(self.0.slow.load(Ordering::Relaxed))
+    }
+    pub(crate) fn thread_stalled(&self, thread: ThreadId) -> Duration {
+        let until = self.stalled_threads().get(&thread).copied();
+        let own = until.unwrap_or_default().saturating_sub(now());
+        own.max(self.stalled())
     }
     pub(crate) fn stalled(&self) -> Duration {
         let until = self.0.stalled_until_ms.load(Ordering::Relaxed);

@@ -77,7 +77,7 @@ impl SimThreads {
                     let slow = controls.slow_ms(thread);
                     latency_ms(thread, &mut rng) + rng.random_range(0..=slow)
                 };
-                ms += controls.stalled().as_millis() as u64;
+                ms += controls.thread_stalled(thread).as_millis() as u64;
                 if ms > 0 {
                     tokio::time::sleep(Duration::from_millis(ms)).await;
                 }

@@ -8,6 +8,7 @@ mod forecast;
 mod injected_bugs;
 mod jobs;
 mod lost_syncs;
+mod pace;
 mod page;
 mod read_sets;
 mod recover;

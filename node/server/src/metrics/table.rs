@@ -137,6 +137,11 @@ pub const METRICS: &[Metric] = &[
         "Age of the oldest entry that is committed and not yet applied here.",
     ),
     counter(
+        "flower_writes_held_seconds_total",
+        &[],
+        "Time for which the leader held writes back, because a majority of the voters was behind in applying.",
+    ),
+    counter(
         "flower_calls_total",
         &["kind", "outcome"],
         "Completed client API calls. A forwarded mutation counts on the follower and on the leader.",

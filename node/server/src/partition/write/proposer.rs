@@ -54,6 +54,9 @@ pub(super) async fn proposer(
             // A key that several mutations wrote is then logged, sent and applied only once.
             next.entry.patches = vec![Patch::merged(&next.entry.patches)];
             let bytes = next.entry.size();
+            if let Some(held) = parts.consensus.pacer().admit(bytes).await {
+                parts.metrics.writes_held.inc_by(held.as_secs_f64());
+            }
             if bytes > ORDINARY_BYTES {
                 memory = Some(
                     parts
