@@ -373,7 +373,7 @@ pub struct Report {
     pub replayed_entries: u64,
     /// Full repairs of a file by the last start.
     pub full_repairs: u64,
-    /// Rolling checksum of the state at `positions.applied`, hex.
+    /// Rolling checksum of the state at `positions.applied`, hex; empty if the disk is too busy.
     pub state_checksum: String,
     /// Memory and file sizes.
     pub footprint: Footprint,

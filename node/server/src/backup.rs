@@ -125,17 +125,15 @@ impl Backups {
         self.leader.lock().clone()
     }
 
-    pub fn status(&self, view: &dyn View) -> BackupStatus {
+    pub fn status(&self, stored: BackupStatus) -> BackupStatus {
         BackupStatus {
-            restored_from: Rejoined::read(view)
-                .map(|rejoined| rejoined.source)
-                .or_else(|| restored_from(view)),
+            restored_from: stored.restored_from,
             enabled: self.archive.is_some(),
             live_schedules: true,
             can_encrypt: true,
             follower: self.follower_status(),
             source_moved: self.source_moved(),
-            superseded_by: Successor::of(view).ok().flatten().map(|one| one.cluster),
+            superseded_by: stored.superseded_by,
             uploaded_bytes: self
                 .archive
                 .as_ref()
@@ -145,6 +143,17 @@ impl Backups {
                 .leader()
                 .map(|leader| leader.status())
                 .unwrap_or_default()
+        }
+    }
+
+    /// The fields of [`Self::status`] that are read from the state.
+    pub fn stored_status(view: &dyn View) -> BackupStatus {
+        BackupStatus {
+            restored_from: Rejoined::read(view)
+                .map(|rejoined| rejoined.source)
+                .or_else(|| restored_from(view)),
+            superseded_by: Successor::of(view).ok().flatten().map(|one| one.cluster),
+            ..BackupStatus::default()
         }
     }
 

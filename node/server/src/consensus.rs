@@ -399,7 +399,8 @@ impl Consensus {
         self.0.local.state.oldest_view_ms()
     }
 
-    /// The newest view, whose totals can be read without I/O.
+    /// The newest view, with its totals computed on the state thread because that may read the
+    /// disk. If that thread is busy, the view has no [`StateView::known_totals`].
     pub(crate) async fn counted_view(&self) -> Arc<StateView> {
         self.0.local.state.counted_view().await
     }

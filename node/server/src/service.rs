@@ -2,8 +2,9 @@
 //! itself uses the components behind it.
 
 mod components;
+mod last_read;
 mod outline;
-mod status;
+pub(crate) mod status;
 mod variables;
 
 use std::sync::Arc;
@@ -162,14 +163,12 @@ impl Service {
     /// # Errors
     /// If the state cannot be read.
     pub fn report(&self, verdict: Option<String>) -> Result<Report, Fatal> {
-        self.components
-            .status
-            .report_at(&self.consensus.view(), verdict)
+        self.components.status.blocking_report(verdict)
     }
 
     /// The metrics that the report lacks.
     pub fn observed(&self) -> Observed {
-        self.components.status.observed_at(&self.consensus.view())
+        self.components.status.blocking_observed()
     }
 
     /// Deploys a bundle. It becomes active immediately, or after its indexes and derived values are

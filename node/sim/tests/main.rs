@@ -18,3 +18,4 @@ mod scenarios;
 mod searches;
 mod smoke;
 mod snapshots;
+mod status_reads;

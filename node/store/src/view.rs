@@ -285,6 +285,11 @@ impl StateView {
         }
         Ok(self.totals.get_or_init(|| totals))
     }
+    /// The result of [`Self::try_totals`], if that needs no read.
+    pub fn known_totals(&self) -> Option<&Totals> {
+        let is_committed = self.buffered().iter().all(|patch| patch.is_empty());
+        (self.totals.get()).or(is_committed.then_some(&self.metadata.totals))
+    }
     /// The sums without the write buffer: an estimate that reads nothing.
     pub fn committed_totals(&self) -> &Totals {
         &self.metadata.totals

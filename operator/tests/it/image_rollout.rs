@@ -127,6 +127,18 @@ async fn the_next_member_waits_until_the_checksums_can_be_compared() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_missing_checksum_neither_passes_nor_fails_a_member() {
+    for (new_lacks, old_lacks) in [(true, false), (false, true), (true, true)] {
+        let mut env = ready(1, json!({})).await;
+        change_image(&env);
+        let lacks = |new| if new { new_lacks } else { old_lacks };
+        let order = run(&mut env, 8, |node, new| node.uncounted = lacks(new)).await;
+        assert_eq!((order.len(), phase(&env)), (1, Some(RolloutPhase::Canary)));
+        env.assert_holds("has yet to be compared");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_keeps_failing_is_rolled_back() {
     let mut env = ready(1, json!({})).await;
     change_image(&env);

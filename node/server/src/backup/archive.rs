@@ -71,6 +71,11 @@ impl Archive {
     pub async fn applied(&self, now_ms: u64) -> Result<(Point, Arc<StateView>)> {
         let view = self.consensus.counted_view().await;
         let position = view.applied().context("the group has no data yet")?;
+        if view.known_totals().is_none() && view.damage().is_none() {
+            let view = view.clone();
+            let count = move || view.try_totals().map(drop);
+            self.env.run_on(ThreadId::Archive, count).await??;
+        }
         let stamp_ms = prepare::number(&*view, meta::STAMP)?;
         let point = Point {
             index: position.index,

@@ -3,6 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
@@ -22,15 +23,16 @@ use flower_engine::{
     },
 };
 use futures::future::join_all;
+use parking_lot::Mutex;
 
 use super::{Coordinator, Result, requests::DUE};
 use crate::{
-    env::Mono,
+    env::{Mono, ThreadGone, ThreadId},
     metrics::{TOP_TENANTS, TenantSample, Tenants},
     partition::read::query::index,
 };
 
-/// Partitions that a scrape reads before it yields.
+/// Partitions that are read in one job.
 const PAGE: usize = 64;
 /// Partitions with due messages that one group lists.
 const MAX_DUE: usize = 1_000;
@@ -58,36 +60,51 @@ struct Jobs {
     next_due_at: Option<u64>,
 }
 
-impl Roster {
+/// What is stored of a partition that this group serves.
+struct Served {
+    jobs: Vec<Summary>,
+    quota: Quota,
+}
+
+impl Served {
     fn read(
-        &mut self,
         group: &dyn View,
-        partition: Partition,
+        partition: &Partition,
         declarations: &mut Declarations,
-    ) -> std::result::Result<(), ViewError> {
-        self.quotas.remove(&partition);
-        self.limited.remove(&partition);
-        self.jobs.remove(&partition);
-        if !partition
-            .tenancy(group)?
-            .is_some_and(|one| one.state.serves())
-        {
-            return Ok(());
+    ) -> std::result::Result<Option<Self>, ViewError> {
+        let tenancy = partition.tenancy(group)?;
+        if !tenancy.is_some_and(|tenancy| tenancy.state.serves()) {
+            return Ok(None);
         }
         let view = partition.within(group);
-        if let Some(deployment) = declarations.get(&view)? {
-            let summaries = jobs::summaries(&view, deployment, 0)?.into_iter();
-            let jobs: Box<[_]> = summaries.map(|summary| self.counts(summary)).collect();
-            if !jobs.is_empty() {
-                self.jobs.insert(partition.clone(), jobs);
-            }
-        }
+        let jobs = match declarations.get(&view)? {
+            Some(deployment) => jobs::summaries(&view, deployment, 0)?,
+            None => Vec::new(),
+        };
         let quota = quota::of(group, partition.name())?;
+        Ok(Some(Self { jobs, quota }))
+    }
+}
+
+impl Roster {
+    fn replace(&mut self, partition: &Partition, served: Option<Served>) {
+        self.quotas.remove(partition);
+        self.limited.remove(partition);
+        self.jobs.remove(partition);
+        let Some(Served { jobs, quota }) = served else {
+            return;
+        };
+        let jobs: Box<[_]> = jobs
+            .into_iter()
+            .map(|summary| self.counts(summary))
+            .collect();
+        if !jobs.is_empty() {
+            self.jobs.insert(partition.clone(), jobs);
+        }
         if !quota.is_unlimited() {
             self.limited.insert(partition.clone(), quota);
         }
         self.quotas.insert(partition.clone(), quota);
-        Ok(())
     }
 
     fn counts(&mut self, summary: Summary) -> Jobs {
@@ -153,7 +170,20 @@ impl Top {
     }
 }
 
-async fn update(cluster: &Coordinator, roster: &mut Roster) -> std::result::Result<(), ViewError> {
+/// Reads the newest view on a dedicated thread, because that may wait for the disk.
+async fn read_state<T: Send + 'static>(
+    cluster: &Coordinator,
+    read: impl FnOnce(&dyn View) -> std::result::Result<T, ViewError> + Send + 'static,
+) -> Result<T> {
+    let group = &cluster.group;
+    let view = group.consensus.view();
+    let done = group.env.run_on(ThreadId::Files, move || read(&*view));
+    let stopped =
+        |gone: ThreadGone| Problem::new(500, code::INTERNAL, "Internal error", gone.to_string());
+    group.stored(done.await.map_err(stopped)?)
+}
+
+async fn update(cluster: &Coordinator, roster: &mut Roster) -> Result<()> {
     let consensus = &cluster.group.consensus;
     let applied = index(&consensus.view());
     let changed = consensus.recent().with(|ring| ring.take_changed(applied));
@@ -169,18 +199,22 @@ async fn update(cluster: &Coordinator, roster: &mut Roster) -> std::result::Resu
         }
         None => {
             *roster = Roster::default();
-            let all = List::Tenancies.page::<Tenancy>(&*consensus.view(), "", usize::MAX)?;
+            let list = |view: &dyn View| List::Tenancies.page::<Tenancy>(view, "", usize::MAX);
+            let all = read_state(cluster, list).await?;
             all.into_iter().map(|(partition, _)| partition).collect()
         }
     };
-    let mut declarations = Declarations::default();
+    let declarations = Arc::new(Mutex::new(Declarations::default()));
     for page in partitions.chunks(PAGE) {
-        let view = consensus.view();
-        for partition in page {
-            roster.read(&*view, partition.clone(), &mut declarations)?;
+        let (names, declarations) = (page.to_vec(), declarations.clone());
+        let read = move |view: &dyn View| {
+            let read_one = |partition| Served::read(view, partition, &mut declarations.lock());
+            names.iter().map(read_one).collect()
+        };
+        let found: Vec<_> = read_state(cluster, read).await?;
+        for (partition, served) in page.iter().zip(found) {
+            roster.replace(partition, served);
         }
-        drop(view);
-        tokio::task::yield_now().await;
     }
     roster.complete = true;
     Ok(())
@@ -193,7 +227,7 @@ pub(super) async fn own_due(
 ) -> Result<Option<Vec<(u64, String)>>> {
     let group = &cluster.group;
     let mut roster = cluster.roster.lock().await;
-    group.stored(update(cluster, &mut roster).await)?;
+    update(cluster, &mut roster).await?;
     let mut declared = roster.declarations.iter().any(|one| one.name == queue);
     let mut due = Vec::new();
     for (partition, all) in &roster.jobs {
@@ -273,7 +307,7 @@ pub(crate) async fn due(
 pub(crate) async fn tenants(cluster: &Coordinator, jobs: &mut Vec<Summary>) -> Result<Tenants> {
     let (group, meters) = (&cluster.group, cluster.group.workers.meters());
     let mut roster = cluster.roster.lock().await;
-    group.stored(update(cluster, &mut roster).await)?;
+    update(cluster, &mut roster).await?;
     roster.add_jobs(jobs, group.env.clock.wall_ms());
     let view = group.consensus.view();
     let sample = |partition: &Partition, quota: Quota| TenantSample {

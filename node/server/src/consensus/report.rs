@@ -43,7 +43,7 @@ pub struct ConsensusReport {
     pub replayed_entries: u64,
     /// Full file repairs at the last start.
     pub full_repairs: u64,
-    /// Rolling checksum of the state at `positions.applied`, hex.
+    /// Rolling checksum of the state at `positions.applied`, hex; empty if it is unknown.
     pub state_checksum: String,
     /// Whether the log as of startup has been replayed.
     pub recovered: bool,
@@ -88,13 +88,16 @@ impl Reporter {
 
     /// The current status. Computing the checksum may read the disk.
     pub(crate) fn report(&self) -> ConsensusReport {
-        self.report_at(&self.local.view())
+        let view = self.local.view();
+        view.totals();
+        self.report_at(&view)
     }
 
-    /// The status with the applied position and checksum of `view`.
+    /// The status with the applied position of `view`, and its checksum if that is known.
     pub(crate) fn report_at(&self, view: &StateView) -> ConsensusReport {
+        let checksum = view.known_totals().map(|totals| totals.checksum);
         ConsensusReport {
-            state_checksum: format!("{:032x}", view.checksum()),
+            state_checksum: checksum.map_or_else(String::new, |sum| format!("{sum:032x}")),
             ..self.without_checksum(view)
         }
     }

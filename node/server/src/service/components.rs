@@ -26,7 +26,7 @@ pub(crate) struct Components {
     /// Present if the node has a file store.
     pub files: Option<Arc<Files>>,
     pub watches: Watches,
-    pub status: Status,
+    pub status: Arc<Status>,
 }
 
 impl Components {
@@ -57,7 +57,7 @@ impl Components {
         env.tasks
             .spawn("worker watch", group.clone().watch_workers());
         let files = Files::new(&cluster, &backups, plan);
-        let status = Status {
+        let status = Arc::new(Status {
             files: files.clone(),
             group: group.clone(),
             cluster: cluster.clone(),
@@ -67,7 +67,9 @@ impl Components {
             meter,
             variables: Default::default(),
             outline: Default::default(),
-        };
+            stored_report: Default::default(),
+            stored_metrics: Default::default(),
+        });
         Self {
             deployer: Deployer::new(&cluster),
             files,

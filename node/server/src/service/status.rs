@@ -1,25 +1,30 @@
 //! Builds the node's report and the metrics that are read at each scrape.
+//!
+//! Request threads serve both, so every read of the state runs on a dedicated thread.
 
 use std::sync::{Arc, atomic::Ordering};
 
 use flower_api::{
+    backup::BackupStatus,
     features::FeatureLevel,
     jobs::Summary,
-    report::{DeploymentInfo, FeatureLevels, Footprint, Report},
+    partitions::Partitioning,
+    report::{DeploymentInfo, FeatureLevels, Footprint, Report, StoredOwner},
 };
 use flower_engine::{Space, View, ViewError, deploy, jobs, key::meta};
-use flower_store::{FileName, StateView};
+use flower_store::{FileName, StateStats, StateView};
+use futures::future::join;
 
-use super::{outline::OutlineCache, variables::VariableSurvey};
+use super::{last_read::LastRead, outline::OutlineCache, variables::VariableSurvey};
 use crate::{
     backup::Backups,
     capacity::Monitor,
     cluster::Coordinator,
     env::{Fatal, Tasks},
     files::Files,
-    group::{Group, builds},
+    group::{Group, builds, clock::commit_lead_ms},
     host::footprint::Meter,
-    metrics::{CacheUse, FileUse, Metrics, Observed},
+    metrics::{CacheUse, Clocks, FileUse, Metrics, Observed},
     partition::{read::watch::Watches, write::prepare},
 };
 
@@ -34,33 +39,127 @@ pub(crate) struct Status {
     pub meter: Meter,
     pub(super) variables: VariableSurvey,
     pub(super) outline: OutlineCache,
+    pub(super) stored_report: LastRead<StoredReport>,
+    pub(super) stored_metrics: LastRead<StoredMetrics>,
+}
+
+/// The parts of the report that are read from the state.
+#[derive(Clone)]
+pub(super) struct StoredReport {
+    formed: bool,
+    owner: Option<StoredOwner>,
+    deployment: Option<DeploymentInfo>,
+    backup: BackupStatus,
+    partitioning: Option<Partitioning>,
+}
+
+/// The further metrics that are read from the state.
+#[derive(Clone)]
+pub(super) struct StoredMetrics {
+    jobs: Vec<Summary>,
+    commit_lead_ms: Option<u64>,
+}
+
+/// The figures of one scrape.
+pub(crate) struct Scraped {
+    pub report: Report,
+    pub observed: Observed,
+    pub clocks: Clocks,
 }
 
 impl Status {
-    /// The node's report. `verdict` is the reason why it is not ready, if any. The checksum is
-    /// computed off the async runtime.
-    pub async fn report(&self, verdict: Option<String>) -> Result<Report, Fatal> {
-        let variables = self.variables.status(&self.group).await;
-        let report = self.report_at(&*self.group.consensus.counted_view().await, verdict)?;
+    /// The node's report. `verdict` is the reason why it is not ready, if any.
+    pub async fn report(self: &Arc<Self>, verdict: Option<String>) -> Result<Report, Fatal> {
+        let report = async {
+            let view = self.group.consensus.counted_view().await;
+            self.report_at(&view, verdict).await
+        };
+        let (variables, report) = join(self.variables.status(&self.group), report).await;
         Ok(Report {
             variables,
-            ..report
+            ..report?
         })
     }
 
-    pub fn report_at(&self, view: &StateView, verdict: Option<String>) -> Result<Report, Fatal> {
+    /// Like [`Self::report`], with the metrics that the report lacks.
+    pub async fn scrape(self: &Arc<Self>, verdict: Option<String>) -> Result<Scraped, Fatal> {
+        let view = self.group.consensus.counted_view().await;
+        let read = {
+            let (status, view) = (self.clone(), view.clone());
+            move || Ok(status.read_metrics(&view))
+        };
+        let stored = self.stored_metrics.refresh(&self.group.env, read);
+        let (stored, report) = join(stored, self.report_at(&view, verdict)).await;
+        let stored = stored?;
+        Ok(Scraped {
+            report: report?,
+            observed: self.observed(&view, stored.jobs),
+            clocks: Clocks {
+                skew_ms: self.group.consensus.clocks().skew_ms(),
+                commit_lead_ms: stored.commit_lead_ms,
+            },
+        })
+    }
+
+    /// The report without the variables. It reads the disk on the caller's thread.
+    pub fn blocking_report(&self, verdict: Option<String>) -> Result<Report, Fatal> {
+        let view = self.group.consensus.view();
+        view.totals();
+        Ok(self.assemble(&view, self.read_report(&view)?, verdict))
+    }
+
+    /// The metrics that the report lacks. It reads the disk on the caller's thread.
+    pub fn blocking_observed(&self) -> Observed {
+        let view = self.group.consensus.view();
+        view.totals();
+        self.observed(&view, self.read_metrics(&view).jobs)
+    }
+
+    async fn report_at(
+        self: &Arc<Self>,
+        view: &Arc<StateView>,
+        verdict: Option<String>,
+    ) -> Result<Report, Fatal> {
+        let read = {
+            let (status, view) = (self.clone(), view.clone());
+            move || status.read_report(&view)
+        };
+        let stored = self.stored_report.refresh(&self.group.env, read).await?;
+        Ok(self.assemble(view, stored, verdict))
+    }
+
+    fn read_report(&self, view: &StateView) -> Result<StoredReport, Fatal> {
         // The operator needs the report of a damaged member, so what is unreadable is left out.
         fn or<T>(tasks: &Tasks, read: Result<T, ViewError>, unknown: T) -> Result<T, Fatal> {
             read.or_else(|error| tasks.tolerate(&error).map(|()| unknown))
         }
         let tasks = &self.group.env.tasks;
-        or(tasks, view.try_totals().map(drop), ())?;
-        let consensus = self.group.consensus.reporter().report_at(view);
         let formed = view.get(Space::Meta, meta::FORMED);
-        let formed = or(tasks, formed.map(|mark| mark.is_some()), true)?;
-        let owner = or(tasks, prepare::owner(view), None)?;
-        let deployment = or(tasks, self.deployment(view), None)?;
-        Ok(Report {
+        Ok(StoredReport {
+            formed: or(tasks, formed.map(|mark| mark.is_some()), true)?,
+            owner: or(tasks, prepare::owner(view), None)?,
+            deployment: or(tasks, self.deployment(view), None)?,
+            backup: Backups::stored_status(view),
+            partitioning: self.cluster.partitioning(view).ok(),
+        })
+    }
+
+    fn read_metrics(&self, view: &StateView) -> StoredMetrics {
+        StoredMetrics {
+            jobs: self.group.stored(self.jobs(view)).unwrap_or_default(),
+            commit_lead_ms: commit_lead_ms(&self.group, view),
+        }
+    }
+
+    /// The state's sizes. They exclude the write buffer unless `view` has been counted.
+    fn state_stats(&self, view: &StateView) -> StateStats {
+        let totals = view.known_totals().unwrap_or(view.committed_totals());
+        self.group.consensus.committed_stats().with_totals(*totals)
+    }
+
+    fn assemble(&self, view: &StateView, stored: StoredReport, verdict: Option<String>) -> Report {
+        let consensus = self.group.consensus.reporter().report_at(view);
+        Report {
             identity: self.group.identity(),
             role: consensus.role,
             term: consensus.term,
@@ -69,10 +168,10 @@ impl Status {
             configuration: consensus.configuration,
             positions: consensus.positions,
             followers: consensus.followers,
-            formed,
+            formed: stored.formed,
             recovery: self.group.consensus.me().recovery(),
-            owner,
-            deployment,
+            owner: stored.owner,
+            deployment: stored.deployment,
             ready: verdict.is_none(),
             not_ready: verdict,
             images_received: consensus.images_received,
@@ -87,14 +186,14 @@ impl Status {
             variables: None,
             files: self.files.as_ref().and_then(|files| files.status()),
             catch_up: Some(self.group.consensus.catch_ups().report(view)),
-            backup: Some(self.backups.status(view)),
+            backup: Some(self.backups.status(stored.backup)),
             tls: self.group.env.net.tls().map(|tls| tls.status()),
-            partitioning: self.cluster.partitioning(view).ok(),
+            partitioning: stored.partitioning,
             feature_levels: Some(FeatureLevels {
                 current: self.group.consensus.me().feature_level().0,
                 supported: FeatureLevel::SUPPORTED.0,
             }),
-        })
+        }
     }
 
     fn deployment(&self, view: &dyn View) -> Result<Option<DeploymentInfo>, ViewError> {
@@ -125,11 +224,7 @@ impl Status {
     }
 
     fn footprint(&self, view: &StateView) -> Footprint {
-        let state = self
-            .group
-            .consensus
-            .committed_stats()
-            .with_totals(*view.totals());
+        let state = self.state_stats(view);
         let log = self.group.consensus.log_stats();
         self.meter.measure(Footprint {
             page_cache_bytes: state.page_cache.bytes,
@@ -181,13 +276,8 @@ impl Status {
         }
     }
 
-    /// The metrics that the report lacks.
-    pub fn observed_at(&self, view: &StateView) -> Observed {
-        let state = self
-            .group
-            .consensus
-            .committed_stats()
-            .with_totals(*view.totals());
+    fn observed(&self, view: &StateView, jobs: Vec<Summary>) -> Observed {
+        let state = self.state_stats(view);
         let log_file = self.log_file_bytes().map(|bytes| FileUse {
             bytes,
             ..FileUse::default()
@@ -243,7 +333,7 @@ impl Status {
             oom_kills: self.meter.oom_kills(),
             feature_level: Some(self.group.consensus.me().feature_level().0.into()),
             proxied_requests: Some(self.cluster.groups.proxied.load(Ordering::Relaxed)),
-            jobs: self.group.stored(self.jobs(view)).unwrap_or_default(),
+            jobs,
         }
     }
 }

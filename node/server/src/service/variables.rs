@@ -1,11 +1,12 @@
 //! Reports which variables the bundles of a group need, and which of them this node lacks.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::report::VariableStatus;
 use flower_engine::{View, ViewError, deploy, partition};
 use parking_lot::Mutex;
 
+use super::last_read::{LastRead, READ_LIMIT};
 use crate::group::{
     Group,
     variables::{Declarations, declarations},
@@ -13,17 +14,23 @@ use crate::group::{
 
 /// Partitions on an earlier bundle that one report examines.
 const PARTITIONS: usize = 1_000;
-/// A slow disk must not make the node look unreachable.
-const READ_LIMIT: Duration = Duration::from_millis(500);
+
+#[derive(Default)]
+pub(super) struct VariableSurvey {
+    bundles: Arc<Bundles>,
+    declared: LastRead<Option<Declarations>>,
+}
 
 /// The declarations of the bundles in use, by hash, so that a report need not load them.
 #[derive(Default)]
-pub(super) struct VariableSurvey(Mutex<BTreeMap<String, Declarations>>);
+struct Bundles(Mutex<BTreeMap<String, Declarations>>);
 
 impl VariableSurvey {
     /// `None` if the state cannot be read.
     pub async fn status(&self, group: &Group) -> Option<VariableStatus> {
-        let declared = self.declared(&*group.consensus.view()).ok()?;
+        let (bundles, view) = (self.bundles.clone(), group.consensus.view());
+        let read = move || Ok(bundles.declared(&*view).ok());
+        let declared = self.declared.refresh(&group.env, read).await.ok()??;
         let found = group.env.within(READ_LIMIT, group.variables(&declared));
         let missing = found.await.map(|found| found.unusable());
         let required = declared.into_iter().filter(|(_, optional)| !optional);
@@ -32,7 +39,9 @@ impl VariableSurvey {
             missing: missing.unwrap_or_default(),
         })
     }
+}
 
+impl Bundles {
     /// A variable is optional only if it is so in every bundle.
     fn declared(&self, view: &dyn View) -> Result<Declarations, ViewError> {
         let bundles = partition::bundles_in_use(view, PARTITIONS)?;

@@ -5,7 +5,7 @@ use std::{collections::VecDeque, ops::Range, sync::Arc};
 use bytes::Bytes;
 use redb::{ReadTransaction, ReadableDatabase};
 
-use super::{Bounds, FILE, LogStats, Shared};
+use super::{Bounds, FILE, LogStats, Shared, Tail};
 use crate::{error::Fatal, record::LogRecord, tables::LOG};
 
 /// Reads the log from any thread, from the in-memory tail if possible and otherwise from the file.
@@ -23,12 +23,7 @@ impl LogReader {
     pub fn get(&self, range: Range<u64>, max_bytes: u64) -> Result<Vec<LogRecord>, Fatal> {
         let (disk, recent) = {
             let tail = self.shared.tail.read();
-            let from = range
-                .start
-                .max(tail.bounds.purged.map_or(tail.begins, |p| p.index + 1));
-            let end = range
-                .end
-                .min(tail.bounds.last.map_or(0, |last| last.index + 1));
+            let Range { start: from, end } = existing(&tail, range);
             if from >= end {
                 return Ok(Vec::new());
             }
@@ -62,6 +57,14 @@ impl LogReader {
             records.push(record);
         }
         Ok(records)
+    }
+
+    /// Like [`Self::get`], but `None` if that would read the file.
+    pub fn get_in_memory(&self, range: Range<u64>, max_bytes: u64) -> Option<Vec<LogRecord>> {
+        let tail = self.shared.tail.read();
+        let range = existing(&tail, range);
+        (range.is_empty() || range.start >= tail.first())
+            .then(|| within(&tail.records, range, max_bytes))
     }
 
     /// The log's bounds, including unflushed changes.
@@ -99,6 +102,13 @@ impl LogReader {
         let tail = self.shared.tail.read();
         tail.disk_bytes + tail.unflushed_bytes
     }
+}
+
+/// The part of `range` that is in the log.
+fn existing(tail: &Tail, range: Range<u64>) -> Range<u64> {
+    let first = tail.bounds.purged.map_or(tail.begins, |p| p.index + 1);
+    let end = tail.bounds.last.map_or(0, |last| last.index + 1);
+    range.start.max(first)..range.end.min(end)
 }
 
 /// The contiguous records of `range` in the file, up to `max_bytes` bytes but at least one.

@@ -289,7 +289,12 @@ fn check_member(trial: &Trial<'_>, ordinal: Ordinal, rollout: &mut RolloutStatus
         .report(view.leader_ordinal)
         .filter(|_| trusted.peek().is_none());
     let mut references = trusted.chain(leader.map(|report| (view.leader_ordinal, report)));
-    match references.find(|(_, other)| other.positions.applied == applied) {
+    // A member whose disk is busy reports no checksum.
+    let has_checksum = |report: &Report| !report.state_checksum.is_empty();
+    let is_comparable = |other: &Report| {
+        other.positions.applied == applied && has_checksum(report) && has_checksum(other)
+    };
+    match references.find(|(_, other)| is_comparable(other)) {
         None => Check::Pending(format!(
             "pod {name} has yet to be compared with another member"
         )),

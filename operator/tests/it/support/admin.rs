@@ -58,6 +58,8 @@ pub struct Node {
     pub stalled: bool,
     /// Its state differs from that of the other members.
     pub diverged: bool,
+    /// Its disk is too busy for it to report a checksum.
+    pub uncounted: bool,
     /// Its state file is damaged, and all others have passed a scrub.
     pub damaged: bool,
     /// The TLS files that it has loaded.
@@ -169,6 +171,7 @@ impl Group {
                 busy_resizes: 0,
                 stalled: false,
                 diverged: false,
+                uncounted: false,
                 damaged: false,
                 receiving: None,
                 volume_bytes: 1 << 30,
@@ -343,7 +346,10 @@ impl Group {
             variables: self.variables.clone(),
             files: self.files.clone(),
             capacity: self.reports_capacity.then(|| node.capacity.clone()),
-            state_checksum: format!("{:x}", node.log + u64::from(node.diverged)),
+            state_checksum: match node.uncounted {
+                true => String::new(),
+                false => format!("{:x}", node.log + u64::from(node.diverged)),
+            },
             footprint: node.footprint(self.data_bytes),
             disk: node.disk(self.data_bytes),
             catch_up: self.catch_up(node, leads),

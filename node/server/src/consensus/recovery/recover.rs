@@ -54,7 +54,7 @@ impl QuorumRecovery {
             .map(|(id, peer)| self.ask(MemberId(*id), peer.address.clone()));
         let others = join_all(others).await;
         let last = self.local.log.reader().bounds().last;
-        let report = self.reporter.report();
+        let report = self.reporter.summary();
         Survey {
             identity,
             last_log: last.map(config_version),

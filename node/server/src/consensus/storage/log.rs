@@ -15,7 +15,7 @@ use flower_store::{
     Bounds, Flushed, Log, LogPosition, LogReader,
     sabotage::{self, CoreBug, has_bug},
 };
-use futures::Stream;
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::{
     LogState, OptionalSend, RaftLogReader, storage::IOFlushed, storage::RaftLogStorage,
 };
@@ -271,7 +271,10 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn get_log_reader(&mut self) -> Reader {
-        Reader(self.shared.reader.clone())
+        Reader {
+            env: self.shared.env.clone(),
+            log: self.shared.reader.clone(),
+        }
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
@@ -357,7 +360,10 @@ impl RaftLogStorage<Types> for LogStore {
 
 /// Reads the log for replication and apply.
 #[derive(Clone)]
-pub(crate) struct Reader(LogReader);
+pub(crate) struct Reader {
+    env: Env,
+    log: LogReader,
+}
 
 impl RaftLogReader<Types> for Reader {
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<RaftEntry>>
@@ -365,7 +371,7 @@ impl RaftLogReader<Types> for Reader {
         RB: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
     {
         let Range { start, end } = indexes(&range);
-        self.read(start, end, u64::MAX)
+        self.read(start, end, u64::MAX).await
     }
 
     /// Reads a few entries at a time, because applying can be far behind the log.
@@ -374,32 +380,29 @@ impl RaftLogReader<Types> for Reader {
         RB: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
     {
         let Range { start, end } = indexes(&range);
-        let end = end.min(self.0.bounds().last.map_or(0, |last| last.index + 1));
-        let mut next = start;
-        let mut entries = Vec::new().into_iter();
-        futures::stream::iter(std::iter::from_fn(move || {
-            if entries.len() == 0 && next < end {
-                // Only the start of the range may have been purged.
-                let continues = |read: &[RaftEntry]| {
-                    next == start || read.first().is_some_and(|one| one.log_id.index() == next)
-                };
-                let read = match self.read(next, end, READ_BYTES) {
-                    Ok(read) if continues(&read) => read,
-                    failed => {
-                        let missing = io::Error::other(format!("log entry {next} is missing"));
-                        next = end;
-                        return Some(Err(failed.err().unwrap_or(missing)));
-                    }
-                };
-                next = read.last().map_or(end, |last| last.log_id.index() + 1);
-                entries = read.into_iter();
+        let end = end.min(self.log.bounds().last.map_or(0, |last| last.index + 1));
+        let reader = &*self;
+        let chunks = stream::try_unfold(start, move |next| async move {
+            if next >= end {
+                return Ok(None);
             }
-            entries.next().map(Ok)
-        }))
+            let read = reader.read(next, end, READ_BYTES).await?;
+            // Only the start of the range may have been purged.
+            if next != start
+                && read
+                    .first()
+                    .is_none_or(|first| first.log_id.index() != next)
+            {
+                return Err(io::Error::other(format!("log entry {next} is missing")));
+            }
+            let next = read.last().map_or(end, |last| last.log_id.index() + 1);
+            Ok(Some((stream::iter(read).map(io::Result::Ok), next)))
+        });
+        chunks.try_flatten()
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        self.0
+        self.log
             .vote()
             .map(|bytes| decode::<WireVote>(&bytes).map(Vote::from))
             .transpose()
@@ -410,7 +413,7 @@ impl RaftLogReader<Types> for Reader {
         start: u64,
         end: u64,
     ) -> io::Result<Vec<RaftEntry>> {
-        self.read(start, end, READ_BYTES)
+        self.read(start, end, READ_BYTES).await
     }
 }
 
@@ -429,15 +432,18 @@ fn indexes(range: &impl RangeBounds<u64>) -> Range<u64> {
 }
 
 impl Reader {
-    fn read(&self, start: u64, end: u64, max_bytes: u64) -> io::Result<Vec<RaftEntry>> {
-        if start >= end {
-            return Ok(Vec::new());
-        }
-        self.0
-            .get(start..end, max_bytes)
-            .map_err(failed)?
-            .into_iter()
-            .map(entry)
-            .collect()
+    /// Entries that have left memory are read on the thread that reads the log for backups. On the
+    /// log thread, they would delay its flushes.
+    async fn read(&self, start: u64, end: u64, max_bytes: u64) -> io::Result<Vec<RaftEntry>> {
+        let records = match self.log.get_in_memory(start..end, max_bytes) {
+            Some(records) => records,
+            None => {
+                let log = self.log.clone();
+                let read = move || log.get(start..end, max_bytes);
+                let done = self.env.run_on(ThreadId::Archive, read).await;
+                done.map_err(io::Error::other)?.map_err(failed)?
+            }
+        };
+        records.into_iter().map(entry).collect()
     }
 }

@@ -87,6 +87,8 @@ struct Shared {
     turn: Arc<tokio::sync::Mutex<()>>,
     /// Held while the write buffer is committed in the background. Taken after `turn`.
     committing: Arc<tokio::sync::Mutex<()>>,
+    /// Held while a count of the totals is queued, so that late ones do not pile up.
+    counting: Arc<tokio::sync::Mutex<()>>,
     applied: watch::Sender<AppliedAt>,
     deployments: watch::Sender<u64>,
     checkpointed: watch::Sender<Option<Checkpointed>>,
@@ -139,6 +141,7 @@ impl StateStore {
             file: Arc::default(),
             turn: Arc::default(),
             committing: Arc::default(),
+            counting: Arc::default(),
             applied: watch::Sender::new(applied),
             deployments: watch::Sender::new(0),
             checkpointed: watch::Sender::new(Some(durable)),
@@ -169,13 +172,23 @@ impl StateStore {
         self.0.views.newest()
     }
 
-    /// The newest view, with its totals computed on the state thread because that may read the disk.
+    /// See [`crate::consensus::Consensus::counted_view`].
     pub(crate) async fn counted_view(&self) -> Arc<StateView> {
-        let count = self.on_thread(|shared| {
-            let view = shared.views.newest();
-            view.totals();
-            Ok(view)
-        });
+        let view = self.view();
+        if view.known_totals().is_some() {
+            return view;
+        }
+        drop(view);
+        let count = async {
+            let counting = self.0.counting.clone().lock_owned().await;
+            let job = move |shared: &Shared| {
+                let _counting = counting;
+                let view = shared.views.newest();
+                view.totals();
+                Ok(view)
+            };
+            self.on_thread(job).await
+        };
         match self.0.env.within(COUNT_LIMIT, count).await {
             Some(Ok(view)) => view,
             _ => self.view(),

@@ -7,12 +7,12 @@ use http::{HeaderValue, StatusCode, header as standard};
 use super::call::Result;
 use crate::{
     cluster::roster,
-    group,
     http::{
         Frontend, Readiness, Stage,
         table::Table,
         wire::problem::{internal, not_ready},
     },
+    service::status::Scraped,
 };
 
 pub(super) fn routes(table: &mut Table) {
@@ -75,16 +75,13 @@ async fn metrics(State(frontend): State<Frontend>) -> Response {
             "the node is still starting",
         );
     };
-    let view = node.group.consensus.counted_view().await;
-    match node.status.report_at(&view, frontend.verdict().reason()) {
+    match node.status.scrape(frontend.verdict().reason()).await {
         Err(fatal) => text(StatusCode::INTERNAL_SERVER_ERROR, fatal.to_string()),
-        Ok(report) => {
-            let mut observed = node.status.observed_at(&view);
-            let clocks = crate::metrics::Clocks {
-                skew_ms: node.group.consensus.clocks().skew_ms(),
-                commit_lead_ms: group::clock::commit_lead_ms(&node.group, &*view),
-            };
-            drop(view);
+        Ok(Scraped {
+            report,
+            mut observed,
+            clocks,
+        }) => {
             let tenants = match roster::tenants(&node.cluster, &mut observed.jobs).await {
                 Ok(tenants) => tenants,
                 Err(_) if report.damage().is_some() => Default::default(),

@@ -1,6 +1,10 @@
 //! The in-memory tail of the log.
 
-use super::{leader, same_state, three, until};
+use futures::FutureExt;
+use openraft::{RaftLogReader, storage::RaftLogStorage};
+
+use super::{leader, same_state, snapshots::occupy, three, until};
+use crate::{consensus::storage::log::LogStore, env::ThreadId};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replicated_entries_leave_memory_long_before_the_log_is_purged() {
@@ -21,4 +25,14 @@ async fn replicated_entries_leave_memory_long_before_the_log_is_purged() {
         })
         .await;
     }
+    // Reading the others must not stall Raft's own thread.
+    let local = &lead.consensus().0.local;
+    let mut store = LogStore::new(local.log.clone(), local.state.clone());
+    let mut reader = store.get_log_reader().await;
+    let disk = occupy(lead, ThreadId::Archive).await;
+    let mut read = std::pin::pin!(reader.try_get_log_entries(..));
+    assert!(read.as_mut().now_or_never().is_none());
+    lead.write(9).await;
+    drop(disk);
+    assert!(read.await.unwrap().len() > 8);
 }
