@@ -3269,7 +3269,9 @@ spec:
                     properties:
                       enabled:
                         default: true
-                        description: Sends a snapshot to a follower beyond either threshold, if that is clearly faster than a replay.
+                        description: |-
+                          Sends a snapshot to a follower beyond either threshold, if that is clearly faster than a replay.
+                          With the default thresholds, also below them, if it is twice as fast and saves five seconds.
                         type: boolean
                       lagBytes:
                         default: 32Mi

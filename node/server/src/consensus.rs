@@ -178,6 +178,7 @@ impl Consensus {
             raft: raft.clone(),
             links: links.clone(),
             space,
+            outgoing: outgoing.clone(),
             failover: failover::Failover::new(&raft, &links, settings.timing.election_max),
             receiving: Arc::default(),
             snapshot_refusals: Arc::default(),

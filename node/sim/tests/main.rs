@@ -11,6 +11,7 @@ mod lost_syncs;
 mod pace;
 mod page;
 mod read_sets;
+mod rebuild;
 mod recover;
 mod reordering;
 mod retention;

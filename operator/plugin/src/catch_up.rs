@@ -1,4 +1,4 @@
-//! Describes the members that are behind their leaders.
+//! Describes the members that are behind their leaders, and the time to rebuild a lost one.
 
 use flower_api::{internal::catch_up::FollowerCatchUp, report::Report};
 use flower_operator::{
@@ -51,6 +51,29 @@ fn describe_follower(leader: &Report, follower: &FollowerCatchUp) -> Option<Stri
     ))
 }
 
+/// The longest rebuild of any group; empty if no leader has an estimate.
+pub fn describe_rebuild(leaders: &[Report]) -> String {
+    let estimates = leaders
+        .iter()
+        .filter_map(|leader| Some((leader.catch_up.as_ref()?.rebuild?, leader.identity.group)));
+    let Some((rebuild, group)) = estimates.max_by_key(|(rebuild, _)| rebuild.ms) else {
+        return String::new();
+    };
+    let member = match leaders.len() {
+        1 => "a lost member".to_owned(),
+        _ => format!("a lost member of group {}", group.0),
+    };
+    let time = match rebuild.ms {
+        0..2_000 => "less than 2 s".to_owned(),
+        ms => format!("about {}", duration_text(ms)),
+    };
+    let speed = match rebuild.measured {
+        true => "the speed of an earlier snapshot",
+        false => "an assumed speed",
+    };
+    format!("{member} would take {time}, at {speed}")
+}
+
 fn time_left(seconds: Option<u64>) -> String {
     match seconds {
         Some(0..2) => "about 1 s left".to_owned(),
@@ -59,5 +82,58 @@ fn time_left(seconds: Option<u64>) -> String {
             duration_text(seconds.saturating_mul(1_000))
         ),
         None => "time left unknown".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flower_api::{
+        GroupId, MemberId,
+        internal::catch_up::{CatchUpReport, Rebuild},
+        report::{Identity, Lifecycle},
+    };
+
+    use super::*;
+
+    fn leader(group: u32, rebuild: Option<Rebuild>) -> Report {
+        let identity = Identity {
+            cluster: None,
+            group: GroupId(group),
+            member: Some(MemberId(1)),
+            lifecycle: Lifecycle::Member,
+            broken: None,
+            copy: None,
+            version: String::new(),
+            name: String::new(),
+        };
+        Report {
+            catch_up: Some(CatchUpReport {
+                rebuild,
+                ..CatchUpReport::default()
+            }),
+            ..Report::bare(identity, String::new())
+        }
+    }
+
+    #[test]
+    fn the_slowest_group_gives_the_rebuild_time() {
+        let rebuild = |ms, measured| Some(Rebuild { ms, measured });
+        for (rebuilds, expected) in [
+            (&[][..], ""),
+            (&[None], ""),
+            (
+                &[rebuild(510, false)],
+                "a lost member would take less than 2 s, at an assumed speed",
+            ),
+            (
+                &[rebuild(9_000, false), rebuild(300_000, true), None],
+                "a lost member of group 1 would take about 5 min, at the speed of an earlier snapshot",
+            ),
+        ] {
+            let leaders = (0..)
+                .zip(rebuilds)
+                .map(|(group, rebuild)| leader(group, *rebuild));
+            assert_eq!(describe_rebuild(&Vec::from_iter(leaders)), expected);
+        }
     }
 }

@@ -135,6 +135,7 @@ fn summary(cluster: &Cluster, leaders: &[Report]) -> impl Iterator<Item = [Strin
     let restore_warnings = Vec::from_iter(items(&restore["warnings"]).iter().map(text)).join("\n");
     let lag = standby::is_standby(cluster).then(|| standby::lag(cluster));
     let catch_up = catch_up::describe(cluster, leaders);
+    let rebuild = catch_up::describe_rebuild(leaders);
     let rows = [
         ["Namespace:", field("/metadata/namespace")],
         ["Being deleted since:", field("/metadata/deletionTimestamp")],
@@ -155,6 +156,7 @@ fn summary(cluster: &Cluster, leaders: &[Report]) -> impl Iterator<Item = [Strin
         ["Restored to:", restored_times.max().unwrap_or_default()],
         ["Restore warnings:", &restore_warnings],
         ["Catch-up:", &catch_up],
+        ["Rebuild:", &rebuild],
         ["Plan:", &plan],
     ];
     rows.map(|row| row.map(String::from))

@@ -10,6 +10,7 @@ use crate::amount::Amount;
 #[serde(rename_all = "camelCase", default)]
 pub struct CatchUp {
     /// Sends a snapshot to a follower beyond either threshold, if that is clearly faster than a replay.
+    /// With the default thresholds, also below them, if it is twice as fast and saves five seconds.
     pub enabled: bool,
     /// Lag threshold in log entries.
     #[schemars(with = "i64", range(min = 1))]

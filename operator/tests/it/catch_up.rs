@@ -149,3 +149,31 @@ async fn a_silent_or_stalled_follower_gets_a_snapshot_if_that_is_faster_and_fits
         assert!(env.is("QuorumAtRisk"));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn below_the_default_thresholds_a_snapshot_must_be_twice_as_fast_and_save_five_seconds() {
+    // The follower lacks 20 MiB, and a snapshot takes 10 ms for each MiB of data.
+    for (settings, data_mib, replay_ms, expected) in [
+        (json!({}), 100, 6_000, 1),
+        (json!({}), 100, 5_900, 0),
+        (json!({}), 600, 12_000, 1),
+        (json!({}), 600, 11_900, 0),
+        (json!({ "lagBytes": "32768Ki" }), 100, 6_000, 1),
+        (json!({ "lagBytes": "64Mi" }), 100, 60_000, 0),
+        (json!({ "lagEntries": 5_000 }), 100, 60_000, 0),
+        (json!({ "enabled": false }), 100, 60_000, 0),
+        // The follower has no room for it.
+        (json!({}), 2_500, 600_000, 0),
+    ] {
+        let spec = json!({ "storage": { "size": "4Gi" }, "snapshot": { "catchUp": settings } });
+        let mut env = TestEnv::sizable(spec).await;
+        env.nodes.0.lock().data_bytes = Some(data_mib << 20);
+        env.nodes.0.lock().replay_ms_per_mib = Some(replay_ms / 20);
+        env.run(1).await;
+        env.node(2, |node| node.up = false);
+        env.nodes.0.lock().write(20);
+        env.run(3).await;
+        let requests = env.calls("catch-up").len();
+        assert_eq!(requests, expected, "{settings} {data_mib} {replay_ms}");
+    }
+}

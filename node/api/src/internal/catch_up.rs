@@ -21,6 +21,19 @@ pub struct CatchUpReport {
     /// On a leader, the members that have fallen behind, whether or not they respond.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub followers: Vec<FollowerCatchUp>,
+    /// On a leader with other voters, how long a lost member would take to rebuild.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rebuild: Option<Rebuild>,
+}
+
+/// The time from the start of an empty member until it is current.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Rebuild {
+    /// The estimate, at the present size and write rate.
+    pub ms: u64,
+    /// Whether it rests on a snapshot that this node sent or received, and not on assumed speeds.
+    pub measured: bool,
 }
 
 /// Consecutive snapshots that did not fit on the receiver's volume.

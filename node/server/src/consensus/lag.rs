@@ -10,22 +10,23 @@ use std::{
 
 use flower_api::{
     MemberId,
-    internal::catch_up::{CatchUpReport, FollowerCatchUp, Method},
+    internal::catch_up::{CatchUpReport, FollowerCatchUp, Method, Rebuild},
     limits::MIB,
     report::{FollowerLag, SnapshotProgress},
 };
 use flower_store::{StateView, compaction};
 use parking_lot::Mutex;
 
-use self::cost::{Amount, Density, Replay, Sample};
+use self::cost::{Applied, Replay, ReplayCost, Sample};
 use super::{
     local::LocalRaft,
+    report::is_alone,
     snapshot::refusals::Refusals,
     storage::retained::RetainedLog,
     transport::wire::{PeerRequest, PeerResponse, Purpose},
     voters::{ASK_LIMIT, VoterPositions},
 };
-use crate::env::Fatal;
+use crate::env::{Fatal, Mono};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// A member with a smaller backlog has not fallen behind.
@@ -60,7 +61,7 @@ pub(crate) struct CatchUps {
     /// The stragglers of the last sample, and the last entry that each is known to have applied.
     applied: Mutex<BTreeMap<MemberId, Option<u64>>>,
     replays: Mutex<BTreeMap<MemberId, Replay>>,
-    density: Mutex<Density>,
+    replay_cost: Mutex<ReplayCost>,
 }
 
 impl CatchUps {
@@ -78,7 +79,7 @@ impl CatchUps {
             requested: Mutex::default(),
             applied: Mutex::default(),
             replays: Mutex::default(),
-            density: Mutex::default(),
+            replay_cost: Mutex::default(),
         })
     }
 
@@ -130,7 +131,9 @@ impl CatchUps {
     }
 
     fn sample(&self) {
-        self.density.lock().record(Amount {
+        let now = self.local.env.clock.mono();
+        self.replay_cost.lock().record_log(Applied {
+            at: now,
             bytes: self.local.state.applied_bytes(),
             records: self.local.state.applied_writes(),
         });
@@ -146,11 +149,12 @@ impl CatchUps {
                 .any(|other| other.member == *member && other.method != Method::Replay)
         });
         stragglers.retain(|straggler| straggler.responds && straggler.method == Method::Replay);
+        self.measure_replays(now, &stragglers);
         let mut replays = self.replays.lock();
         replays.retain(|member, _| stragglers.iter().any(|other| other.member == *member));
         for straggler in stragglers {
             let sample = Sample {
-                at: self.local.env.clock.mono(),
+                at: now,
                 next_index: straggler.next_index,
                 backlog_bytes: straggler.backlog_bytes,
             };
@@ -159,14 +163,41 @@ impl CatchUps {
         }
     }
 
-    /// Empty unless this node leads.
-    fn stragglers(&self) -> Vec<Straggler> {
-        let metrics = self.local.metrics();
+    /// A node also measures its own replays, because it may lead when the next member returns.
+    fn measure_replays(&self, now: Mono, replaying: &[Straggler]) {
+        let known = self.applied.lock().clone();
+        let position =
+            |straggler: &Straggler| Some((straggler.member, (*known.get(&straggler.member)?)?));
+        let mut applied: BTreeMap<_, _> = replaying.iter().filter_map(position).collect();
+        let entry_bytes = self.entry_bytes();
+        let committed = self
+            .local
+            .metrics()
+            .local_committed
+            .map_or(0, |id| id.index);
+        let own = self.local.view().applied().map_or(0, |at| at.index);
+        let missing = committed.saturating_sub(own);
+        if missing > IN_FLIGHT_ENTRIES && missing * entry_bytes >= MIN_BACKLOG_BYTES {
+            applied.insert(self.local.me.member, own);
+        }
+        (self.replay_cost.lock()).record_replays(now, &applied, entry_bytes);
+    }
+
+    /// The average size of an entry in the log.
+    fn entry_bytes(&self) -> u64 {
         let log = self.local.log.reader();
         let bounds = log.bounds();
         let end = bounds.last.map_or(0, |at| at.index + 1);
         let entries = end - bounds.purged.map_or(0, |at| at.index + 1);
-        let entry_bytes = log.log_bytes() / entries.max(1);
+        log.log_bytes() / entries.max(1)
+    }
+
+    /// Empty unless this node leads.
+    fn stragglers(&self) -> Vec<Straggler> {
+        let metrics = self.local.metrics();
+        let last = self.local.log.reader().bounds().last;
+        let end = last.map_or(0, |at| at.index + 1);
+        let entry_bytes = self.entry_bytes();
         let first_kept = self.local.first_kept();
         let describe = |follower: FollowerLag| {
             let member = follower.member;
@@ -220,6 +251,7 @@ impl CatchUps {
             snapshot_bytes: view.encoded_bytes(),
             snapshot_file_bytes: compaction::needs_bytes_on(&*env.disk, view),
             refusal,
+            rebuild: self.rebuild(view),
             followers: stragglers
                 .iter()
                 .map(|straggler| self.progress(straggler, view))
@@ -227,9 +259,27 @@ impl CatchUps {
         }
     }
 
+    fn snapshot_ms(&self, view: &StateView) -> u64 {
+        let outgoing = &self.local.outgoing;
+        outgoing
+            .speed
+            .lock()
+            .estimate_ms(outgoing.transfer_of(view))
+    }
+
+    /// Only a leader rebuilds members, and a sole voter has none to lose.
+    fn rebuild(&self, view: &StateView) -> Option<Rebuild> {
+        self.local
+            .elected()
+            .filter(|_| !is_alone(&self.local.metrics()))?;
+        let snapshot_ms = self.snapshot_ms(view);
+        let ms = self.replay_cost.lock().rebuild_ms(snapshot_ms);
+        let measured = self.local.outgoing.speed.lock().is_measured();
+        Some(Rebuild { ms, measured })
+    }
+
     fn progress(&self, straggler: &Straggler, view: &StateView) -> FollowerCatchUp {
         let snapshot_bytes = view.encoded_bytes();
-        let stored_bytes = view.committed_totals().stored_bytes();
         let outgoing = &self.local.outgoing;
         let sent_bytes = straggler.transfer.map_or(0, |transfer| transfer.sent_bytes);
         let transfer = straggler.transfer.filter(|_| sent_bytes > 0);
@@ -241,7 +291,7 @@ impl CatchUps {
             remaining_bytes: total_bytes.saturating_sub(sent_bytes),
             seconds_left: transfer.and_then(|_| outgoing.seconds_left(self.local.env.clock.mono())),
             replay_ms: None,
-            snapshot_ms: cost::snapshot_ms(stored_bytes, snapshot_bytes, outgoing.bandwidth()),
+            snapshot_ms: self.snapshot_ms(view),
         };
         if straggler.method != Method::Replay {
             return by_snapshot;
@@ -251,7 +301,8 @@ impl CatchUps {
         let replay = replays.get(&straggler.member).unwrap_or(&unstarted);
         // The member applies what it has received in any case, so a snapshot saves only the rest.
         let unsent_share = straggler.unsent_bytes as f64 / straggler.backlog_bytes as f64;
-        let replay_ms = match replay.estimate_ms(straggler.backlog_bytes, &self.density.lock()) {
+        let replay_ms = match replay.estimate_ms(straggler.backlog_bytes, &self.replay_cost.lock())
+        {
             None if straggler.unsent_bytes < MIN_BACKLOG_BYTES => Some(0),
             estimate => estimate.map(|ms| (ms as f64 * unsent_share) as u64),
         };

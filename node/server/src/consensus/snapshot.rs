@@ -4,6 +4,7 @@ pub(super) mod catch_up;
 pub(super) mod receive;
 pub(super) mod refusals;
 pub(crate) mod restore;
+pub(super) mod speed;
 pub(super) mod transfer;
 
 use std::sync::Arc;

@@ -239,6 +239,18 @@ fn capacity(scrape: &mut Scrape, report: &Report) {
     }
     if let Some(catch_up) = &report.catch_up {
         scrape.number("flower_log_retained_bytes", catch_up.retained_log_bytes);
+        if let Some(rebuild) = catch_up.rebuild {
+            let speed = if rebuild.measured {
+                "measured"
+            } else {
+                "assumed"
+            };
+            scrape.set(
+                "flower_rebuild_seconds",
+                &[speed],
+                rebuild.ms as f64 / 1_000.0,
+            );
+        }
     }
     if let Some(resources) = &report.resources {
         if let Some(format) = resources.storage_format {

@@ -606,6 +606,11 @@ pub const METRICS: &[Metric] = &[
         "Disk space of the log that is retained for lagging voters, and given back as the volume fills.",
     ),
     gauge(
+        "flower_rebuild_seconds",
+        &["speed"],
+        "Estimated time to rebuild a lost member, at a `measured` or `assumed` speed; reported by the leader.",
+    ),
+    gauge(
         "flower_snapshot_progress_ratio",
         &[],
         "Fraction sent of the outgoing snapshot; 0 when there is no transfer.",

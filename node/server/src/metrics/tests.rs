@@ -95,7 +95,7 @@ fn report() -> Report {
         feature_levels: None,
         variables: None,
         files: None,
-        catch_up: Some(Default::default()),
+        catch_up: Some(catch_up()),
         capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {
@@ -127,6 +127,11 @@ fn resources() -> flower_api::capacity::Resources {
         storage_format: Some(flower_api::capacity::StorageFormat::Dense),
         ..Default::default()
     }
+}
+
+fn catch_up() -> flower_api::internal::catch_up::CatchUpReport {
+    let report = serde_json::json!({ "rebuild": { "ms": 2_500, "measured": true } });
+    serde_json::from_value(report).unwrap()
 }
 
 fn capacity() -> flower_api::capacity::Capacity {
@@ -344,6 +349,7 @@ fn values_match_the_report() {
     for line in [
         "flower_follower_lag_entries{member=\"0000000000000002\"} 5",
         "flower_voters 2",
+        "flower_rebuild_seconds{speed=\"measured\"} 2.5",
         "flower_disk_growth_bytes_per_second 0.5",
         "flower_disk_until_full_seconds 8",
         "flower_resident_per_stored_ratio 2",

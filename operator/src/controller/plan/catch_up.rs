@@ -14,6 +14,9 @@ use crate::{
 const COOLDOWN_SECONDS: i64 = 600;
 /// A replay must take this percentage of a snapshot's time to be given up, as both are estimates.
 const REPLAY_COST_PERCENT: u64 = 150;
+/// Below the default thresholds, a snapshot must be this many times as fast, and save this much.
+const SHORTCUT_FACTOR: u64 = 2;
+const SHORTCUT_SAVING_MS: u64 = 5_000;
 
 /// Nodes forget the limit when they restart, so it is compared in every reconciliation.
 pub(super) fn tune(facts: Facts<'_>) -> Vec<Task> {
@@ -127,8 +130,9 @@ pub(super) fn describe(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> O
     ))
 }
 
-/// Whether a follower is beyond a threshold, and a snapshot is clearly faster than its replay. It
-/// need not respond: once it is back, the replay would be under way before the request.
+/// Whether a snapshot is clearly faster than a follower's replay, and the follower is beyond a
+/// threshold or the gain is large. It need not respond: once it is back, the replay would be under
+/// way before the request.
 fn is_due(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<bool> {
     let threshold = facts.cluster.capacity.catch_up?;
     let last = facts
@@ -147,7 +151,15 @@ fn is_due(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<bool> {
         None => follower.remaining_bytes > snapshot_bytes,
     };
     let entries = view.followers.get(&follower.member)?.lag_entries;
-    Some(is_faster && (entries > threshold.entries || follower.remaining_bytes > threshold.bytes))
+    let is_beyond = entries > threshold.entries || follower.remaining_bytes > threshold.bytes;
+    Some(is_faster && (is_beyond || threshold.is_default && is_far_faster(&follower)))
+}
+
+fn is_far_faster(follower: &FollowerCatchUp) -> bool {
+    follower.replay_ms.is_some_and(|ms| {
+        ms / SHORTCUT_FACTOR >= follower.snapshot_ms
+            && ms.saturating_sub(follower.snapshot_ms) >= SHORTCUT_SAVING_MS
+    })
 }
 
 /// For leaders that report no costs: whether a reachable follower is beyond a threshold, with more

@@ -3,7 +3,7 @@
 use flower_api::capacity::{SNAPSHOT_BANDWIDTH, SNAPSHOT_BANDWIDTH_BYTES, StorageFormat};
 
 use super::{MAX_VOLUME_BYTES, MIN_VOLUME_BYTES, Refusal, bytes_within};
-use crate::crd::FlowerClusterSpec;
+use crate::crd::{FlowerClusterSpec, capacity::CatchUp};
 
 /// Capacity settings as numbers. A disabled feature is `None`.
 #[derive(Debug, Clone, PartialEq)]
@@ -22,6 +22,8 @@ pub struct Policy {
 pub(crate) struct Lag {
     pub entries: u64,
     pub bytes: u64,
+    /// Whether neither threshold was changed.
+    pub is_default: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -34,6 +36,13 @@ pub(crate) struct Growth {
 pub(crate) struct CompactionThreshold {
     pub ratio: f64,
     pub min_file_bytes: u64,
+}
+
+/// The API server fills in the defaults, so only the values can tell.
+fn has_default_thresholds(settings: &CatchUp) -> bool {
+    let default = CatchUp::default();
+    settings.lag_entries == default.lag_entries
+        && settings.lag_bytes.bytes() == default.lag_bytes.bytes()
 }
 
 pub(super) fn policy(spec: &FlowerClusterSpec) -> Result<Policy, Refusal> {
@@ -59,6 +68,7 @@ pub(super) fn policy(spec: &FlowerClusterSpec) -> Result<Policy, Refusal> {
         catch_up: catch_up.enabled.then_some(Lag {
             entries: catch_up.lag_entries,
             bytes: bytes_within("snapshot.catchUp.lagBytes", &catch_up.lag_bytes, &any)?,
+            is_default: has_default_thresholds(catch_up),
         }),
         auto_grow: match &spec.storage.auto_grow {
             Some(grow) => Some(Growth {

@@ -99,6 +99,8 @@ pub struct Group {
     pub term: u64,
     /// The leader's address.
     pub leader: Option<String>,
+    /// The leader's estimate for replays, if it has measured one.
+    pub replay_ms_per_mib: Option<u64>,
     /// Last committed entry.
     pub committed: u64,
     /// Last purged entry.

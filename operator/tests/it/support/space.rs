@@ -66,7 +66,7 @@ impl Group {
                 seconds_left: None,
                 replay_ms: backlog
                     .filter(|_| !other.stalled)
-                    .map(|bytes| bytes / MIB * REPLAY_MS_PER_MIB),
+                    .map(|bytes| bytes / MIB * self.replay_ms_per_mib.unwrap_or(REPLAY_MS_PER_MIB)),
                 snapshot_ms: data_bytes / MIB * SNAPSHOT_MS_PER_MIB,
             }
         });
@@ -79,6 +79,7 @@ impl Group {
                 seconds,
             }),
             followers: followers.collect(),
+            rebuild: None,
         })
     }
 

@@ -33,7 +33,8 @@ use crate::{
 
 use super::{
     refusals::Refusals,
-    transfer::{FRAME_LIMIT, WINDOW_BYTES},
+    speed::Transfer,
+    transfer::{FRAME_LIMIT, Outgoing, WINDOW_BYTES},
 };
 
 /// Keepalive interval during installation.
@@ -47,6 +48,7 @@ const SPACE_CHECK_BYTES: u64 = 8 << 20;
 pub(crate) struct Receiver {
     pub(crate) env: Env,
     pub(crate) raft: Raft,
+    pub(crate) outgoing: Arc<Outgoing>,
     /// Allows one transfer at a time, because they all use the same file.
     pub(crate) one: Arc<tokio::sync::Mutex<()>>,
     pub(crate) refusals: Arc<parking_lot::Mutex<Refusals>>,
@@ -78,6 +80,8 @@ impl Receiver {
         };
         let start: SnapshotStart = decode(&start)?;
         let (begun, total_bytes) = (self.env.clock.mono(), start.total_bytes);
+        // The members of a group have the same limit.
+        let bandwidth = self.outgoing.bandwidth();
         info!(total_bytes, "receiving a snapshot");
         let verified = match self.receive(total_bytes, read, write).await {
             Ok(verified) => verified,
@@ -90,6 +94,12 @@ impl Receiver {
         match self.install(start.vote, verified, one, write).await? {
             Ok(vote) => {
                 let took = self.env.clock.mono() - begun;
+                let transfer = Transfer {
+                    stored_bytes,
+                    encoded_bytes: total_bytes,
+                    bandwidth,
+                };
+                self.outgoing.record_speed(transfer, took);
                 self.env.probe.image_received(stored_bytes, took);
                 respond(write, &SnapshotResponse::Done(vote)).await
             }

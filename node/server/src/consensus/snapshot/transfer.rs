@@ -27,6 +27,7 @@ use tokio::{
 
 use crate::{
     consensus::{
+        snapshot::speed::{SnapshotSpeed, Transfer},
         storage::space::Space,
         transport::{
             links::{CallError, Links, Stream, lost},
@@ -66,6 +67,8 @@ pub(crate) struct Outgoing {
     snapshot_index: AtomicU64,
     /// Start of the current transfer.
     begun: Mutex<Mono>,
+    /// Received snapshots count too, because their receiver may lead later.
+    pub(crate) speed: Mutex<SnapshotSpeed>,
 }
 
 impl Outgoing {
@@ -74,6 +77,7 @@ impl Outgoing {
             space: space.clone(),
             bandwidth: AtomicU64::new(SNAPSHOT_BANDWIDTH_BYTES),
             begun: Mutex::default(),
+            speed: Mutex::default(),
             snapshot_index: AtomicU64::new(0),
             one: Semaphore::new(1),
             current: Mutex::new(None),
@@ -92,6 +96,21 @@ impl Outgoing {
         // Any slower, and the receiver would time out between frames.
         let bytes = bytes_per_second.max(*SNAPSHOT_BANDWIDTH.start());
         self.bandwidth.store(bytes, Ordering::Relaxed);
+    }
+
+    /// What a snapshot of `view` would transfer now.
+    pub(crate) fn transfer_of(&self, view: &StateView) -> Transfer {
+        Transfer {
+            stored_bytes: view.committed_totals().stored_bytes(),
+            encoded_bytes: view.encoded_bytes(),
+            bandwidth: self.bandwidth(),
+        }
+    }
+
+    /// Records a completed transfer. Its limit may have been lowered since it began.
+    pub(crate) fn record_speed(&self, mut transfer: Transfer, took: Duration) {
+        transfer.bandwidth = transfer.bandwidth.min(self.bandwidth());
+        self.speed.lock().record(transfer, took);
     }
 
     /// Time left for the current transfer at its average rate so far.
@@ -179,7 +198,8 @@ pub(crate) async fn send(
     *outgoing.begun.lock() = begun;
     let index = view.applied().map_or(0, |at| at.index);
     outgoing.snapshot_index.store(index, Ordering::Relaxed);
-    let total_bytes = view.committed_totals().stored_bytes();
+    let transfer = outgoing.transfer_of(&view);
+    let total_bytes = transfer.stored_bytes;
     *outgoing.current.lock() = Some((
         member,
         SnapshotProgress {
@@ -223,7 +243,9 @@ pub(crate) async fn send(
         Ok(vote) => {
             outgoing.sent.fetch_add(1, Ordering::Relaxed);
             *outgoing.delivered.lock() = Some((member, total_bytes));
-            env.probe.image_sent(total_bytes, env.clock.mono() - begun);
+            let took = env.clock.mono() - begun;
+            outgoing.record_speed(transfer, took);
+            env.probe.image_sent(total_bytes, took);
             info!(to = %member, "snapshot installed");
             Ok(vote)
         }

@@ -45,7 +45,7 @@ use crate::{
         damage,
         failover::Failover,
         members::identity::Admission,
-        snapshot::{receive::Receiver, refusals::Refusals},
+        snapshot::{receive::Receiver, refusals::Refusals, transfer::Outgoing},
         storage::{
             retained,
             space::{self, Space},
@@ -79,6 +79,7 @@ pub(crate) struct Server {
     pub(crate) raft: Raft,
     pub(crate) links: Arc<Links>,
     pub(crate) space: Space,
+    pub(crate) outgoing: Arc<Outgoing>,
     pub(crate) failover: Arc<Failover>,
     pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
     pub(crate) snapshot_refusals: Arc<Mutex<Refusals>>,
@@ -247,6 +248,7 @@ impl Server {
         let receiver = Receiver {
             env: self.env.clone(),
             raft: self.raft.clone(),
+            outgoing: self.outgoing.clone(),
             one: self.receiving.clone(),
             refusals: self.snapshot_refusals.clone(),
         };
