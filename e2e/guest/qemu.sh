@@ -59,11 +59,13 @@ boot() {
     mkfifo "$work/console"
     cat "$work/console" &
     local printer=$!
+    # The guest's clock advances by a nanosecond for each instruction, and in real time only while it is
+    # idle. So a slow or busy host does not make its programs miss their heartbeats and time limits.
     # Nehalem has no AVX, which is slower to emulate than the code that programs use without it.
     QEMU_MODULE_DIR=$tools/root/usr/lib/x86_64-linux-gnu/qemu interruptible \
         timeout --foreground --kill-after=10 "$seconds" "$tools/bin/qemu-system-x86_64" \
         -L "$tools/root/usr/share/qemu" -L "$tools/root/usr/share/seabios" \
-        -accel tcg -cpu Nehalem -smp 2 -nodefaults -nic none -display none -no-reboot \
+        -accel tcg -icount shift=0 -cpu Nehalem -smp 1 -nodefaults -nic none -display none -no-reboot \
         -serial file:/dev/fd/3 -serial "file:$work/status" \
         -append "console=ttyS0 loglevel=3 panic=-1 no_timer_check mitigations=off cgroup_no_v1=all psi=1 $arguments" \
         "$@" 3>"$work/console" || outcome=$?
