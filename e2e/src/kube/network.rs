@@ -1,5 +1,5 @@
-//! The cluster's bridge, and the one link that joins the host to it. The cluster has no default
-//! route, so none of its traffic leaves the machine.
+//! The pods' bridge, and the one link from the host, between which the cluster routes. It has no
+//! default route, so none of its traffic leaves the machine.
 
 use anyhow::Result;
 use flower_e2e_setup::debian::CLUSTER;
@@ -28,7 +28,10 @@ pub async fn up(paths: &Paths) -> Result<()> {
         "link set lo up
          address replace {GATEWAY}/16 dev {BRIDGE}
          link set {BRIDGE} up
-         link set dev host master {BRIDGE} up
+         address replace {GATEWAY}/30 dev host
+         link set dev host up
+         neighbour replace proxy {HOST} dev {BRIDGE}
+         ntable change name arp_cache dev {BRIDGE} proxy_delay 0
          route replace {SERVICES} dev {BRIDGE} src {GATEWAY}"
     );
     namespaces::run(paths, "ip -batch -", Some(&inside)).await?;
