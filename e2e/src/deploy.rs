@@ -9,8 +9,8 @@ use sha2::{Digest, Sha256};
 
 use crate::flavor::Flavor;
 use crate::kube::{containerd, kubectl, kubectl_apply, prometheus};
-use crate::net::{GATEWAY, Node, PROMETHEUS_PORT};
-use crate::paths::{Paths, root};
+use crate::net::{GATEWAY, Node, PROMETHEUS_PORT, no_proxy};
+use crate::paths::{Paths, root, target};
 use crate::progress::{note, step, wait_for};
 use crate::run::run;
 use crate::{image, programs};
@@ -103,9 +103,8 @@ fn chart_exists(name: &str) -> bool {
 /// Runs helm as the administrator.
 pub async fn helm(paths: &Paths, args: &[&str]) -> Result<String> {
     let config = paths.kubeconfig("admin").display().to_string();
-    let home = tempfile::tempdir()?;
-    let folder = home.path().display().to_string();
-    // An empty folder isolates helm from the user's settings and caches.
+    let folder = target().join("helm").display().to_string();
+    // A folder of our own isolates helm from the user's settings and caches.
     let own = [
         format!("HELM_CACHE_HOME={folder}"),
         format!("HELM_CONFIG_HOME={folder}"),
@@ -227,6 +226,10 @@ pub fn print_next_steps(paths: &Paths, example: bool) {
         paths.kubeconfig("admin").display(),
         paths.tools().display()
     );
+    let proxies = ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"];
+    if proxies.iter().any(|name| std::env::var_os(name).is_some()) {
+        println!("export NO_PROXY='{0}' no_proxy='{0}'", no_proxy());
+    }
     println!("kubectl get nodes");
     if example {
         println!("kubectl get flower orders");

@@ -1,30 +1,25 @@
 //! Removes everything that `up` created, even after containerd or the harness was killed.
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use flower_e2e_setup::folders::{find_program, system_path};
-use flower_e2e_setup::{host, state};
+use flower_e2e_setup::state;
 
 use crate::kube::{cgroups, kernel, namespaces, network};
-use crate::paths::Paths;
+use crate::paths::{Paths, read};
 use crate::process::{kill_all, marked};
 use crate::progress::{step, wait_within};
 use crate::run::run;
 
 /// Stops and removes everything.
 pub async fn down(paths: &Paths) -> Result<()> {
-    let folder = paths.state();
-    ensure!(
-        host::is_root() || !folder.exists(),
-        "the cluster in {} belongs to root; run this as root",
-        folder.display()
-    );
-    state::check_owner(folder).map_err(anyhow::Error::msg)?;
+    paths.check_owner()?;
     step("programs, containers and volumes", stop(paths)).await?;
     step("kernel settings", kernel::restore(paths)).await?;
-    step("state folder", async { remove_state(folder) }).await
+    step("state folder", async { remove_state(paths.state()) }).await
 }
 
 /// Ends every process, and with them the namespaces. Only the state folder remains, from which
@@ -87,7 +82,16 @@ fn remove_state(folder: &Path) -> Result<()> {
     if !marker.exists() {
         return Ok(());
     }
+    let mounts = read("/proc/self/mounts")?;
+    for point in mounts.lines().filter_map(|line| line.split(' ').nth(1)) {
+        ensure!(
+            Path::new(point) == folder || !Path::new(point).starts_with(folder),
+            "{point} is mounted inside the state folder; unmount it, and try again"
+        );
+    }
+    let earlier_mode = read(&marker)?.parse().ok();
     let mut files = entries(folder);
+    files.retain(|file| !file.ends_with(state::LOST_AND_FOUND));
     files.sort_by_key(|file| *file == marker);
     for file in files {
         let removed = match file.is_dir() {
@@ -96,9 +100,9 @@ fn remove_state(folder: &Path) -> Result<()> {
         };
         removed.with_context(|| format!("removing {}", file.display()))?;
     }
-    match std::fs::remove_dir(folder) {
-        // The folder is the mount point of a disk.
-        Err(error) if error.kind() == std::io::ErrorKind::ResourceBusy => Ok(()),
-        result => result.with_context(|| format!("removing {}", folder.display())),
+    match earlier_mode {
+        Some(mode) => std::fs::set_permissions(folder, std::fs::Permissions::from_mode(mode)),
+        None => std::fs::remove_dir(folder),
     }
+    .with_context(|| format!("removing {}", folder.display()))
 }

@@ -98,6 +98,7 @@ pub async fn repair(paths: &Paths) -> Result<()> {
 
 /// The administrator's kubeconfig. Without a running cluster, its address could lead elsewhere.
 pub fn admin_config(paths: &Paths) -> Result<PathBuf> {
+    paths.check_owner()?;
     namespaces::pid(paths).map(|_| paths.kubeconfig("admin"))
 }
 
@@ -144,5 +145,7 @@ pub async fn config(paths: &Paths) -> Result<kube::Config> {
     let file = admin_config(paths)?;
     let kubeconfig = kube::config::Kubeconfig::read_from(&file)?;
     let options = kube::config::KubeConfigOptions::default();
-    Ok(kube::Config::from_custom_kubeconfig(kubeconfig, &options).await?)
+    let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &options).await?;
+    config.proxy_url = None;
+    Ok(config)
 }

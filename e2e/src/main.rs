@@ -99,9 +99,14 @@ enum Command {
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    // Every kubectl and Helm that a test starts would otherwise write to `~/.kube`.
     // SAFETY: no other thread exists yet.
-    unsafe { std::env::set_var("KUBECACHEDIR", paths::target().join("kubectl-cache")) };
+    unsafe {
+        // Every kubectl and Helm that a test starts would otherwise write to `~/.kube`.
+        std::env::set_var("KUBECACHEDIR", paths::target().join("kubectl-cache"));
+        let exceptions = net::no_proxy();
+        std::env::set_var("NO_PROXY", &exceptions);
+        std::env::set_var("no_proxy", &exceptions);
+    }
     match execute(cli.command) {
         Ok(code) => code,
         Err(error) => {

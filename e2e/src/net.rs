@@ -1,6 +1,6 @@
 //! The cluster's addresses and ports. Loopback is that of its own network namespace.
 
-/// The bridge that all pods and the host's link are attached to.
+/// The bridge that all pods are attached to.
 pub const BRIDGE: &str = "cluster0";
 /// The host's address on its link, where pods can reach it.
 pub const HOST: &str = "10.97.0.1";
@@ -30,6 +30,18 @@ pub const PROXY_METRICS_PORT: u16 = 10249;
 pub const DNS_READY_PORT: u16 = 18181;
 /// The port of Prometheus on the bridge's address.
 pub const PROMETHEUS_PORT: u16 = 19090;
+
+/// The caller's exceptions from its HTTP proxy, and the cluster's addresses, which no proxy reaches.
+pub fn no_proxy() -> String {
+    let given = std::env::var("NO_PROXY").or_else(|_| std::env::var("no_proxy"));
+    match given.unwrap_or_default().as_str() {
+        given if given == "*" || given.contains(PODS) => given.to_owned(),
+        // Some programs know no ranges.
+        given => format!("{GATEWAY},{HOST},{PODS},{SERVICES},{given}")
+            .trim_end_matches(',')
+            .to_owned(),
+    }
+}
 
 /// One node, with its own kubelet and containerd.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -24,10 +24,26 @@ impl Paths {
 
     /// Creates the state folder for root alone: the cluster's keys allow privileged pods.
     pub fn create(&self) -> Result<()> {
-        let folder = self.dir("")?;
-        std::fs::set_permissions(&folder, std::fs::Permissions::from_mode(0o700))
-            .with_context(|| format!("restricting {}", folder.display()))?;
-        write(folder.join(state::MARKER), "")
+        let marker = self.state.join(state::MARKER);
+        if !marker.exists() {
+            // A folder that exists already gets its permissions back, instead of being removed.
+            let mode = self
+                .state
+                .metadata()
+                .map(|found| found.permissions().mode());
+            self.dir("")?;
+            write(
+                marker,
+                &mode.map(|mode| mode.to_string()).unwrap_or_default(),
+            )?;
+        }
+        std::fs::set_permissions(&self.state, std::fs::Permissions::from_mode(0o700))
+            .with_context(|| format!("restricting {}", self.state.display()))
+    }
+
+    /// Fails if the state folder holds other files, or belongs to another user.
+    pub fn check_owner(&self) -> Result<()> {
+        state::check_owner(&self.state).map_err(anyhow::Error::msg)
     }
 
     /// Whether a cluster has been created, and not yet removed.

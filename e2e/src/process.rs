@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use flower_e2e_setup::debian::CLUSTER;
 use nix::sys::signal::{Signal, kill};
+use nix::sys::stat::{Mode, umask};
 use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
@@ -107,9 +108,13 @@ pub async fn start(paths: &Paths, daemon: &Daemon, launcher: &[&str]) -> Result<
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log);
-    // SAFETY: setsid is async-signal-safe and touches no memory of the parent.
+    // SAFETY: umask and setsid are async-signal-safe and touch no memory of the parent.
     unsafe {
-        command.pre_exec(|| nix::unistd::setsid().map(drop).map_err(Into::into));
+        command.pre_exec(|| {
+            // With a stricter one, containerd unpacks images that a pod's user cannot read.
+            umask(Mode::S_IWGRP | Mode::S_IWOTH);
+            nix::unistd::setsid().map(drop).map_err(Into::into)
+        });
     }
     let child = command
         .spawn()

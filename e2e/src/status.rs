@@ -36,7 +36,8 @@ pub fn is_up(paths: &Paths) -> bool {
 
 /// Prints the status.
 pub async fn show(paths: &Paths) -> Result<()> {
-    if !paths.state().exists() {
+    paths.check_owner()?;
+    if !paths.exists() {
         println!("no cluster is running; start one with `cargo e2e up`");
         return Ok(());
     }

@@ -52,7 +52,9 @@ pub static PROMETHEUS: Packages = Packages {
 const CNI_FOLDERS: [&str; 3] = ["usr/lib/cni", "usr/libexec/cni", "opt/cni/bin"];
 
 fn has_apt() -> bool {
-    on_path("apt-get") && on_path("dpkg-query")
+    ["apt-get", "dpkg-deb", "dpkg-query"]
+        .into_iter()
+        .all(on_path)
 }
 
 impl Packages {

@@ -45,14 +45,13 @@ pub fn check(state: &Path) -> Result<(), String> {
         )]
     };
     if problems.is_empty() {
-        return Ok(());
+        return state::check(state);
     }
     let problems = problems.join("; ");
     Err(format!("this host cannot run Kubernetes: {problems}"))
 }
 
-/// Whether this process runs as root on Linux.
-pub fn is_root() -> bool {
+fn is_root() -> bool {
     std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
 }
 
@@ -74,7 +73,10 @@ fn tools() -> Vec<String> {
     }
     let missing = debian::unavailable();
     if !missing.is_empty() {
-        problems.push(format!("without apt-get, install {}", missing.join(", ")));
+        problems.push(format!(
+            "without apt-get and dpkg, install {}",
+            missing.join(", ")
+        ));
     }
     problems
 }
@@ -157,11 +159,7 @@ fn free_gib(folder: &Path) -> Option<u64> {
 }
 
 fn conflicts(state: &Path) -> Vec<String> {
-    let mut problems = overlapping_routes(&read("/proc/self/net/route"), &state::link(state));
-    if is_root() {
-        problems.extend(state::check_owner(state).err());
-    }
-    problems
+    overlapping_routes(&read("/proc/self/net/route"), &state::link(state))
 }
 
 /// The routes within our ranges that lead elsewhere than to our link. A wider route is no

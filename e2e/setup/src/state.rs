@@ -4,8 +4,12 @@
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-/// The file that shows that the harness created a folder, and may delete it.
+/// The file that shows that the harness created a folder's contents, and may delete them.
 pub const MARKER: &str = "created-by-cargo-e2e";
+/// The only entry of a new ext4 file system.
+pub const LOST_AND_FOUND: &str = "lost+found";
+/// The paths of sockets inside the folder must not exceed 107 bytes.
+const MAX_PATH_BYTES: usize = 60;
 
 /// The folder that `FLOWER_E2E_STATE` names, else `/var/lib/flower-e2e`.
 pub fn folder() -> PathBuf {
@@ -39,11 +43,37 @@ fn id(state: &Path) -> String {
     format!("{hash:08x}")
 }
 
+/// Fails unless a cluster can have this folder.
+pub fn check(state: &Path) -> Result<(), String> {
+    let bytes = state.as_os_str().as_bytes();
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-".contains(byte);
+    let problem = if bytes.len() > MAX_PATH_BYTES || !bytes.iter().all(is_plain) {
+        format!(
+            "must be at most {MAX_PATH_BYTES} letters, digits, dots, dashes, underscores and slashes"
+        )
+    } else if state.is_symlink() || !state.parent().is_some_and(Path::is_dir) {
+        "is in a folder that does not exist".to_owned()
+    } else {
+        return check_owner(state);
+    };
+    let shown = state.display();
+    Err(format!(
+        "the state folder {shown} {problem}; set FLOWER_E2E_STATE to another"
+    ))
+}
+
 /// Fails unless the folder is ours, empty or absent.
 pub fn check_owner(state: &Path) -> Result<(), String> {
     let shown = state.display();
     let is_empty = match std::fs::read_dir(state) {
-        Ok(mut entries) => entries.next().is_none(),
+        Ok(entries) => entries
+            .flatten()
+            .all(|entry| entry.file_name() == LOST_AND_FOUND),
+        Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
+            return Err(format!(
+                "the cluster in {shown} belongs to root; run this as root"
+            ));
+        }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => true,
         Err(error) => return Err(format!("cannot read {shown}: {error}")),
     };
