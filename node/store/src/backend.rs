@@ -75,7 +75,7 @@ impl OpenFile {
             builder.set_repair_callback(|repair| repair.abort());
             let db = open_copy(builder, &self.pages, &closed)?;
             Ok(Uncached {
-                stored: stored::Stored::open(&db.begin_read()?, None)?,
+                stored: stored::Stored::open(db.begin_read()?, None)?.with_pages(&self.pages),
                 _db: db,
                 closed,
             })

@@ -16,6 +16,8 @@ use std::{
 
 use flower_engine::ViewError;
 
+use crate::misses::Abandoned;
+
 const PREFIX: &str = "state.redb is damaged: ";
 pub(crate) const WRONG_TOTALS: &str = "its records do not match the state checksum";
 
@@ -43,12 +45,14 @@ pub(crate) fn is_contained() -> bool {
     CONTAINED.get()
 }
 
-/// Runs `work`, which uses redb, and returns `Corrupted` if it unwinds.
+/// Runs `work`, which uses redb, and returns `Corrupted` if it unwinds, unless it only declined to
+/// wait for the disk.
 pub(crate) fn contain<T>(work: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, redb::Error> {
     let outer = CONTAINED.replace(true);
     let result = catch_unwind(AssertUnwindSafe(work));
     let was_contained = CONTAINED.replace(outer);
     result.unwrap_or_else(|panic| match was_contained {
+        true if panic.is::<Abandoned>() => Err(redb::Error::Io(io::ErrorKind::WouldBlock.into())),
         true => Err(redb::Error::Corrupted(panic_text(&*panic))),
         false => resume_unwind(panic),
     })

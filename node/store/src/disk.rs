@@ -1,6 +1,7 @@
 //! The [`Disk`] trait for a data directory, and its file system implementation. Only this module
 //! uses `std::fs`, and it does not interpret file contents.
 
+pub(crate) mod cache;
 pub(crate) mod call_reads;
 pub(crate) mod readahead;
 pub(crate) mod reuse;
@@ -22,6 +23,7 @@ use std::{
 use flower_api::capacity::StorageFormat;
 use redb::{StorageBackend, backends::FileBackend};
 
+use cache::{FileCache, KernelCache};
 use call_reads::CallReads;
 
 /// The files of a data directory.
@@ -80,6 +82,15 @@ pub struct DiskSpace {
     pub free: u64,
 }
 
+/// An open file, and its cache if that can be asked and told what to read.
+#[doc(hidden)]
+pub struct CachedFile {
+    /// The file.
+    pub file: Box<dyn StorageBackend>,
+    /// Its cache.
+    pub cache: Option<Arc<dyn FileCache>>,
+}
+
 /// A data directory. Errors come from the operating system.
 pub trait Disk: Send + Sync {
     /// Opens a file for reading and writing, and creates it if needed. The creation is durable only
@@ -88,6 +99,16 @@ pub trait Disk: Send + Sync {
     /// # Errors
     /// When the system refuses.
     fn open(&self, file: FileName) -> io::Result<Box<dyn StorageBackend>>;
+
+    /// Like [`Disk::open`], with the file's cache.
+    ///
+    /// # Errors
+    /// When the system refuses.
+    #[doc(hidden)]
+    fn open_cached(&self, file: FileName) -> io::Result<CachedFile> {
+        let file = self.open(file)?;
+        Ok(CachedFile { file, cache: None })
+    }
 
     /// The file's length in bytes; `None` if it does not exist.
     ///
@@ -204,10 +225,8 @@ pub struct RealDisk {
 #[derive(Debug)]
 struct DataFile {
     file: FileBackend,
-    /// The state file again, without readahead.
-    lookups: Option<File>,
-    writeback: Option<writeback::Writeback>,
-    call_reads: Option<Arc<CallReads>>,
+    /// Only the state file and its checksums have one.
+    cache: Option<Arc<KernelCache>>,
     _lock: Arc<File>,
 }
 
@@ -223,12 +242,12 @@ impl StorageBackend for DataFile {
         self.file.len()
     }
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let bytes = out.len();
-        let mut read = || match &self.lookups {
-            Some(file) if readahead::is_lookup() => file.read_exact_at(out, offset),
-            _ => self.file.read(offset, out),
+        let Some(cache) = &self.cache else {
+            return self.file.read(offset, out);
         };
-        match &self.call_reads {
+        let bytes = out.len();
+        let mut read = || cache.file().read_exact_at(out, offset);
+        match &cache.call_reads {
             Some(reads) => reads.measure(offset, bytes, read),
             None => read(),
         }
@@ -238,16 +257,16 @@ impl StorageBackend for DataFile {
     }
     fn sync_data(&self) -> io::Result<()> {
         FSYNCS.fetch_add(1, Ordering::Relaxed);
-        if let Some(writeback) = &self.writeback {
-            writeback.run()?;
+        if let Some(cache) = &self.cache {
+            cache.writeback.run()?;
         }
         self.file.sync_data()
     }
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        if let Some(writeback) = &self.writeback {
-            writeback.written(offset, data.len());
-        }
-        if let Some(reads) = &self.call_reads {
+        if let Some(cache) = &self.cache
+            && let Some(reads) = &cache.call_reads
+        {
+            cache.writeback.written(offset, data.len());
             reads.record_write(offset, data.len());
         }
         self.file.write(offset, data)
@@ -321,25 +340,27 @@ fn about(path: &Path, what: &str, error: &io::Error) -> io::Error {
 
 impl Disk for RealDisk {
     fn open(&self, file: FileName) -> io::Result<Box<dyn StorageBackend>> {
+        Ok(self.open_cached(file)?.file)
+    }
+
+    fn open_cached(&self, file: FileName) -> io::Result<CachedFile> {
         let opened = OpenOptions::new()
             .read(true)
             .write(true)
             .create(true)
             .truncate(false)
             .open(self.path(file))?;
-        let is_state = file == FileName::State && self.suffix.is_empty();
-        let lookups = is_state.then(|| readahead::open_without(&self.path(file)));
-        let paced = is_state.then(|| opened.try_clone());
-        let writeback = paced.transpose()?.map(writeback::Writeback::new);
-        let file = FileBackend::new(opened).map_err(io::Error::other)?;
-        let _lock = Arc::clone(&self.lock);
-        Ok(Box::new(DataFile {
-            file,
-            lookups: lookups.transpose()?,
-            writeback,
-            call_reads: is_state.then(|| self.call_reads.clone()),
-            _lock,
-        }))
+        let call_reads = self.suffix.is_empty().then(|| self.call_reads.clone());
+        let cache = (file == FileName::State)
+            .then(|| KernelCache::new(&opened, &self.path(file), call_reads).map(Arc::new))
+            .transpose()?;
+        let file = Box::new(DataFile {
+            file: FileBackend::new(opened).map_err(io::Error::other)?,
+            cache: cache.clone(),
+            _lock: Arc::clone(&self.lock),
+        });
+        let cache = cache.map(|cache| cache as Arc<dyn FileCache>);
+        Ok(CachedFile { file, cache })
     }
 
     fn len(&self, file: FileName) -> io::Result<Option<u64>> {

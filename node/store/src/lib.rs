@@ -17,6 +17,7 @@ pub mod error;
 #[cfg(feature = "sim")]
 pub mod fuzz;
 pub mod log;
+mod misses;
 mod overflow;
 mod pages;
 pub mod record;
@@ -57,9 +58,16 @@ pub use view::{Measurement, StateView, Totals, Views};
 /// Items that only Flower's own crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::disk::{
-        call_reads::{CallReads, CallScope},
-        reuse::Distances,
+    #[cfg(feature = "sim")]
+    pub use crate::sim_disk::latency::{Latency, ReadStats};
+    pub use crate::{
+        disk::{
+            CachedFile,
+            cache::{Cached, FileCache},
+            call_reads::{CallReads, CallScope},
+            reuse::Distances,
+        },
+        misses::{PendingRead, Scheduled, Scheduler, deferrable},
     };
 }
 

@@ -6,7 +6,11 @@
 
 use std::{
     fmt, io,
-    sync::atomic::{AtomicBool, Ordering},
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use parking_lot::RwLock;
@@ -16,8 +20,10 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::{
     damage::fail_read,
-    disk::{Disk, FileName},
+    disk::{CachedFile, Disk, FileName, cache::FileCache},
+    misses::{self, PendingRead, Read},
     sabotage::{Fix, is_reverted},
+    view::Streams,
 };
 
 const PAGE_BYTES: usize = 4096;
@@ -46,8 +52,12 @@ fn place_of_sum(offset: u64) -> u64 {
 /// A redb file, and its checksums if it has them.
 pub(crate) struct PageFile {
     file: Box<dyn StorageBackend>,
-    sums: RwLock<Option<Box<dyn StorageBackend>>>,
+    cache: Option<Arc<dyn FileCache>>,
+    sums: RwLock<Option<CachedFile>>,
     unsynced: AtomicBool,
+    /// Whether a read has waited for the disk since the last commit began.
+    has_missed: AtomicBool,
+    pub streams: Streams,
 }
 
 impl fmt::Debug for PageFile {
@@ -61,7 +71,7 @@ impl PageFile {
     pub fn open(disk: &dyn Disk, name: FileName, checksums: bool) -> io::Result<Self> {
         let companions = disk.checksum_files();
         let sums = match (present(companions.as_deref(), name)?, checksums) {
-            (Some(companions), true) => Some(companions.open(name)?),
+            (Some(companions), true) => Some(companions.open_cached(name)?),
             (Some(companions), false) => companions.remove(name).map(|()| None)?,
             (None, false) => None,
             (None, true) => {
@@ -69,8 +79,12 @@ impl PageFile {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, why));
             }
         };
+        let CachedFile { file, cache } = disk.open_cached(name)?;
         Ok(Self {
-            file: disk.open(name)?,
+            file,
+            has_missed: AtomicBool::new(cache.is_some()),
+            streams: Streams::default(),
+            cache,
             sums: RwLock::new(sums),
             unsynced: AtomicBool::new(false),
         })
@@ -92,13 +106,14 @@ impl PageFile {
             return Ok(false);
         };
         let mut slot = self.sums.write();
-        let sums = companions.open(name)?;
+        let sums = companions.open_cached(name)?;
         companions.sync_dir()?;
         let (length, mut buffer) = (self.file.len()?, vec![0; 64 * PAGE_BYTES]);
         for offset in (HEADER_BYTES..length).step_by(buffer.len()) {
             buffer.truncate((length - offset) as usize);
             self.file.read(offset, &mut buffer)?;
-            sums.write(place_of_sum(offset), &sums_of(offset, &buffer))?;
+            sums.file
+                .write(place_of_sum(offset), &sums_of(offset, &buffer))?;
         }
         self.unsynced.store(true, Ordering::SeqCst);
         *slot = Some(sums);
@@ -108,25 +123,73 @@ impl PageFile {
     /// Marks a snapshot's checksums as those of a complete file; see [`finish_install`].
     pub fn mark_complete(&self) -> io::Result<()> {
         if let Some(sums) = &*self.sums.read() {
-            sums.write(0, &COMPLETE)?;
+            sums.file.write(0, &COMPLETE)?;
             self.unsynced.store(true, Ordering::SeqCst);
         }
         Ok(())
     }
 
-    fn read_verified(&self, offset: u64, out: &mut [u8]) -> io::Result<bool> {
-        self.file.read(offset, out)?;
-        let sums = self.sums.read();
-        let Some(sums) = sums.as_ref().filter(|_| offset >= HEADER_BYTES) else {
-            return Ok(true);
-        };
-        let computed = sums_of(offset, out);
-        let mut stored: Sums = smallvec![0; computed.len()];
-        match sums.read(place_of_sum(offset), &mut stored) {
-            Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return Ok(false),
-            result => result?,
+    /// Whether reads have been waiting for the disk.
+    pub fn has_missed(&self) -> bool {
+        self.has_missed.load(Ordering::Relaxed)
+    }
+
+    /// Like [`Self::has_missed`], and forgets those reads.
+    pub fn take_missed(&self) -> bool {
+        self.has_missed.swap(false, Ordering::Relaxed)
+    }
+
+    /// The file's cache, if the disk offers it.
+    pub fn cache(&self) -> Option<&Arc<dyn FileCache>> {
+        self.cache.as_ref()
+    }
+
+    /// Starts reading pages and their checksums into the cache.
+    pub fn request(&self, pages: Range<u64>) {
+        if let Some(cache) = self
+            .sums
+            .read()
+            .as_ref()
+            .and_then(|sums| sums.cache.as_ref())
+        {
+            cache.request(place_of_sum(pages.start)..place_of_sum(pages.end));
         }
-        Ok(stored == computed || is_reverted(Fix::PagesVerified))
+        if let Some(cache) = &self.cache {
+            cache.request(pages);
+        }
+    }
+
+    fn read_verified(&self, offset: u64, out: &mut [u8]) -> io::Result<bool> {
+        let page = offset..offset + out.len() as u64;
+        let can_abandon = self.cache.is_some() && misses::can_abandon();
+        if can_abandon {
+            misses::before_read(&page);
+        }
+        let sums = self.sums.read();
+        let sums = sums.as_ref().filter(|_| offset >= HEADER_BYTES);
+        let length = sums.map_or(0, |_| out.len().div_ceil(PAGE_BYTES) * SUM_BYTES);
+        let mut stored: Sums = smallvec![0; length];
+        let mut pending = PendingRead::default();
+        let cache = self.cache.as_ref().filter(|_| can_abandon);
+        let of_page = Read::start(&*self.file, cache, offset, out, &mut pending);
+        let of_sums = sums.map(|sums| {
+            let cache = sums.cache.as_ref().filter(|_| can_abandon);
+            let offset = place_of_sum(offset);
+            Read::start(&*sums.file, cache, offset, &mut stored, &mut pending)
+        });
+        let finish = || of_page.finish().map(|()| of_sums.map(Read::finish));
+        let read_sums = if pending.is_empty() {
+            finish()?
+        } else {
+            self.has_missed.store(true, Ordering::Relaxed);
+            misses::on_miss(&page, pending, finish)?
+        };
+        match read_sums {
+            None => Ok(true),
+            Some(Err(e)) if e.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+            Some(Err(e)) => Err(e),
+            Some(Ok(())) => Ok(stored == sums_of(offset, out) || is_reverted(Fix::PagesVerified)),
+        }
     }
 }
 
@@ -156,7 +219,7 @@ impl StorageBackend for PageFile {
         if self.unsynced.swap(false, Ordering::SeqCst)
             && let Some(sums) = &*self.sums.read()
         {
-            sums.sync_data()?;
+            sums.file.sync_data()?;
         }
         self.file.sync_data()
     }
@@ -166,7 +229,8 @@ impl StorageBackend for PageFile {
         self.file.write(offset, data)?;
         if let Some(sums) = sums.as_ref().filter(|_| offset >= HEADER_BYTES) {
             debug_assert!((offset as usize | data.len()).is_multiple_of(PAGE_BYTES));
-            sums.write(place_of_sum(offset), &sums_of(offset, data))?;
+            sums.file
+                .write(place_of_sum(offset), &sums_of(offset, data))?;
             self.unsynced.store(true, Ordering::SeqCst);
         }
         Ok(())

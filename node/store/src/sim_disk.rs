@@ -4,6 +4,8 @@
 //! uncertain file length. The directory keeps a prefix of its unsynced changes. All choices derive
 //! from the seed.
 
+pub(crate) mod latency;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -17,7 +19,7 @@ use parking_lot::Mutex;
 use redb::StorageBackend;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
-use crate::disk::{Disk, DiskSpace, FileName};
+use crate::disk::{CachedFile, Disk, DiskSpace, FileName, cache};
 
 const SECTOR: u64 = 512;
 const BLOCK: u64 = 4096;
@@ -100,6 +102,8 @@ struct Device {
     dead: bool,
     lying: bool,
     digest: u64,
+    /// Without one, reads take no time.
+    cache: Option<latency::Cache>,
 }
 
 #[derive(Clone, Default)]
@@ -154,6 +158,7 @@ impl SimDisk {
                 dead: false,
                 lying: false,
                 digest: 0,
+                cache: None,
             })),
             bound: None,
             format: None,
@@ -357,7 +362,12 @@ impl Device {
         Ok(())
     }
 
+    fn evict_cache(&mut self) {
+        self.cache.iter_mut().for_each(latency::Cache::clear);
+    }
+
     fn cut(&mut self) {
+        self.evict_cache();
         self.epoch += 1;
         self.dead = false;
         self.fault = None;
@@ -417,6 +427,9 @@ impl Device {
         }
         self.bytes_written += data.len() as u64;
         self.digest = xxh3_64_with_seed(data, self.digest ^ offset ^ id as u64);
+        if let Some(cache) = &mut self.cache {
+            cache.write(id, &(offset..end));
+        }
         let file = &mut self.files[id];
         file.blocks.extend(blocks);
         write_at(&mut file.current, offset, data);
@@ -489,6 +502,14 @@ impl FileData {
 
 impl Disk for SimDisk {
     fn open(&self, file: FileName) -> io::Result<Box<dyn StorageBackend>> {
+        Ok(self.open_cached(file)?.file)
+    }
+
+    fn evict_cache(&self) {
+        self.device.lock().evict_cache();
+    }
+
+    fn open_cached(&self, file: FileName) -> io::Result<CachedFile> {
         let mut device = self.device.lock();
         let epoch = self.bound.unwrap_or(device.epoch);
         let id = match device.names.get(&self.name(file)) {
@@ -501,11 +522,16 @@ impl Disk for SimDisk {
                 device.create(self.name(file))
             }
         };
-        Ok(Box::new(SimFile {
+        let handle = || SimFile {
             device: self.device.clone(),
             id,
             epoch,
-        }))
+        };
+        let has_cache = device.cache.is_some() && file == FileName::State;
+        Ok(CachedFile {
+            file: Box::new(handle()),
+            cache: has_cache.then(|| Arc::new(handle()) as Arc<dyn cache::FileCache>),
+        })
     }
 
     fn len(&self, file: FileName) -> io::Result<Option<u64>> {
@@ -626,8 +652,11 @@ impl StorageBackend for SimFile {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let device = self.device.lock();
+        let mut device = self.device.lock();
         device.alive(self.epoch)?;
+        if let Some(cache) = &mut device.cache {
+            cache.read(self.id, &(offset..offset + out.len() as u64));
+        }
         let from = offset as usize;
         let source = device.files[self.id].current.get(from..from + out.len());
         out.copy_from_slice(source.ok_or(io::ErrorKind::UnexpectedEof)?);

@@ -20,6 +20,7 @@ use self::{filter::Filter, stored::Stored};
 use crate::{
     backend::OpenFile,
     damage, dense,
+    disk::cache::FileCache,
     record::{LogPosition, Payload, last_writes},
     sizes::Sizes,
     tables::{OWN, own},
@@ -28,11 +29,14 @@ use crate::{
 
 mod filter;
 mod partitions;
+mod prefetch;
+mod read_ahead;
 pub(crate) mod stored;
 #[cfg(all(test, feature = "sim"))]
 mod tests;
 
 pub use partitions::Measurement;
+pub(crate) use read_ahead::Streams;
 
 /// The state file's metadata, updated in the same transaction as its contents.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -175,7 +179,7 @@ impl StateView {
         };
         Ok(Self {
             sizes,
-            stored: Arc::new(Stored::open(&txn, Some(open))?),
+            stored: Arc::new(Stored::open(txn, Some(open))?),
             buffered: Layers::default(),
             filter: Filter::default(),
             seq: seq_of(metadata.applied),
@@ -275,7 +279,11 @@ impl StateView {
             return Ok(totals);
         }
         let mut totals = self.metadata.totals;
-        for Write { space, key, value } in last_writes(self.buffered()) {
+        let writes = last_writes(self.buffered());
+        if (self.stored.pages.as_ref()).is_some_and(|pages| pages.has_missed()) {
+            self.stored.prefetch_writes(&writes);
+        }
+        for Write { space, key, value } in writes {
             if let Some(before) = self.stored.get(*space, key)? {
                 totals.subtract(*space, key, &before);
             }
@@ -320,6 +328,11 @@ impl StateView {
     }
     pub(crate) fn record_damage(&self, why: &str) {
         (self.stored.file.iter()).for_each(|file| file.damage.record(why));
+    }
+    /// The operating system's cache of the file, if the disk offers it.
+    #[doc(hidden)]
+    pub fn file_cache(&self) -> Option<Arc<dyn FileCache>> {
+        self.stored.pages.as_ref()?.cache().cloned()
     }
     /// The state without the write buffer.
     pub(crate) fn committed(&self) -> &Stored {
@@ -403,6 +416,10 @@ impl View for StateView {
     ) -> Result<(), ViewError> {
         self.buffered
             .scan_over(&*self.stored, space, from, to, direction, visit)
+    }
+
+    fn prefetch(&self, space: Space, keys: &mut dyn Iterator<Item = Vec<u8>>) -> bool {
+        self.stored.prefetch_for_call(space, keys)
     }
 }
 

@@ -10,6 +10,7 @@ mod fuzz_engine;
 mod journal;
 mod log;
 mod power_cut;
+mod prefetch;
 mod sizes;
 mod snapshot;
 mod state;

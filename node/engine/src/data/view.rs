@@ -50,6 +50,13 @@ pub trait View: Send + Sync {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), ViewError>;
 
+    /// Starts the reads of keys that are about to be read, and returns whether it did. While reads
+    /// find their pages in memory, it takes no key, and may be asked again after the next read.
+    #[doc(hidden)]
+    fn prefetch(&self, _space: Space, _keys: &mut dyn Iterator<Item = Vec<u8>>) -> bool {
+        false
+    }
+
     /// Whether this is the view of a partition other than `_`.
     fn is_named_partition(&self) -> bool {
         !self.partition().is_root()

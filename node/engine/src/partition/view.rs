@@ -45,6 +45,14 @@ impl<G: Deref<Target: View> + Send + Sync> View for Scoped<G> {
         self.group.get(space, stored.as_deref().unwrap_or(key))
     }
 
+    fn prefetch(&self, space: Space, keys: &mut dyn Iterator<Item = Vec<u8>>) -> bool {
+        let stored = |key: Vec<u8>| match self.partition.key(space, &key) {
+            Some(stored) => stored.to_vec(),
+            None => key,
+        };
+        self.group.prefetch(space, &mut keys.map(stored))
+    }
+
     fn scan(
         &self,
         space: Space,

@@ -464,7 +464,17 @@ impl Transaction {
         let mut rows = Vec::new();
         let mut bytes = 0;
         cursor.last = None;
-        for (key, value) in found {
+        let mut found = found.into_iter();
+        let mut may_prefetch = matches!(cursor.source, Source::Index(_));
+        loop {
+            if may_prefetch && found.len() > 1 {
+                let ids = (found.as_slice().iter()).filter_map(|(key, _)| cursor.id(key));
+                let keys = &mut ids.map(|id| record::row_key(&cursor.table, &id).to_vec());
+                may_prefetch = !self.view.prefetch(Space::Data, keys);
+            }
+            let Some((key, value)) = found.next() else {
+                break;
+            };
             let row = self.row_at(cursor, &key, &value)?;
             bytes += row.len();
             rows.push(row);

@@ -73,21 +73,43 @@ impl CallReads {
         Duration::from_nanos(self.disk_nanos.load(Relaxed))
     }
 
-    /// Runs a read of the file, and records it if it is a call's.
+    /// Runs a read that may or may not wait for the disk.
     pub(super) fn measure<T>(&self, offset: u64, bytes: usize, read: impl FnOnce() -> T) -> T {
-        if !IS_CALL.get() {
-            return read();
-        }
         let started = Instant::now();
         let result = read();
         let took = started.elapsed();
-        let pages = pages(offset, bytes);
         if took >= FASTEST_DISK && has_read_from_disk() {
-            self.disk_pages.fetch_add(pages.end - pages.start, Relaxed);
-            self.disk_nanos.fetch_add(took.as_nanos() as u64, Relaxed);
+            crate::misses::after_slow_read(offset, took);
+            self.add_pages(pages(offset, bytes));
+            self.add_wait(took);
         }
-        self.sample(pages, Sampler::read);
+        self.record_read(offset, bytes);
         result
+    }
+
+    /// Counts requested pages, unless they were on their way already.
+    pub(super) fn record_request(&self, bytes: &Range<u64>) {
+        if has_read_from_disk() {
+            self.add_pages(pages(bytes.start, (bytes.end - bytes.start) as usize));
+        }
+    }
+
+    pub(super) fn record_read(&self, offset: u64, bytes: usize) {
+        if IS_CALL.get() {
+            self.sample(pages(offset, bytes), Sampler::read);
+        }
+    }
+
+    fn add_pages(&self, pages: Range<u64>) {
+        if IS_CALL.get() {
+            self.disk_pages.fetch_add(pages.end - pages.start, Relaxed);
+        }
+    }
+
+    pub(super) fn add_wait(&self, time: Duration) {
+        if IS_CALL.get() {
+            self.disk_nanos.fetch_add(time.as_nanos() as u64, Relaxed);
+        }
     }
 
     pub(super) fn record_write(&self, offset: u64, bytes: usize) {

@@ -29,6 +29,10 @@ impl Writeback {
         *self.dirty.lock().entry(offset / PIECE_BYTES).or_default() += bytes as u64;
     }
 
+    pub fn dirty_bytes(&self) -> u64 {
+        self.dirty.lock().values().sum()
+    }
+
     /// Writes out all but the last piece. Durability still takes a sync.
     pub fn run(&self) -> io::Result<()> {
         let dirty = std::mem::take(&mut *self.dirty.lock());

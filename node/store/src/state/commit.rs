@@ -54,6 +54,10 @@ impl Commit {
     fn try_write(&self) -> Result<(Totals, Arc<Sizes>), redb::Error> {
         let writes = last_writes(self.view.buffered());
         if !self.view.committed().has_overflow() {
+            // Looking each key up twice would only cost time while the pages are in memory.
+            if self.open.pages.take_missed() {
+                self.view.committed().prefetch_writes(&writes);
+            }
             match self.commit(|txn, tally| self.write_tables(txn, &writes, tally)) {
                 Err(error) if self.open.damage.record_error(&error) => {}
                 result => return result,

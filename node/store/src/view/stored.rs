@@ -9,17 +9,20 @@ use bytes::Bytes;
 use flower_engine::{Direction, Space, View, ViewError};
 use redb::{ReadOnlyTable, ReadTransaction};
 
+use super::read_ahead::ReadAhead;
 use crate::{
     backend::OpenFile,
     damage, dense,
     disk::readahead::Lookup,
+    misses,
     overflow::{Overflow, Visit},
+    pages::PageFile,
     tables,
 };
 
 type Table = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
-/// A scan reads ahead once it has passed this many records.
+/// A scan also uses the kernel's readahead once it has passed this many records.
 const LONG_SCAN: u32 = 1_000;
 
 /// The cached last key of a receipt shard. An empty shard has an empty key.
@@ -30,6 +33,9 @@ pub(crate) struct Stored {
     /// Each table, or why its root is unreadable.
     tables: Vec<Result<Table, String>>,
     overflow: Option<Overflow>,
+    txn: ReadTransaction,
+    /// The file's pages, if they can be requested in advance.
+    pub pages: Option<Arc<PageFile>>,
     /// The size of the blocks, if the file is dense.
     pub block_bytes: Option<u64>,
     /// Indexed by first byte, which is a receipt's shard.
@@ -40,20 +46,48 @@ pub(crate) struct Stored {
 }
 
 impl Stored {
-    pub fn open(txn: &ReadTransaction, file: Option<&Arc<OpenFile>>) -> Result<Self, redb::Error> {
+    pub fn open(txn: ReadTransaction, file: Option<&Arc<OpenFile>>) -> Result<Self, redb::Error> {
         let open =
             |space: Space| match damage::contain(|| Ok(txn.open_table(tables::of_space(space))?)) {
                 Ok(table) => Ok(Ok(table)),
                 Err(error) => damage::cause(&error).map(Err).ok_or(error),
             };
-        Ok(Self {
+        let stored = Self {
             tables: Space::ALL.into_iter().map(open).collect::<Result<_, _>>()?,
-            overflow: Overflow::open(txn)?,
+            overflow: Overflow::open(&txn)?,
             block_bytes: dense::block_bytes(&txn.open_table(tables::OWN)?)?,
             last_receipts: (0..=u8::MAX).map(|_| LastKey::new()).collect(),
             index_gap: dense::LastGap::default(),
             file: file.cloned(),
+            pages: None,
+            txn,
+        };
+        Ok(match file {
+            Some(file) => stored.with_pages(&file.pages),
+            None => stored,
         })
+    }
+
+    /// Lets scans read ahead in the file that holds these tables.
+    pub fn with_pages(mut self, pages: &Arc<PageFile>) -> Self {
+        self.pages = pages.cache().map(|_| pages.clone());
+        self
+    }
+
+    fn read_ahead<'a>(
+        &'a self,
+        space: Space,
+        bounds: (Bound<&'a [u8]>, Bound<&'a [u8]>),
+        direction: Direction,
+    ) -> ReadAhead<'a> {
+        ReadAhead {
+            txn: &self.txn,
+            pages: self.pages.as_deref(),
+            space,
+            bounds,
+            direction,
+            has_begun: false,
+        }
     }
 
     pub fn has_overflow(&self) -> bool {
@@ -76,7 +110,7 @@ impl Stored {
         })
     }
 
-    fn table(&self, space: Space) -> Result<&Table, redb::Error> {
+    pub(super) fn table(&self, space: Space) -> Result<&Table, redb::Error> {
         let table = self.tables[space as usize].as_ref();
         table.map_err(|why| redb::Error::Corrupted(why.clone()))
     }
@@ -120,12 +154,14 @@ impl Stored {
         from: Bound<&[u8]>,
         visit: &mut impl FnMut(&[u8], &[u8]) -> Result<bool, redb::Error>,
     ) -> Result<(), ViewError> {
+        let mut ahead = self.read_ahead(space, (from, Bound::Unbounded), Direction::Forward);
         self.read(space, || {
             for entry in self
                 .table(space)?
                 .range::<&[u8]>((from, Bound::Unbounded))?
             {
                 let (first, block) = entry?;
+                ahead.reach(first.value());
                 if !visit(first.value(), block.value())? {
                     break;
                 }
@@ -200,12 +236,17 @@ impl View for Stored {
             return Ok(());
         }
         let (lookup, mut records) = (Lookup::begin(), 0_u32);
+        let mut ahead = self.read_ahead(space, (from, to), direction);
         let visit = &mut |key: &[u8], value: &[u8]| {
+            ahead.reach(key);
             records = records.wrapping_add(1);
             if records == LONG_SCAN {
                 lookup.become_scan();
             }
-            damage::release(|| visit(key, value))
+            let goes_on = damage::release(|| visit(key, value));
+            // The visitor's own reads say nothing about the leaves ahead.
+            misses::take_waited_for();
+            goes_on
         };
         let scan_table = |visit: Visit<'_>| self.scan_table(space, (from, to), direction, visit);
         self.read(space, || match &self.overflow {

@@ -39,6 +39,10 @@ impl View for Overlay {
         self.base.get(space, key)
     }
 
+    fn prefetch(&self, space: Space, keys: &mut dyn Iterator<Item = Vec<u8>>) -> bool {
+        self.base.prefetch(space, keys)
+    }
+
     fn scan(
         &self,
         space: Space,

@@ -55,7 +55,7 @@ impl Readable {
         };
         let membership = header.membership.clone();
         let membership = membership.map(|(position, bytes)| (position, bytes.into()));
-        let stored = Stored::open(&txn, None).map_err(failed)?;
+        let stored = Stored::open(txn, None).map_err(failed)?;
         Ok(Arc::new(StateView::uninstalled(
             stored, metadata, membership,
         )))
@@ -132,7 +132,7 @@ impl Verified {
         let file = self.receiving.open_file().map_err(failed)?;
         let txn = file.db.begin_read().map_err(failed)?;
         Ok(Readable {
-            stored: Stored::open(&txn, None).map_err(failed)?,
+            stored: Stored::open(txn, None).map_err(failed)?,
             snapshot: self,
         })
     }
