@@ -47,6 +47,8 @@ const INLINE_BYTES: u64 = 64 << 10;
 const COUNT_LIMIT: Duration = Duration::from_millis(500);
 /// Bytes that may be applied during a checkpoint; further entries wait for it.
 const CHECKPOINT_BUFFER_BYTES: u64 = 2 << 20;
+/// Fewer unwritten bytes are left to the checkpoint itself.
+const MIN_WRITE_OUT_BYTES: u64 = 1 << 20;
 /// How long a checkpoint waits for its log before it asks again.
 const LOG_WAIT: Duration = Duration::from_millis(5);
 
@@ -315,6 +317,7 @@ impl StateStore {
 
     /// Makes everything applied durable, after the log. Entries are applied meanwhile.
     pub(crate) async fn checkpoint(&self) -> io::Result<Checkpointed> {
+        self.write_out().await?;
         // The jobs own these guards, because they go on if this future is dropped.
         let file = self.0.file.clone().lock_owned().await;
         let turn = self.0.turn.clone().lock_owned().await;
@@ -357,6 +360,24 @@ impl StateStore {
             Ok(made)
         };
         self.run_on(ThreadId::Image, write).await
+    }
+
+    /// Writes the pages of earlier commits to the disk while commits go on. A checkpoint stops
+    /// them, and would take seconds for those pages on a network volume.
+    async fn write_out(&self) -> io::Result<()> {
+        let Some(cache) = self.view().file_cache() else {
+            return Ok(());
+        };
+        let mut before = u64::MAX;
+        // Each pass leaves what was committed meanwhile. Another helps only while that shrinks.
+        while (MIN_WRITE_OUT_BYTES..before / 4 * 3).contains(&cache.unwritten_bytes()) {
+            before = cache.unwritten_bytes();
+            let cache = cache.clone();
+            let written = self.run_on(ThreadId::Image, move |_| Ok(cache.write_out()));
+            let failed = |error| self.fail(format!("cannot write state.redb: {error}"));
+            written.await?.map_err(failed)?;
+        }
+        Ok(())
     }
 
     /// Returns proof that the state is durable through `index`, checkpointing if necessary. Waits
