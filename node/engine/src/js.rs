@@ -34,6 +34,7 @@ pub use crate::{
     error::CallError,
     limits::{Cost, Deadline, Limits, Stamp},
 };
+pub use console::emit_held;
 #[doc(hidden)]
 pub use globals::multipart;
 use isolate::Inspection;

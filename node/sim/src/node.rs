@@ -45,6 +45,9 @@ pub fn group_of(host: &str) -> GroupId {
     GroupId(number.unwrap_or(0))
 }
 
+/// A node with this page cache also has a disk whose reads take time.
+pub const COLD_CACHE_BYTES: u64 = 16 << 10;
+
 /// Node settings that a plan randomizes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeLimits {

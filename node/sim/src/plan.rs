@@ -44,7 +44,7 @@ impl Plan {
         let seeds = SeedTree::from_number(seed).child("plan");
         let rng = &mut seeds.rng();
         let replicas = *pick(rng, &[3, 3, 3, 3, 5, 1]);
-        let limits = NodeLimits {
+        let mut limits = NodeLimits {
             snapshot_after_log_bytes: *pick(rng, &[8 << 10, 32 << 10, 256 << 10]),
             checkpoint_bytes: *pick(rng, &[4 << 10, 32 << 10, 1 << 20]),
             checkpoint_ms: *pick(rng, &[50, 300, 1_000, 5_000]),
@@ -54,6 +54,9 @@ impl Plan {
             retains_log: seeds.child("retention").rng().random_bool(0.5),
             ..NodeLimits::default()
         };
+        if seeds.child("cold").rng().random_bool(0.25) {
+            limits.page_cache_bytes = crate::node::COLD_CACHE_BYTES;
+        }
         let workload = Workload {
             clients: rng.random_range(2..=6),
             watchers: rng.random_range(1..=2),

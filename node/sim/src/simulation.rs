@@ -11,6 +11,7 @@ use std::{
 use flower_api::MemberId;
 use flower_server::config::{Options, RawSettings};
 use flower_server::{config::BackupSettings, env::SeedTree};
+use flower_store::internal::Latency;
 use flower_store::{Disk, FileName, SimDisk, sabotage};
 use rand::RngCore;
 use turmoil::Sim;
@@ -20,11 +21,18 @@ use crate::{
     entropy,
     env::Controls,
     kube::Kube,
-    node::{Live, NodeLimits, Program, Registry},
+    node::{COLD_CACHE_BYTES, Live, NodeLimits, Program, Registry},
     operator, users,
 };
 
 const KEYS_FILE: &str = "backup-keys";
+
+/// The disk of a node with a tiny page cache. Most reads miss, so calls are parked and repeated.
+const COLD_DISK: Latency = Latency {
+    read: Duration::from_millis(1),
+    queue_depth: 4,
+    cache_bytes: COLD_CACHE_BYTES,
+};
 
 /// The client token of every run.
 pub const CLIENT_TOKEN: &str = "client-token-of-the-world";
@@ -103,6 +111,9 @@ impl Simulation {
         for name in &shape.hosts {
             let disk = SimDisk::new(seeds.child(&format!("disk {name}")).rng().next_u64());
             disk.set_capacity(shape.disk_bytes);
+            if shape.limits.page_cache_bytes <= COLD_CACHE_BYTES {
+                disk.set_latency(COLD_DISK);
+            }
             let controls = Controls::default();
             if !shape.limits.retains_log {
                 let settings = RawSettings::of([("log-retention-bytes", "0".into())]);

@@ -2,6 +2,7 @@
 
 mod bounds;
 mod campaign;
+mod cold;
 mod damaged_leader;
 mod failover;
 mod forecast;

@@ -25,6 +25,12 @@ pub(super) fn emit(line: &mut Line) {
     }
 }
 
+/// Emits the output of an evaluation whose isolate [held it](super::Isolate::hold_console).
+#[doc(hidden)]
+pub fn emit_held(lines: &mut [Line]) {
+    lines.iter_mut().for_each(emit);
+}
+
 /// `log(level, text)`. An action's lines are emitted later, once its secrets have been removed.
 pub(super) fn function<'js>(ctx: &Ctx<'js>, meter: &Rc<Meter>) -> Result<Function<'js>, Error> {
     let meter = Rc::clone(meter);
@@ -47,7 +53,9 @@ pub(super) fn function<'js>(ctx: &Ctx<'js>, meter: &Rc<Meter>) -> Result<Functio
         };
         if !meter.in_action.get() {
             line.text = meter.source.locate(line.text);
-            emit(&mut line);
+            if !meter.holds_console.get() {
+                emit(&mut line);
+            }
         }
         lines.push(line);
     })

@@ -450,6 +450,12 @@ impl Isolate {
         self.thrown.as_deref()
     }
 
+    /// Keeps console output from the node's log, for an evaluation that may be dropped.
+    #[doc(hidden)]
+    pub fn hold_console(&self, holds: bool) {
+        self.meter.holds_console.set(holds);
+    }
+
     /// Takes the console output of the last evaluation.
     pub fn take_console(&mut self) -> Vec<Line> {
         self.meter.console.take()

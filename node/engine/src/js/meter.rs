@@ -62,6 +62,8 @@ pub(super) struct Meter {
     pub source: Source,
     /// The console output of the running evaluation.
     pub console: RefCell<Vec<Line>>,
+    /// Whether that output is kept from the node's log for now.
+    pub holds_console: Cell<bool>,
     /// Whether this isolate runs actions, and so has no transaction.
     pub in_action: Cell<bool>,
     /// For tests: the number of allocations until an injected failure, and its reason.
@@ -85,6 +87,7 @@ impl Meter {
             promises: Promises::default(),
             source: Source::default(),
             console: RefCell::default(),
+            holds_console: Cell::default(),
             in_action: Cell::new(false),
             failing_in: Cell::new(None),
         }

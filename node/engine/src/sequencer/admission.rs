@@ -6,7 +6,7 @@ use flower_api::Revision;
 
 use super::{
     Command, CommandStamp, Effect, JobId, Now, Refusal, Sequencer, Ticket,
-    batch::{Batch, mix, overloaded, queued_too_long, timed_out},
+    batch::{mix, overloaded, queued_too_long, timed_out},
     preparing::is_mutation,
 };
 use crate::txn::receipt::key_reused;
@@ -70,9 +70,7 @@ impl Sequencer {
     }
 
     pub(super) fn admit(&mut self, now: Now, out: &mut Vec<Effect>) {
-        // Backpressure: admit nothing while a closed batch is waiting to be proposed.
-        let full = |b: &Batch| b.bytes >= self.settings.batch_bytes;
-        if self.filling.len() > 1 || self.filling.iter().any(full) || self.is_saturated() {
+        if !self.has_room() {
             return;
         }
         while let Some((job, command, assigned)) = self.next_command(now, out) {

@@ -15,7 +15,7 @@ const SATURATED_BATCHES: u64 = 7;
 impl Sequencer {
     /// Validates the evaluated commands in admission order.
     pub(super) fn validate(&mut self, now: Now, out: &mut Vec<Effect>) {
-        while let Some(next) = self.preparing.next() {
+        while let Some(next) = self.next_to_validate() {
             match next {
                 Next::Valid(command, outcome) => self.add_to_batch(command, outcome, now, out),
                 Next::Conflict(job, command, assigned) => {
@@ -29,6 +29,20 @@ impl Sequencer {
                 }
             }
         }
+    }
+
+    fn next_to_validate(&mut self) -> Option<Next> {
+        match self.preparing.awaits_room() {
+            true if self.has_room() => self.preparing.restart(),
+            true => None,
+            false => self.preparing.next(),
+        }
+    }
+
+    /// Backpressure: nothing starts while a closed batch is waiting to be proposed.
+    pub(super) fn has_room(&self) -> bool {
+        let full = |b: &Batch| b.bytes >= self.settings.batch_bytes;
+        self.filling.len() <= 1 && !self.filling.iter().any(full) && !self.is_saturated()
     }
 
     /// The time until which the open batch waits for more mutations, if it does.

@@ -6,7 +6,8 @@
 //! validated by then, so the second attempt always succeeds.
 //!
 //! A finished evaluation that waits for a slower predecessor needs no worker, so the window of
-//! commands can be several times wider than the number that are evaluated at once.
+//! commands can be several times wider than the number that are evaluated at once. Nor does one
+//! that is deferred until a page has been read.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -24,6 +25,8 @@ const MAX_GROWTH_INTERVAL: usize = 1_024;
 const WINDOW_PER_WORKER: usize = 8;
 /// While finished evaluations hold this much memory, the window has one command for each worker.
 const WINDOW_BYTES: u64 = 1 << 20;
+/// Deferred commands fill the window before their sizes are known, so each may hold only this much.
+const DEFERRED_BYTES: u64 = WINDOW_BYTES / 4;
 
 /// A command that is being evaluated or is waiting for validation.
 #[derive(Debug)]
@@ -36,6 +39,17 @@ pub(super) struct Preparing {
     ended: Option<(Prepared, Option<Arc<ReadSet>>)>,
     /// The memory of `ended`.
     bytes: u64,
+    progress: Progress,
+}
+
+/// Why a command has no result yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Running,
+    /// It waits for the disk, or has waited, and others were admitted meanwhile.
+    Deferred,
+    /// Its result was too large for the window. It runs again when it is the oldest.
+    Dropped,
 }
 
 /// The result of validating the oldest command.
@@ -106,7 +120,8 @@ impl Preparations {
         if alone || self.all.len() >= self.width {
             return false;
         }
-        let running = || self.all.iter().filter(|p| p.ended.is_none()).count();
+        let is_running = |p: &&Preparing| p.ended.is_none() && p.progress != Progress::Deferred;
+        let running = || self.all.iter().filter(is_running).count();
         let bytes = || self.all.iter().map(|p| p.bytes).sum::<u64>();
         self.all.len() < self.most || running() < self.most && bytes() < WINDOW_BYTES
     }
@@ -119,7 +134,33 @@ impl Preparations {
             seen: self.validated,
             ended: None,
             bytes: 0,
+            progress: Progress::Running,
         });
+    }
+
+    pub(super) fn defer(&mut self, job: JobId) {
+        if let Some(found) = self.all.iter_mut().find(|p| p.job == job) {
+            found.progress = Progress::Deferred;
+        }
+    }
+
+    /// Whether the oldest command waits for room in the batches before it runs again.
+    pub(super) fn awaits_room(&self) -> bool {
+        (self.all.front()).is_some_and(|front| front.progress == Progress::Dropped)
+    }
+
+    /// Restarts that command, and narrows the window, which has proved too wide.
+    pub(super) fn restart(&mut self) -> Option<Next> {
+        self.width = self.width.min(self.most);
+        self.evaluate_again()
+    }
+
+    fn evaluate_again(&mut self) -> Option<Next> {
+        let front = self.all.front_mut()?;
+        (front.ended, front.progress) = (None, Progress::Running);
+        front.seen = self.validated;
+        let command = front.command.clone();
+        Some(Next::Conflict(front.job, command, front.assigned))
     }
 
     /// Records the result of an evaluation. Returns false if the job is no longer in progress.
@@ -129,6 +170,7 @@ impl Preparations {
         outcome: Prepared,
         reads: Option<Arc<ReadSet>>,
     ) -> bool {
+        let is_wide = self.all.len() > self.most;
         let Some(found) = self.all.iter_mut().find(|p| p.job == job) else {
             return false;
         };
@@ -136,8 +178,12 @@ impl Preparations {
             Prepared::Commit { patch, .. } => patch.size() + outcome.unstored_bytes(),
             Prepared::Answer(_) | Prepared::Refuse(_) => 0,
         };
-        found.bytes = written + reads.as_ref().map_or(0, |reads| reads.bytes());
-        found.ended = Some((outcome, reads));
+        let bytes = written + reads.as_ref().map_or(0, |reads| reads.bytes());
+        if found.progress == Progress::Deferred && is_wide && bytes > DEFERRED_BYTES {
+            found.progress = Progress::Dropped;
+        } else {
+            (found.bytes, found.ended) = (bytes, Some((outcome, reads)));
+        }
         true
     }
 
@@ -155,15 +201,7 @@ impl Preparations {
                 self.backoff = (2 * self.backoff).min(MAX_GROWTH_INTERVAL);
             }
             (self.width, self.conflict_free) = ((self.width / 2).max(1), 0);
-            let validated = self.validated;
-            let front = self.all.front_mut()?;
-            front.ended = None;
-            front.seen = validated;
-            return Some(Next::Conflict(
-                front.job,
-                front.command.clone(),
-                front.assigned,
-            ));
+            return self.evaluate_again();
         }
         self.conflict_free += 1;
         if self.width > 1 && self.all.len() > 1 {

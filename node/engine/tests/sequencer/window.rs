@@ -63,3 +63,53 @@ fn large_results_keep_the_window_narrow() {
     let busy = useful_workers(20, || large.clone(), &[]);
     assert!(busy < 4.0, "{busy}");
 }
+
+/// Opens the window, and then defers every evaluation. Returns those jobs, oldest first.
+fn fill_with_deferred(bench: &mut Bench) -> Vec<JobId> {
+    for call in 0..300 {
+        let (job, _) = preparations(&bench.call(call, &format!("k{call}"), "{}"))[0];
+        for (batch, _) in proposed(&bench.ended(job, writes("x"), reads(&[]))) {
+            bench.step(Event::Applied { batch });
+        }
+    }
+    let calls = (300..340).flat_map(|call| bench.call(call, &format!("k{call}"), "{}"));
+    let started = preparations(&Vec::from_iter(calls));
+    let mut jobs = Vec::from_iter(started.into_iter().map(|(job, _)| job));
+    assert_eq!(jobs.len(), 2);
+    let mut next = 0;
+    while let Some(job) = jobs.get(next) {
+        let started = preparations(&bench.sequencer.defer(*job, bench.now));
+        jobs.extend(started.into_iter().map(|(job, _)| job));
+        next += 1;
+    }
+    jobs
+}
+
+#[test]
+fn mutations_that_wait_for_the_disk_leave_their_workers_to_others() {
+    let (mut bench, _) = side_by_side(2, &[]);
+    let jobs = fill_with_deferred(&mut bench);
+    assert_eq!(jobs.len(), 16);
+    for job in jobs[1..].iter().rev() {
+        assert!(proposed(&bench.ended(*job, writes("x"), reads(&[]))).is_empty());
+    }
+    let effects = bench.ended(jobs[0], writes("x"), reads(&[]));
+    assert_eq!(proposed(&effects)[0].1.revision.0, 10 + 300 + 16);
+}
+
+#[test]
+fn large_results_of_deferred_mutations_are_made_again_as_the_log_takes_them() {
+    let (mut bench, _) = side_by_side(2, &[]);
+    let jobs = fill_with_deferred(&mut bench);
+    let mut effects = Vec::new();
+    for job in jobs.iter().rev() {
+        effects.extend(bench.ended(*job, commit(8 << 20), reads(&[])));
+    }
+    for job in &jobs {
+        assert_eq!(preparations(&effects)[0].0, *job, "in their order");
+        let ended = bench.ended(*job, commit(8 << 20), reads(&[]));
+        assert!(preparations(&ended).is_empty(), "the log has no room");
+        let batch = proposed(&ended)[0].0;
+        effects = bench.step(Event::Applied { batch });
+    }
+}

@@ -529,7 +529,7 @@ pub const SETTINGS: &[Setting] = &[
         "limit-wall-ms",
         "MILLISECONDS",
         "1000",
-        "Maximum duration of one evaluation",
+        "Maximum duration of one evaluation, without its waits for the disk",
     ),
     setting(
         "limit-gas",

@@ -187,7 +187,7 @@ impl ActionWorkers {
                 let work = |isolates: &mut Isolates, _: &Deadline| isolates.actions.trim(u64::MAX);
                 let request = job_request(workers, deadline, LogScope::default());
                 // This fails only during shutdown.
-                let _ = workers.submit(request, work, drop);
+                let _ = workers.submit(request, super::once(work), drop);
             }
         }
     }
@@ -228,7 +228,7 @@ impl ActionWorkers {
         };
         let workers = &self.0.threads[thread];
         let request = job_request(workers, request.deadline, request.scope);
-        if workers.submit(request, work, done).is_err() {
+        if workers.submit(request, super::once(work), done).is_err() {
             self.finish(thread);
         }
     }

@@ -90,6 +90,8 @@ pub struct Isolates {
     shared: bool,
     cost: Option<Cost>,
     report: Option<Report>,
+    /// Whether the current evaluation may be dropped and repeated.
+    is_deferrable: bool,
     pub(super) actions: Heaps,
 }
 
@@ -134,6 +136,7 @@ impl Isolates {
             shared: false,
             cost: None,
             report: None,
+            is_deferrable: false,
             actions: Heaps::default(),
         }
     }
@@ -150,6 +153,20 @@ impl Isolates {
         self.evaluate_as(Caller::Service, call, deadline)
     }
 
+    /// Runs one evaluation, without other effects. `None` if it must be repeated once a page has
+    /// been read; its console output is then dropped.
+    pub(crate) fn deferrable<T>(&mut self, evaluate: impl FnOnce(&mut Self) -> T) -> Option<T> {
+        self.is_deferrable = true;
+        let result = flower_store::internal::deferrable(|| evaluate(self));
+        self.is_deferrable = false;
+        match (&result, &mut self.report) {
+            (Some(_), Some(report)) => js::emit_held(&mut report.console),
+            (Some(_), None) => {}
+            (None, _) => self.cost = None,
+        }
+        result
+    }
+
     pub(crate) fn evaluate_as(
         &mut self,
         caller: Caller,
@@ -158,7 +175,9 @@ impl Isolates {
     ) -> Result<Evaluated, CallError> {
         *self.state.bundle.lock() = Some(call.hash.to_owned());
         let error_details = self.state.error_details.load(Ordering::Relaxed);
+        let is_deferrable = self.is_deferrable;
         let isolate = self.isolate(&*call.view, call.hash)?;
+        isolate.hold_console(is_deferrable);
         isolate.set_caller(caller);
         let evaluate = match call.purpose {
             Purpose::Query => Isolate::query,
@@ -167,6 +186,7 @@ impl Isolates {
         let mut evaluated = evaluate(
             isolate, call.name, call.args, call.view, call.stamp, deadline,
         );
+        isolate.hold_console(false);
         if let (Err(CallError::Refused(problem)), Some(thrown)) = (&mut evaluated, isolate.thrown())
             && error_details
         {

@@ -71,6 +71,13 @@ pub(crate) fn no_worker() -> Problem {
     .setting("FLOWER_WORKERS")
 }
 
+/// The call's deadline passed while it waited for the disk.
+pub(super) fn disk_too_slow() -> Problem {
+    let detail = "timed out waiting for the disk; nothing was applied. Retry, read fewer rows, or \
+                  give the node more memory or a faster volume";
+    Problem::new(504, code::TIMEOUT, "Timeout", detail).retryable()
+}
+
 pub(super) fn overloaded(queue: usize) -> Problem {
     Problem::new(
         429,

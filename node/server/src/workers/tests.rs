@@ -310,3 +310,34 @@ async fn only_an_idle_extra_worker_unloads_a_running_bundle() {
     assert_eq!(heaps().await, 0);
     assert!(!workers.bundles().sweep());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waits_for_the_disk_count_toward_the_deadline_but_not_the_time_limit() {
+    use flower_store::internal::Scheduler;
+    let (workers, env, clock) = workers(2, 8);
+    // The job waits for the disk, and then runs for `time`.
+    let job = |wait: Duration, time: Duration| {
+        let (clock, disk) = (
+            clock.clone(),
+            disk_waits::WorkerScheduler::new(&workers, 1, 0),
+        );
+        move |_: &mut Isolates, deadline: &Deadline| {
+            disk.begin_wait(false);
+            clock.spend(wait);
+            disk.end_wait();
+            clock.spend(time);
+            if time >= LIMIT || wait > 5 * LIMIT {
+                spin_until_interrupted(deadline);
+            }
+        }
+    };
+    let run = |wait, time| {
+        let deadline = env.clock.mono() + 5 * LIMIT;
+        workers.run(Purpose::Query, None, deadline, job(wait, time))
+    };
+    assert_eq!(run(3 * LIMIT, LIMIT / 2).await, Ok(()));
+    let late = run(6 * LIMIT, Duration::ZERO).await.unwrap_err();
+    assert_eq!((&late.code[..], late.retryable), ("timeout", true));
+    assert!(late.detail.contains("waiting for the disk"), "{late}");
+    assert_eq!(run(3 * LIMIT, LIMIT).await.unwrap_err().code, "budget");
+}

@@ -19,6 +19,7 @@ use super::prepare::Outcome;
 use crate::workers::Meters;
 
 /// The state that a command of a named partition is evaluated in.
+#[derive(Clone)]
 pub(super) struct StorageCheck {
     applied: Arc<StateView>,
     /// The patches that are not applied yet.

@@ -111,20 +111,18 @@ impl Queries {
         // cached.
         let started = Arc::new(OnceLock::new());
         let (queries, queued, start) = (self.clone(), query.clone(), started.clone());
+        let mut job = self.job(query.clone());
         let work = move |isolates: &mut Isolates, deadline: &Deadline| {
-            let (key, at) = (&queued.key, index(&queued.view));
-            let mut registry = queries.registry();
-            if let Some(outcome) = queries.known(&mut registry, key, &queued.deployment, at) {
-                return Ok(outcome);
+            if start.get().is_none() {
+                let (key, at) = (&queued.key, index(&queued.view));
+                let mut registry = queries.registry();
+                if let Some(outcome) = queries.known(&mut registry, key, &queued.deployment, at) {
+                    return Some(Ok(outcome));
+                }
+                let now = queries.0.env.clock.mono();
+                start.get_or_init(|| (now, registry.start_evaluation(key, at)));
             }
-            start.get_or_init(|| {
-                (
-                    queries.0.env.clock.mono(),
-                    registry.start_evaluation(key, at),
-                )
-            });
-            drop(registry);
-            queries.job(queued)(isolates, deadline)
+            job(isolates, deadline)
         };
         let (queries, finished) = (self.clone(), query.clone());
         let done = move |result| {
@@ -158,7 +156,7 @@ impl Queries {
 
     fn request<'a>(&self, query: &'a Evaluation, class: Class, deadline: Mono) -> JobOptions<'a> {
         JobOptions {
-            wall: self.0.workers.call_limit(),
+            wall: self.0.workers.call_limit().plus_disk_waits(deadline),
             class,
             account: query.account,
             bundle: Some(&query.deployment),
@@ -181,10 +179,9 @@ impl Queries {
     fn job(
         &self,
         query: Arc<Evaluation>,
-    ) -> impl FnOnce(&mut Isolates, &Deadline) -> Evaluated + use<> {
+    ) -> impl FnMut(&mut Isolates, &Deadline) -> Option<Evaluated> + use<> {
         let queries = self.clone();
         move |isolates: &mut Isolates, deadline: &Deadline| {
-            queries.0.evaluations.fetch_add(1, Ordering::Relaxed);
             let (partition, name) = query.key.split();
             let env = &queries.0.env;
             let started = env.clock.mono();
@@ -196,16 +193,19 @@ impl Queries {
                 view: partition.view(query.view.clone()),
                 stamp: queries.stamp(query.view.revision()),
             };
-            let (result, reads) =
-                match isolates.evaluate_as(query.key.caller.clone(), call, deadline) {
-                    Ok(done) => (Ok(done.result), Some(done.reads)),
-                    Err(CallError::Refused(problem) | CallError::Fault(problem)) => {
-                        let reads = isolates.take_failed_reads();
-                        let reads = reads.or_else(|| (problem.status < 500).then(deployment_only));
-                        (Err(problem), reads)
-                    }
-                    Err(CallError::Storage(error)) => return Err(unreadable(&env.tasks, &error)),
-                };
+            let caller = query.key.caller.clone();
+            let evaluated =
+                isolates.deferrable(|isolates| isolates.evaluate_as(caller, call, deadline))?;
+            queries.0.evaluations.fetch_add(1, Ordering::Relaxed);
+            let (result, reads) = match evaluated {
+                Ok(done) => (Ok(done.result), Some(done.reads)),
+                Err(CallError::Refused(problem) | CallError::Fault(problem)) => {
+                    let reads = isolates.take_failed_reads();
+                    let reads = reads.or_else(|| (problem.status < 500).then(deployment_only));
+                    (Err(problem), reads)
+                }
+                Err(CallError::Storage(error)) => return Some(Err(unreadable(&env.tasks, &error))),
+            };
             let (workers, ended) = (&queries.0.workers, env.clock.mono());
             workers.meters().charge(partition.name(), ended - started);
             let problem = result.as_ref().err();
@@ -230,7 +230,7 @@ impl Queries {
                 observer.evaluated(&call, report);
             }
             let reads = reads.map(|reads| partition.reads(reads));
-            Ok(Arc::new(QueryOutcome::new(&query.key, result, reads)))
+            Some(Ok(Arc::new(QueryOutcome::new(&query.key, result, reads))))
         }
     }
 }
