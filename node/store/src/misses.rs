@@ -206,8 +206,12 @@ pub(crate) fn on_miss<T>(page: &Range<u64>, pending: PendingRead, wait: impl FnO
     }
     let scheduler = SCHEDULER.with_borrow(Clone::clone);
     let can_defer = CAN_DEFER.get();
-    let must_defer = |scheduler: &Arc<dyn Scheduler>| !scheduler.begin_wait(can_defer);
-    if can_defer && is_deferred() || scheduler.as_ref().is_some_and(must_defer) && can_defer {
+    let waits = match &scheduler {
+        _ if can_defer && is_deferred() => false,
+        Some(scheduler) => scheduler.begin_wait(can_defer),
+        None => true,
+    };
+    if can_defer && !waits {
         DEFERRED.with_borrow_mut(|deferred| _ = deferred.get_or_insert(pending));
         resume_unwind(Box::new(Abandoned));
     }

@@ -138,7 +138,8 @@ fn a_commit_reads_its_pages_together() {
 
 #[test]
 fn whole_file_readers_keep_many_reads_in_flight() {
-    let readers: [(&str, fn(&mut OpenDir)); 5] = [
+    type Reader = fn(&mut OpenDir);
+    let readers: [(&str, Reader); 5] = [
         ("forward", |open| {
             scan(&*open.state.view(), 0, ROWS, Direction::Forward);
         }),
