@@ -21,6 +21,11 @@ const FIGURES = [
     margin: BYTES_MARGIN,
   },
   { metric: "flower_cgroup_usage_bytes", read: (container) => container.number("memory.current"), margin: BYTES_MARGIN },
+  {
+    metric: "flower_cgroup_working_set_bytes",
+    read: (container) => container.number("memory.current") - container.field("memory.stat", "inactive_file"),
+    margin: BYTES_MARGIN,
+  },
   { metric: "flower_disk_read_bytes_total", read: (container) => container.keyed("io.stat", "rbytes"), margin: BYTES_MARGIN },
   { metric: "flower_cpu_periods_total", read: (container) => container.field("cpu.stat", "nr_periods"), margin: 0 },
   { metric: "flower_cpu_throttled_periods_total", read: (container) => container.field("cpu.stat", "nr_throttled"), margin: 0 },

@@ -25,7 +25,7 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 const URGENT_POLL_EVERY: Duration = Duration::from_millis(200);
 /// An announced limit that is not applied within this time lapses.
 const ANNOUNCEMENT: Duration = Duration::from_secs(360);
-/// The memory of a watch with its connection and a few queries.
+/// The memory of a watch with its connection, a few queries and their read sets.
 const WATCH_BYTES: u64 = 30 * KIB;
 const MAX_WATCHES: u64 = 100_000;
 /// Between full scans of the cgroup hierarchy, a poll reads only the tightest memory limit.

@@ -1,5 +1,6 @@
 //! Keeps the memory account current, and gives memory back when it is short, in the order of what
-//! that costs later calls: replaced bundles, idle heaps, caches, and as a last resort, watches.
+//! that costs later calls: replaced bundles, idle heaps, caches, the precision of large read sets,
+//! and as a last resort, watches.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -170,6 +171,13 @@ impl Monitor {
 
     /// Other work ends by itself, but watches would keep new connections out for good.
     fn evict_watches(&self, balance: &Balance) {
+        let read_sets = self.watches.coarsen_large();
+        if read_sets > 0 {
+            return warn!(
+                read_sets,
+                "memory is exhausted; made large read sets coarse. Raise the memory limit"
+            );
+        }
         let Balance {
             limits, reserved, ..
         } = balance;

@@ -155,6 +155,16 @@ impl Cgroup {
         host.number(self.dir.join(self.version.usage_file()))
     }
 
+    /// The usage without the inactive file cache, which is what the kubelet reports.
+    pub(crate) fn working_set_bytes(&self, host: &Host) -> Option<u64> {
+        let name = match self.version {
+            Version::V1 => "total_inactive_file",
+            Version::V2 => "inactive_file",
+        };
+        let inactive = host.field(self.dir.join("memory.stat"), name)?;
+        Some(self.usage_bytes(host)?.saturating_sub(inactive))
+    }
+
     /// The usage that the kernel cannot reclaim without killing a process.
     pub(crate) fn unreclaimable_bytes(&self, host: &Host) -> Option<u64> {
         let names: &[&str] = match self.version {

@@ -131,6 +131,10 @@ impl Meter {
         self.cgroup.as_ref()?.usage_bytes(&self.host)
     }
 
+    pub(crate) fn working_set_bytes(&self) -> Option<u64> {
+        self.cgroup.as_ref()?.working_set_bytes(&self.host)
+    }
+
     /// OOM kills in the cgroup.
     pub fn oom_kills(&self) -> Option<u64> {
         self.cgroup.as_ref()?.oom_kills(&self.host)

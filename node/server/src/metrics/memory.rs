@@ -1,6 +1,6 @@
 //! The metrics that explain a node's own memory.
 
-use prometheus::{IntCounterVec, IntGaugeVec, Registry};
+use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Registry};
 
 use super::{counters, opts, registered, table};
 use crate::{
@@ -15,6 +15,10 @@ pub(crate) struct MemoryMetrics {
     used: IntGaugeVec,
     reserved: IntGaugeVec,
     refusals: IntCounterVec,
+    postponed_writes: IntCounter,
+    read_sets: IntGaugeVec,
+    coarse_read_sets: IntGaugeVec,
+    working_set: IntGaugeVec,
     own: IntGaugeVec,
     stacks: IntGaugeVec,
     allocated: IntGaugeVec,
@@ -39,6 +43,13 @@ impl MemoryMetrics {
             used: gauge("flower_memory_account_used_bytes"),
             reserved: gauge("flower_memory_reserved_bytes"),
             refusals: counters(registry, "flower_memory_refusals_total"),
+            postponed_writes: registered(
+                registry,
+                IntCounter::with_opts(opts("flower_writes_postponed_total")),
+            ),
+            read_sets: gauge("flower_watch_read_set_bytes"),
+            coarse_read_sets: gauge("flower_watch_read_sets_coarse"),
+            working_set: gauge("flower_cgroup_working_set_bytes"),
             own: gauge("flower_resident_own_bytes"),
             stacks: gauge("flower_resident_stack_bytes"),
             allocated: gauge("flower_allocator_live_bytes"),
@@ -47,6 +58,19 @@ impl MemoryMetrics {
             extra_workers: gauge("flower_workers_extra"),
             sources: gauge("flower_bundle_source_bytes"),
         }
+    }
+
+    pub fn count_postponed_write(&self) {
+        self.postponed_writes.inc();
+    }
+
+    pub fn observe_read_sets(&self, bytes: u64, coarse: u64) {
+        set(&self.read_sets, &[], bytes);
+        set(&self.coarse_read_sets, &[], coarse);
+    }
+
+    pub fn observe_working_set(&self, bytes: u64) {
+        set(&self.working_set, &[], bytes);
     }
 
     pub fn observe_extra_workers(&self, count: usize) {

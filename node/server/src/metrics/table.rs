@@ -255,6 +255,11 @@ pub const METRICS: &[Metric] = &[
         "Reservations in the memory account, by kind of work.",
     ),
     counter(
+        "flower_writes_postponed_total",
+        &[],
+        "Evaluations of large mutations and jobs that were dropped to wait for memory.",
+    ),
+    counter(
         "flower_memory_refusals_total",
         &["owner"],
         "Requests that the memory account refused, by kind of work.",
@@ -268,6 +273,11 @@ pub const METRICS: &[Metric] = &[
         "flower_cgroup_usage_bytes",
         &[],
         "Memory charged to the container, including file cache.",
+    ),
+    gauge(
+        "flower_cgroup_working_set_bytes",
+        &[],
+        "That usage without the inactive file cache, as `kubectl top` shows it. The kernel can reclaim much of it.",
     ),
     counter("flower_oom_kills_total", &[], "OOM kills in the container."),
     gauge(
@@ -345,6 +355,16 @@ pub const METRICS: &[Metric] = &[
         "flower_watch_bytes",
         &[],
         "Memory used by watched query names, arguments and unsent frames.",
+    ),
+    gauge(
+        "flower_watch_read_set_bytes",
+        &[],
+        "Memory used by the read sets of watched queries. It is part of the reservations of `watches`.",
+    ),
+    gauge(
+        "flower_watch_read_sets_coarse",
+        &[],
+        "Read sets that are kept in a coarse form for lack of memory. Unrelated writes can rerun their queries.",
     ),
     gauge(
         "flower_javascript_heap_bytes",

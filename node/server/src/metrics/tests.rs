@@ -223,6 +223,8 @@ fn full() -> String {
     metrics.memory.observe_account(&account);
     metrics.memory.observe_bundles(1, 1);
     metrics.memory.observe_extra_workers(1);
+    metrics.memory.observe_read_sets(1, 2);
+    metrics.memory.observe_working_set(3);
     let stalls = crate::host::stalls::Stalls {
         throttling: Some(Default::default()),
         pressure: Some(Default::default()),

@@ -269,6 +269,11 @@ impl Status {
         memory.observe_bundles(heaps, workers.bundles().source_bytes());
         memory.observe_extra_workers(workers.extra());
         memory.observe_account(env.memory());
+        let read_sets = self.watches.read_set_stats();
+        memory.observe_read_sets(read_sets.bytes, read_sets.coarse);
+        if let Some(bytes) = self.meter.working_set_bytes() {
+            memory.observe_working_set(bytes);
+        }
         let read_bytes = self.meter.disk_read_bytes();
         (metrics.waits).observe(read_bytes, env.disk.call_reads(), self.meter.stalls());
         if let Some(own) = self.meter.own_memory() {

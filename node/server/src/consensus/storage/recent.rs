@@ -18,6 +18,9 @@ use parking_lot::Mutex;
 
 /// Estimated overhead of one key or entry, in bytes.
 const KEY_BYTES: u64 = 48;
+/// For entries that the watches have yet to see, the ring may grow to this many times its limit.
+/// Losing one would make all of them run again.
+const UNSEEN_FACTOR: u64 = 8;
 /// Changed partitions are no longer tracked once this many have not been taken.
 const MAX_CHANGED: usize = 50_000;
 
@@ -90,6 +93,8 @@ pub struct Ring {
     /// Its revision, or an earlier one.
     revision: Revision,
     entries: VecDeque<Written>,
+    /// The last entry that the watches have seen, if there are any.
+    seen: Option<u64>,
     /// The last entry that changed each partition's metadata or jobs, if that is tracked.
     changed: Option<BTreeMap<Box<[u8]>, u64>>,
 }
@@ -104,6 +109,7 @@ impl Ring {
             last: at,
             revision: Revision(0),
             entries: VecDeque::new(),
+            seen: None,
             changed: None,
         }
     }
@@ -160,12 +166,22 @@ impl Ring {
         self.trim();
     }
 
+    /// Keeps the entries after `seen` a little longer, or none.
+    pub(crate) fn keep_after(&mut self, seen: Option<u64>) {
+        self.seen = seen;
+        self.trim();
+    }
+
     fn trim(&mut self) {
-        while self.bytes > self.limit
-            && let Some(old) = self.entries.pop_front()
-        {
+        while let Some(old) = self.entries.front() {
+            let is_unseen = self.seen.is_some_and(|seen| old.index > seen);
+            let factor = if is_unseen { UNSEEN_FACTOR } else { 1 };
+            if self.bytes <= self.limit.saturating_mul(factor) {
+                break;
+            }
             self.bytes -= old.bytes;
             self.floor = self.floor.max(old.index);
+            self.entries.pop_front();
         }
     }
 

@@ -84,6 +84,7 @@ impl Queries {
     ) -> Self {
         let view = consensus.view();
         let hub = Hub::new(bounds, index(&view), view.revision());
+        let hub = hub.with_account(env.memory().clone());
         Self(Arc::new(Inner {
             env: env.clone(),
             consensus: consensus.clone(),
@@ -267,16 +268,11 @@ impl Queries {
                 .exact_outcome_at(&shared, account, deployment, view)
                 .await?;
             if !outcome.needs_identity() {
-                let (evaluated, now_ms) = (
-                    finished(outcome, view, deployment),
-                    self.0.env.clock.mono().ms(),
-                );
-                let mut registry = self.registry();
-                self.0
-                    .consensus
-                    .recent()
-                    .with(|ring| registry.follow_shared(key, &evaluated, ring, now_ms));
-                return Ok(evaluated.answered.outcome);
+                let now_ms = self.0.env.clock.mono().ms();
+                let hub = &mut self.registry().hub;
+                let recent = self.0.consensus.recent();
+                recent.with(|ring| hub.learn(key, index(view), &outcome, ring, now_ms));
+                return Ok(outcome);
             }
         }
         self.exact_outcome_at(key, account, deployment, view).await

@@ -1,9 +1,11 @@
 //! State shared by queries and watches.
 
 pub mod cache;
+mod dependencies;
 mod doorkeeper;
 pub(crate) mod evaluation;
 pub mod hub;
-pub mod index;
+mod index;
 pub mod key;
+pub(crate) mod read_sets;
 pub mod registry;

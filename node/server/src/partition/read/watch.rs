@@ -13,6 +13,7 @@ mod session;
 
 use std::{
     collections::BTreeMap,
+    ops::RangeInclusive,
     sync::{
         Arc,
         atomic::{AtomicU32, AtomicU64, Ordering},
@@ -45,9 +46,14 @@ use crate::{
 pub use super::shared::hub;
 use super::{
     query::Queries,
-    shared::hub::{Bounds, Number, Refused, WatchedQuery},
+    shared::{
+        hub::{Bounds, Number, Refused, WatchedQuery},
+        key::Key,
+        read_sets::ReadSetStats,
+    },
 };
 pub use crate::metrics::WatchStats;
+use frame::Frame;
 use outbox::Outbox;
 pub use outbox::Stream;
 use patches::Patches;
@@ -71,6 +77,8 @@ const TICK: Duration = Duration::from_secs(1);
 const STUCK: Duration = Duration::from_millis(500);
 /// At shutdown, client reconnections are spread over this time per hundred watches.
 const SPREAD_MS: u64 = 250;
+/// A watch whose read sets find no memory reconnects after this time. Each attempt costs evaluations.
+const REFUSED_RETRY_MS: RangeInclusive<u64> = 2_000..=10_000;
 
 /// The watches of this node. Cheap to clone.
 #[derive(Clone)]
@@ -251,14 +259,25 @@ impl Watches {
 
     /// Tells the newest watches, which hold about `bytes`, to move to other nodes. Returns their number.
     pub(crate) fn evict(&self, bytes: u64) -> usize {
+        let read_sets = self.read_set_stats().bytes;
         let outboxes = self.0.outboxes.lock();
-        let count = outboxes.len().min(bytes.div_ceil(WATCH_BYTES) as usize);
+        let each = WATCH_BYTES + read_sets / outboxes.len().max(1) as u64;
+        let count = outboxes.len().min(bytes.div_ceil(each) as usize);
         let newest = outboxes.values().rev().take(count);
         newest.for_each(|(_, outbox)| outbox.evict());
         if count == outboxes.len() {
             self.0.proxied_ended.notify_waiters();
         }
         count
+    }
+
+    /// Makes the large read sets coarse, and returns their number.
+    pub(crate) fn coarsen_large(&self) -> usize {
+        self.0.queries.registry().hub.coarsen_large()
+    }
+
+    pub(crate) fn read_set_stats(&self) -> ReadSetStats {
+        self.0.queries.registry().hub.read_set_stats()
     }
 
     /// As with slots, only the watches of end users count toward their partition's share.
@@ -516,6 +535,14 @@ impl Watches {
         let open = self.0.queries.registry().hub.watches() as u64;
         let most = SPREAD_MS * open.div_ceil(100);
         self.0.rng.lock().random_range(0..=most.min(30_000))
+    }
+
+    /// The last event of a watch that lacks `bytes` for the read set of a query.
+    fn refuse(&self, key: &Key, bytes: u64) -> Frame {
+        let account = self.0.env.memory();
+        let problem = account.refuse(memory::Owner::Watches, key.share().as_ref(), bytes);
+        let retry_ms = self.0.rng.lock().random_range(REFUSED_RETRY_MS);
+        Frame::moved(&problem.detail, retry_ms)
     }
 
     fn now(&self) -> Mono {

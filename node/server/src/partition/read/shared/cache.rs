@@ -1,6 +1,6 @@
 //! The query cache. A result stays valid until a key in its read set is written. The cache is bounded
-//! in bytes and evicts unwatched results first, least recently used first. A watched query keeps its
-//! read set after its result is evicted, so that it need not be evaluated after every write.
+//! in bytes and evicts unwatched results first, least recently used first. Watches keep their read
+//! sets elsewhere, so an eviction never makes them run again.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -84,8 +84,6 @@ enum EvictionClass {
     Result,
     /// A watched result.
     Watched,
-    /// A watched query whose result was evicted. Accounts for its read set in the hub.
-    Reads,
 }
 
 impl EvictionClass {
@@ -99,16 +97,13 @@ impl EvictionClass {
 
 #[derive(Debug)]
 struct Entry {
-    /// `None` once only the read set is kept.
-    outcome: Option<Arc<QueryOutcome>>,
+    outcome: Arc<QueryOutcome>,
     deployment: Arc<str>,
     /// The log index of the evaluation.
     at: u64,
     /// The log index through which the outcome is known to be valid.
     holds: u64,
     bytes: u64,
-    /// The size without the result.
-    bare: u64,
     rank: Rank,
 }
 
@@ -136,23 +131,21 @@ impl Cache {
         let Some(entry) = self.entries.get_mut(key) else {
             return CacheLookup::Nothing;
         };
-        let Some(outcome) = entry.outcome.clone() else {
-            return CacheLookup::Nothing;
-        };
         if at < entry.at {
             return CacheLookup::Newer;
         }
-        if &*entry.deployment != deployment || !entry.holds_at(&outcome, at, ring) {
-            self.release(key);
+        if &*entry.deployment != deployment || !entry.holds_at(at, ring) {
+            self.remove(key);
             return CacheLookup::Nothing;
         }
-        let ((kept, used), holds) = (entry.rank, entry.holds);
+        let found = CacheLookup::Valid(entry.outcome.clone(), entry.holds);
+        let (kept, used) = entry.rank;
         // An entry that is far from eviction and expiry need not move to the back of the order.
         let bytes_each = (self.stats.bytes / self.entries.len() as u64).max(1);
         if used <= self.period.start_tick || self.ticks - used >= self.limit / bytes_each / 8 {
             self.rank(key, kept);
         }
-        CacheLookup::Valid(outcome, holds)
+        found
     }
 
     /// Counts a hit or a miss.
@@ -163,8 +156,7 @@ impl Cache {
         }
     }
 
-    /// Stores a result evaluated at `at`, or only its read set if the result is too large or
-    /// transient. Returns the queries that were dropped entirely, which may include this one.
+    /// Stores a result evaluated at `at`, unless it is too large or transient.
     pub fn put(
         &mut self,
         key: &Key,
@@ -172,72 +164,42 @@ impl Cache {
         at: u64,
         outcome: &Arc<QueryOutcome>,
         watched: bool,
-    ) -> Vec<Key> {
-        self.store(key, deployment, at, outcome, EvictionClass::of(watched))
-    }
-
-    /// Accounts for the read set of a watched query whose result is cached under another key.
-    pub(super) fn put_reads(
-        &mut self,
-        key: &Key,
-        deployment: &Arc<str>,
-        at: u64,
-        outcome: &Arc<QueryOutcome>,
-    ) -> Vec<Key> {
-        self.store(key, deployment, at, outcome, EvictionClass::Reads)
-    }
-
-    fn store(
-        &mut self,
-        key: &Key,
-        deployment: &Arc<str>,
-        at: u64,
-        outcome: &Arc<QueryOutcome>,
-        kept: EvictionClass,
-    ) -> Vec<Key> {
-        let watched = kept != EvictionClass::Result;
+    ) {
         let selective = !watched && self.entries.len() >= OPEN_ENTRIES;
         match self.entries.get(key) {
-            Some(entry) if entry.at > at => return Vec::new(),
-            Some(_) => drop(self.remove(key)),
-            None if selective && !self.doorkeeper.admits(key) => return Vec::new(),
+            Some(entry) if entry.at > at => return,
+            Some(_) => self.remove(key),
+            None if selective && !self.doorkeeper.admits(key) => return,
             None => {}
         }
-        let Some(reads) = &outcome.reads else {
-            return vec![key.clone()];
-        };
         let own = key.bytes() * 2 + key.caller.claims().map_or(0, str::len) as u64 + ENTRY_BYTES;
-        let (bytes, bare) = (own + outcome.bytes(), own + reads.bytes());
-        let largest = self.limit / LARGEST_PART;
-        let least = if watched { bare } else { bytes };
-        if least > largest {
-            return vec![key.clone()];
+        let bytes = own + outcome.bytes();
+        if outcome.reads.is_none() || outcome.is_shaky() || bytes > self.limit / LARGEST_PART {
+            return;
         }
         self.ticks += 1;
         let entry = Entry {
-            outcome: Some(outcome.clone()),
+            outcome: outcome.clone(),
             deployment: deployment.clone(),
             at,
             holds: at,
             bytes,
-            bare,
             rank: (EvictionClass::of(watched), self.ticks),
         };
-        self.insert(key, Box::new(entry));
-        if bytes > largest || outcome.is_shaky() || kept == EvictionClass::Reads {
-            self.release(key);
-        }
-        self.evict()
+        self.stats.bytes += bytes;
+        self.order.insert(entry.rank, key.clone());
+        self.entries.insert(key.clone(), Box::new(entry));
+        self.evict();
     }
 
-    /// Changes the size limit. Returns the queries that were evicted entirely.
-    pub fn resize(&mut self, limit: u64) -> Vec<Key> {
+    /// Changes the size limit.
+    pub fn resize(&mut self, limit: u64) {
         self.limit = limit;
-        self.evict()
+        self.evict();
     }
 
-    /// Drops unwatched results that are no longer used, and returns their queries.
-    pub(super) fn expire(&mut self, now_ms: u64) -> Vec<Key> {
+    /// Drops unwatched results that are no longer used.
+    pub(super) fn expire(&mut self, now_ms: u64) {
         if now_ms >= self.period.start_ms + EXPIRY_PERIOD_MS {
             self.period = Period {
                 start_ms: now_ms,
@@ -254,77 +216,45 @@ impl Cache {
         if !expired.is_empty() && self.entries.len() < EXPIRY_BATCH {
             self.entries.shrink_to(EXPIRY_BATCH);
         }
-        expired
     }
 
-    fn evict(&mut self) -> Vec<Key> {
-        let mut gone = Vec::new();
+    fn evict(&mut self) {
         while self.stats.bytes > self.limit
-            && let Some((rank, first)) = self.order.first_key_value()
+            && let Some((_, first)) = self.order.pop_first()
         {
-            let (kept, first) = (rank.0, first.clone());
-            if kept == EvictionClass::Reads {
-                self.remove(&first);
-            } else {
-                self.release(&first);
-                self.stats.evictions += 1;
-            }
-            if kept != EvictionClass::Watched {
-                gone.push(first);
-            }
+            self.remove(&first);
+            self.stats.evictions += 1;
         }
-        gone
     }
 
     /// Sets whether `key` is watched.
     pub fn watch(&mut self, key: &Key, watched: bool) {
-        match self.entries.get(key).map(|entry| entry.rank.0) {
-            Some(EvictionClass::Reads) if !watched => drop(self.remove(key)),
-            Some(EvictionClass::Reads) | None => {}
-            Some(_) => self.rank(key, EvictionClass::of(watched)),
-        }
-    }
-
-    /// Evicts a result, but keeps the read set of a watched query.
-    fn release(&mut self, key: &Key) {
-        let entry = self.remove(key);
-        if let Some(mut entry) = entry.filter(|entry| entry.rank.0 != EvictionClass::Result) {
-            entry.outcome = None;
-            entry.bytes = entry.bare;
-            entry.rank.0 = EvictionClass::Reads;
-            self.insert(key, entry);
-        }
+        self.rank(key, EvictionClass::of(watched));
     }
 
     fn rank(&mut self, key: &Key, kept: EvictionClass) {
-        self.ticks += 1;
         if let Some(entry) = self.entries.get_mut(key) {
+            self.ticks += 1;
             let stored = self.order.remove(&entry.rank);
             entry.rank = (kept, self.ticks);
             self.order.extend(stored.map(|key| (entry.rank, key)));
         }
     }
 
-    fn insert(&mut self, key: &Key, entry: Box<Entry>) {
-        self.stats.bytes += entry.bytes;
-        self.order.insert(entry.rank, key.clone());
-        self.entries.insert(key.clone(), entry);
-    }
-
-    fn remove(&mut self, key: &Key) -> Option<Box<Entry>> {
-        let entry = self.entries.remove(key)?;
-        self.order.remove(&entry.rank);
-        self.stats.bytes -= entry.bytes;
-        Some(entry)
+    fn remove(&mut self, key: &Key) {
+        if let Some(entry) = self.entries.remove(key) {
+            self.order.remove(&entry.rank);
+            self.stats.bytes -= entry.bytes;
+        }
     }
 }
 
 impl Entry {
-    fn holds_at(&mut self, outcome: &QueryOutcome, at: u64, ring: &Ring) -> bool {
+    fn holds_at(&mut self, at: u64, ring: &Ring) -> bool {
         if at <= self.holds {
             return true;
         }
-        let Some(reads) = &outcome.reads else {
+        let Some(reads) = &self.outcome.reads else {
             return false;
         };
         let untouched = ring.touched(reads, self.holds, at) == Touched::No;

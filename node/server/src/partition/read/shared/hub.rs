@@ -12,12 +12,12 @@ use std::{
 };
 
 use flower_api::Revision;
-use flower_engine::ReadSet;
 
 use super::{
-    index::{Id, Index},
     key::{Etag, Key, QueryOutcome},
+    read_sets::{Id, ReadSetStats, ReadSets},
 };
+use crate::memory::Account;
 
 /// Identifies a watch on this node.
 pub type Number = u128;
@@ -83,7 +83,7 @@ pub struct Hub {
     queries: BTreeMap<Id, Distinct>,
     ids: BTreeMap<Key, Id>,
     last_id: Id,
-    index: Index,
+    read_sets: ReadSets,
     /// Queries with an unknown read set, which any write invalidates.
     untracked: BTreeSet<Id>,
     /// Failed queries and their retry times, in milliseconds.
@@ -120,7 +120,8 @@ struct Subscription {
 struct Distinct {
     key: Key,
     watchers: BTreeSet<Number>,
-    reads: Option<Arc<ReadSet>>,
+    /// Whether there has never been memory for its exact read set.
+    is_refused: bool,
     /// The index of the latest evaluation.
     at: u64,
     /// The index from which the outcome may differ.
@@ -140,13 +141,36 @@ impl Hub {
             queries: BTreeMap::new(),
             ids: BTreeMap::new(),
             last_id: 0,
-            index: Index::default(),
+            read_sets: ReadSets::default(),
             untracked: BTreeSet::new(),
             retries: BTreeMap::new(),
             marked: at,
             revision,
             bytes: 0,
         }
+    }
+
+    /// Makes a new hub reserve its read sets from an account.
+    pub(crate) fn with_account(self, account: Account) -> Self {
+        let read_sets = ReadSets::new(account);
+        Self { read_sets, ..self }
+    }
+
+    pub(crate) fn read_set_stats(&self) -> ReadSetStats {
+        self.read_sets.stats()
+    }
+
+    /// Makes the large read sets coarse, and returns their number.
+    pub(crate) fn coarsen_large(&mut self) -> usize {
+        self.read_sets.coarsen_large()
+    }
+
+    /// The memory that a new query lacks for its read set. Its watches should go elsewhere, because
+    /// many coarse read sets would make every write expensive.
+    pub(crate) fn lacking_bytes(&self, key: &Key) -> Option<u64> {
+        let query = *self.ids.get(key)?;
+        let is_refused = self.queries.get(&query)?.is_refused;
+        is_refused.then(|| self.read_sets.denied_bytes(query))
     }
 
     /// Changes the limits for later watches and queries.
@@ -311,7 +335,7 @@ impl Hub {
         let distinct = Distinct {
             key: key.clone(),
             watchers: BTreeSet::new(),
-            reads: None,
+            is_refused: false,
             at: 0,
             touched: self.marked,
             retry_at: 0,
@@ -340,9 +364,7 @@ impl Hub {
             return None;
         }
         let distinct = self.queries.remove(&query)?;
-        if let Some(reads) = &distinct.reads {
-            self.index.remove(query, reads);
-        }
+        self.read_sets.remove(query);
         self.untracked.remove(&query);
         self.retries.remove(&query);
         self.ids.remove(&distinct.key);

@@ -1,124 +1,111 @@
-//! An inverted index from keys to the queries that read them.
+//! An inverted index from written keys to the read sets that they may touch.
 //!
-//! A range is stored under the longest prefix that all its keys share. A written key is looked up
-//! once exactly, and once for each prefix length in use.
+//! A key is filed under its fingerprint, and a range under that of the longest prefix that all its
+//! keys share. A written key is looked up once whole, and once for each prefix length in use.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
-use flower_engine::{ReadSet, Space, Window};
+use flower_engine::{Space, Window};
 
-/// Identifies a query.
-pub type Id = u64;
+use super::dependencies::{Dependencies, Fingerprint, common_length, fingerprint};
 
-/// Maps keys and ranges to the queries that read them.
+/// Identifies a read set.
+pub(super) type SetId = u32;
+
+type Entries = BTreeSet<(Fingerprint, SetId)>;
+
+/// How a written key relates to a read set.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Match {
+    /// It has the fingerprint of one of its keys.
+    Key,
+    /// It has the prefix of one of its ranges, but may lie outside that.
+    Prefix,
+}
+
 #[derive(Debug, Default)]
-pub struct Index {
-    keys: BTreeMap<(Space, Bytes), BTreeSet<Id>>,
-    ranges: BTreeMap<(Space, Bytes), Vec<(Window, Id)>>,
-    /// The number of prefixes of each length.
+pub(super) struct Index {
+    keys: Entries,
+    prefixes: Entries,
+    /// The number of ranges with a prefix of each length.
     lengths: BTreeMap<(Space, usize), usize>,
 }
 
 impl Index {
-    /// Adds the read set of query `id`.
-    pub fn insert(&mut self, id: Id, reads: &ReadSet) {
-        for (space, key) in reads.records() {
-            let readers = self.keys.entry((space, key.clone())).or_default();
-            readers.insert(id);
+    /// Changes the contents of a read set. Only the keys that differ cost a lookup.
+    pub fn replace(&mut self, id: SetId, old: &Dependencies, new: &Dependencies) {
+        replace(&mut self.keys, id, old.keys(), new.keys());
+        if old.ranges() == new.ranges() {
+            return;
         }
-        for window in reads.windows() {
-            let prefix = shared_prefix(window);
-            let length = (window.space, prefix.len());
-            let filed = self.ranges.entry((window.space, prefix)).or_default();
-            if filed.is_empty() {
-                *self.lengths.entry(length).or_default() += 1;
-            }
-            filed.push((window.clone(), id));
+        replace(&mut self.prefixes, id, &prefixes(old), &prefixes(new));
+        let length = |range: &Window| (range.space, shared_prefix(range).len());
+        for length in new.ranges().iter().map(length) {
+            *self.lengths.entry(length).or_default() += 1;
         }
-    }
-
-    /// Removes the read set of query `id`.
-    pub fn remove(&mut self, id: Id, reads: &ReadSet) {
-        for (space, key) in reads.records() {
-            let at = (space, key.clone());
-            if let Some(readers) = self.keys.get_mut(&at) {
-                readers.remove(&id);
-                if readers.is_empty() {
-                    self.keys.remove(&at);
-                }
-            }
-        }
-        for window in reads.windows() {
-            let at = (window.space, shared_prefix(window));
-            let Some(filed) = self.ranges.get_mut(&at) else {
-                continue;
-            };
-            filed.retain(|(other, reader)| *reader != id || other != window);
-            if filed.is_empty() {
-                self.ranges.remove(&at);
-                let length = (window.space, at.1.len());
-                if let Some(count) = self.lengths.get_mut(&length) {
-                    *count -= 1;
-                    if *count == 0 {
-                        self.lengths.remove(&length);
-                    }
-                }
+        for length in old.ranges().iter().map(length) {
+            if let Some(count @ 2..) = self.lengths.remove(&length) {
+                self.lengths.insert(length, count - 1);
             }
         }
     }
 
-    /// Calls `visit` for each query that a write to `key` may affect, possibly more than once.
-    pub fn touched(&self, space: Space, key: &Bytes, mut visit: impl FnMut(Id)) {
-        let at = (space, key.clone());
-        for id in self.keys.get(&at).into_iter().flatten() {
-            visit(*id);
-        }
-        for (_, length) in self
-            .lengths
-            .range((space, 0)..=(space, key.len()))
-            .map(|l| l.0)
-        {
-            let Some(filed) = self.ranges.get(&(space, key.slice(..*length))) else {
-                continue;
-            };
-            for (window, id) in filed {
-                if window.covers(space, key) {
-                    visit(*id);
-                }
+    /// Calls `visit` for each read set that a write to `key` may touch, possibly more than once.
+    pub fn find(&self, space: Space, key: &[u8], mut visit: impl FnMut(SetId, Match)) {
+        let mut visit_all = |entries: &Entries, key: &[u8], found: Match| {
+            let print = fingerprint(space, key);
+            for (_, id) in entries.range((print, 0)..=(print, SetId::MAX)) {
+                visit(*id, found);
             }
+        };
+        visit_all(&self.keys, key, Match::Key);
+        for ((_, length), _) in self.lengths.range((space, 0)..=(space, key.len())) {
+            visit_all(&self.prefixes, &key[..*length], Match::Prefix);
         }
     }
 
-    /// Whether the index is empty.
     #[cfg(test)]
     pub fn is_empty(&self) -> bool {
-        self.keys.is_empty() && self.ranges.is_empty() && self.lengths.is_empty()
+        self.keys.is_empty() && self.prefixes.is_empty() && self.lengths.is_empty()
     }
 }
 
+/// Both lists are sorted.
+fn replace(entries: &mut Entries, id: SetId, old: &[Fingerprint], new: &[Fingerprint]) {
+    for print in old.iter().filter(|print| new.binary_search(print).is_err()) {
+        entries.remove(&(*print, id));
+    }
+    for print in new.iter().filter(|print| old.binary_search(print).is_err()) {
+        entries.insert((*print, id));
+    }
+}
+
+fn prefixes(dependencies: &Dependencies) -> Vec<Fingerprint> {
+    let print = |range: &Window| fingerprint(range.space, shared_prefix(range));
+    let mut prints = Vec::from_iter(dependencies.ranges().iter().map(print));
+    prints.sort_unstable();
+    prints
+}
+
 /// The longest prefix that all keys of a window share.
-fn shared_prefix(window: &Window) -> Bytes {
+fn shared_prefix(window: &Window) -> &[u8] {
     let Some(to) = &window.to else {
-        return Bytes::new();
+        return &[];
     };
     let from = &window.from;
-    let same = from
-        .iter()
-        .zip(to.iter())
-        .take_while(|(a, b)| a == b)
-        .count();
+    let same = common_length(from, to);
     // The range from "ab" to "ac" holds exactly the keys that start with "ab".
     let next = to.len() == same + 1
         && from
             .get(same)
             .is_some_and(|byte| byte.checked_add(1) == Some(to[same]));
-    from.slice(..if next { same + 1 } else { same })
+    &from[..if next { same + 1 } else { same }]
 }
 
 #[cfg(test)]
 mod tests {
-    use flower_engine::ReadSetBuilder;
+    use bytes::Bytes;
+    use flower_engine::{ReadSet, ReadSetBuilder};
     use proptest::prelude::*;
 
     use super::*;
@@ -140,7 +127,7 @@ mod tests {
                 from: Bytes::copy_from_slice(from),
                 to: to.map(Bytes::copy_from_slice),
             };
-            assert_eq!(&shared_prefix(&window)[..], expected, "{window:?}");
+            assert_eq!(shared_prefix(&window), expected, "{window:?}");
         }
     }
 
@@ -152,7 +139,7 @@ mod tests {
         let space = prop_oneof![Just(Space::Meta), Just(Space::Index)];
         let record = (space.clone(), bytes());
         let window = (space, bytes(), prop::option::of(bytes()));
-        let records = prop::collection::vec(record, 0..5);
+        let records = prop::collection::vec(record, 0..40);
         (records, prop::collection::vec(window, 0..4)).prop_map(|(records, windows)| {
             let mut builder = ReadSetBuilder::default();
             for (space, key) in records {
@@ -172,39 +159,38 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(2_000))]
-        /// The index agrees with checking every read set.
+        #![proptest_config(ProptestConfig::with_cases(1_000))]
+        /// The index agrees with checking every read set. A coarse one may match more.
         #[test]
-        fn reports_exactly_the_affected_queries(
-            sets in prop::collection::vec((reads(), any::<bool>()), 1..6),
+        fn finds_the_read_sets_that_a_write_touches(
+            sets in prop::collection::vec((reads(), reads(), any::<bool>()), 1..6),
             written in prop::collection::vec(bytes(), 1..8),
         ) {
             let mut index = Index::default();
-            for (id, (set, _)) in sets.iter().enumerate() {
-                index.insert(id as Id, set);
-            }
-            for (id, (set, stays)) in sets.iter().enumerate() {
-                if !stays {
-                    index.remove(id as Id, set);
-                }
+            let mut kept = Vec::new();
+            for (id, (earlier, reads, is_coarse)) in (0..).zip(&sets) {
+                let earlier = Dependencies::exact(earlier);
+                let form = if *is_coarse { Dependencies::coarse } else { Dependencies::exact };
+                kept.push(form(reads));
+                index.replace(id, &Dependencies::default(), &earlier);
+                index.replace(id, &earlier, &kept[id as usize]);
             }
             for key in &written {
                 for space in [Space::Meta, Space::Index] {
-                    let mut visited = BTreeSet::new();
-                    index.touched(space, &Bytes::copy_from_slice(key), |id| {
-                        visited.insert(id);
+                    let mut found = BTreeSet::new();
+                    index.find(space, key, |id, how| {
+                        if how == Match::Key || kept[id as usize].has_in_range(space, key) {
+                            found.insert(id);
+                        }
                     });
-                    let expected: BTreeSet<Id> = sets.iter().enumerate()
-                        .filter(|(_, (set, stays))| *stays && set.touched_by_key(space, key))
-                        .map(|(id, _)| id as Id)
-                        .collect();
-                    prop_assert_eq!(visited, expected);
+                    for (id, (_, reads, is_coarse)) in (0..).zip(&sets) {
+                        let is_touched = reads.touched_by_key(space, key);
+                        prop_assert!(found.contains(&id) == is_touched || *is_coarse && !is_touched);
+                    }
                 }
             }
-            for (id, (set, stays)) in sets.iter().enumerate() {
-                if *stays {
-                    index.remove(id as Id, set);
-                }
+            for (id, dependencies) in (0..).zip(&kept) {
+                index.replace(id, dependencies, &Dependencies::default());
             }
             prop_assert!(index.is_empty());
         }

@@ -56,6 +56,15 @@ impl Key {
         parts.unwrap_or((Partition::ROOT, &self.name))
     }
 
+    /// The partition toward whose share of memory it counts. Only the queries of end users do.
+    pub(crate) fn share(&self) -> Option<Partition> {
+        let is_user = !matches!(
+            self.caller,
+            Caller::Service | Caller::Admin | Caller::Action
+        );
+        is_user.then(|| self.split().0)
+    }
+
     /// Its size without the caller's claims, which the queries of a watch share.
     pub fn bytes(&self) -> u64 {
         (self.name.len() + self.args.len()) as u64

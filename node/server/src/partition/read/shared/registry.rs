@@ -278,45 +278,15 @@ impl QueryRegistry {
         }
         let watched = self.hub.watched(key);
         self.hub.learn(key, evaluated.at, outcome, ring, now_ms);
-        // Transient and volatile outcomes are useful only to watches. The hub keeps the read set of
-        // a failure, and the cache must account for its memory like any other.
-        if (outcome.is_shaky() || outcome.is_volatile()) && !watched {
-            return;
-        }
-        for gone in self
-            .cache
-            .put(key, deployment, evaluated.at, outcome, watched)
-        {
-            self.hub.forget(&gone);
-        }
-    }
-
-    /// Registers the read set of a shared outcome for one user's watched query.
-    pub(crate) fn follow_shared(
-        &mut self,
-        key: &Key,
-        evaluated: &FinishedEvaluation,
-        ring: &Ring,
-        now_ms: u64,
-    ) {
-        let VersionedOutcome {
-            outcome,
-            deployment,
-            ..
-        } = &evaluated.answered;
-        if self.hub.watched(key) {
-            self.hub.learn(key, evaluated.at, outcome, ring, now_ms);
-            for gone in self.cache.put_reads(key, deployment, evaluated.at, outcome) {
-                self.hub.forget(&gone);
-            }
+        // Volatile outcomes are useful only to watches.
+        if watched || !outcome.is_volatile() {
+            (self.cache).put(key, deployment, evaluated.at, outcome, watched);
         }
     }
 
     /// Resizes the query cache.
     pub fn resize_cache(&mut self, bytes: u64) {
-        for gone in self.cache.resize(bytes) {
-            self.hub.forget(&gone);
-        }
+        self.cache.resize(bytes);
     }
 
     /// Registers the waker for a watch's invalidations.
@@ -362,7 +332,7 @@ impl QueryRegistry {
     }
 
     /// Processes the new writes in `ring`, and wakes the watches that they invalidate.
-    pub(crate) fn catch_up(&mut self, ring: &Ring, applied: Revision, now_ms: u64) {
+    pub(crate) fn catch_up(&mut self, ring: &mut Ring, applied: Revision, now_ms: u64) {
         let last = ring.last();
         let revision = ring.revision().max(applied);
         let invalidated = match self.hub.queries() {
@@ -373,13 +343,12 @@ impl QueryRegistry {
                 self.hub.mark(written.as_deref(), last, revision, now_ms)
             }
         };
+        ring.keep_after((self.hub.queries() > 0).then_some(last));
         self.wake(&invalidated);
     }
 
     pub(crate) fn tick(&mut self, now_ms: u64) {
-        for expired in self.cache.expire(now_ms) {
-            self.hub.forget(&expired);
-        }
+        self.cache.expire(now_ms);
         let invalidated = self.hub.tick(now_ms);
         self.wake(&invalidated);
     }
@@ -433,12 +402,12 @@ mod tests {
         registry.keep(&key, &late, used_up_by_watches, &ring, 0);
 
         ring.note(written(2, &[7]));
-        registry.catch_up(&ring, Revision(2), 1);
+        registry.catch_up(&mut ring, Revision(2), 1);
         registry.hub.has_update(1)
     }
 
     #[test]
-    fn keeps_read_sets_of_failed_queries_within_the_cache_limit() {
+    fn read_sets_do_not_depend_on_the_size_of_the_cache() {
         let bounds = Bounds {
             watches: 9,
             ..bounds()
@@ -450,25 +419,44 @@ mod tests {
             let ask = ask("q", &key.name);
             registry.hub.open(number, &[ask], Revision(0)).unwrap();
             let mut reads = ReadSetBuilder::default();
-            reads.record(Space::Data, &[7; 2_000]);
+            reads.record(Space::Index, &[number as u8]);
             let problem = Problem::new(500, code::BUDGET, "Budget", "too many rows");
-            let failed = Arc::new(QueryOutcome::new(key, Err(problem), Some(reads.finish())));
-            registry.keep(key, &finished(failed.clone()), true, &ring, 0);
-            let outcomes = BTreeMap::from([(key.clone(), failed)]);
+            let result = (number < 4).then(String::new).ok_or(problem);
+            let outcome = Arc::new(QueryOutcome::new(key, result, Some(reads.finish())));
+            registry.keep(key, &finished(outcome.clone()), true, &ring, 0);
+            let outcomes = BTreeMap::from([(key.clone(), outcome)]);
             registry.hub.settle(number, 1, Revision(1), &outcomes);
-            assert!((2_000..=10_000).contains(&registry.cache_stats().bytes));
         }
-        // The write is outside their read sets, so only queries whose read set was evicted are due.
-        ring.note(written(2, &[9]));
-        registry.catch_up(&ring, Revision(2), 60_000);
-        let looks = (0..8).map(|number| registry.hub.has_update(number));
-        let looks: Vec<bool> = looks.collect();
-        assert_eq!(looks, [true, true, true, true, false, false, false, false]);
+        registry.resize_cache(0);
+        ring.note(written(2, &[2, 6]));
+        registry.catch_up(&mut ring, Revision(2), 60_000);
+        let due = (0..8).filter(|number| registry.hub.has_update(*number));
+        assert_eq!(Vec::from_iter(due), [2, 6]);
         // Their memory is released once they are no longer watched.
         for number in 0..8 {
             registry.close(number);
         }
-        assert_eq!(registry.cache_stats().bytes, 0);
+        assert_eq!(registry.hub.read_set_stats().bytes, 0);
+    }
+
+    #[test]
+    fn a_write_larger_than_the_ring_invalidates_only_its_readers() {
+        let mut registry = QueryRegistry::new(1 << 20, Hub::new(bounds(), 1, Revision(1)));
+        let mut ring = Ring::new(1_000, 1);
+        for (number, name, cell) in [(1, "a", 7), (2, "b", 200)] {
+            let (asks, key) = ([ask("q", name)], key(name));
+            registry.hub.open(number, &asks, Revision(0)).unwrap();
+            let outcome = outcome(&key, "1", &[cell]);
+            registry.keep(&key, &finished(outcome.clone()), true, &ring, 0);
+            let outcomes = BTreeMap::from([(key, outcome)]);
+            registry.hub.settle(number, 1, Revision(1), &outcomes);
+        }
+        registry.catch_up(&mut ring, Revision(1), 0);
+        ring.note(written(2, &Vec::from_iter(0..100)));
+        ring.note(written(3, &[101]));
+        registry.catch_up(&mut ring, Revision(3), 0);
+        assert!(registry.hub.has_update(1) && !registry.hub.has_update(2));
+        assert!(ring.bytes() <= 1_000);
     }
 
     #[test]

@@ -50,6 +50,8 @@ enum End {
     Moved(&'static str),
     /// It has reached its age limit.
     Expired,
+    /// It lacks these bytes for the read set of a query.
+    Refused(Key, u64),
     /// An error ended the watch.
     Failed(Box<Problem>),
 }
@@ -157,6 +159,7 @@ impl Session {
                 Frame::moved("watches reconnect to spread the load", 0),
                 None,
             ),
+            End::Refused(key, bytes) => outbox.put(self.watches.refuse(&key, bytes), None),
             End::Failed(problem) => outbox.put(Frame::ended(&problem), None),
         }
         outbox.finish();
@@ -322,7 +325,7 @@ impl Session {
             let Some(outcome) = self.outcome(&key, &deployment, &view).await else {
                 return Ok(Attempt::Later(PAUSE));
             };
-            let unsent = queries.registry().hub.unsent(number, &key, outcome.etag);
+            let unsent = self.unsent(&key, outcome.etag)?;
             if unsent == 0 {
                 made.same.insert(key, outcome.etag);
             } else {
@@ -355,6 +358,16 @@ impl Session {
         let at = (index(&view), view.revision());
         drop(view);
         self.finish(at, &deployment, made)
+    }
+
+    /// The number of ids under which an outcome has yet to be sent. Ends the watch if there is no
+    /// memory to follow the query.
+    fn unsent(&self, key: &Key, etag: Etag) -> Result<usize, End> {
+        let hub = &self.watches.0.queries.registry().hub;
+        match hub.lacking_bytes(key) {
+            Some(bytes) => Err(End::Refused(key.clone(), bytes)),
+            None => Ok(hub.unsent(self.id.number, key, etag)),
+        }
     }
 
     /// The outcome of a query in this view; `None` if it cannot be evaluated now.

@@ -47,6 +47,13 @@ fn value(found: CacheLookup) -> Option<String> {
     }
 }
 
+/// The queries whose results are cached.
+fn names(cache: &Cache) -> String {
+    let mut names = Vec::from_iter(cache.entries.keys().map(|key| &*key.name));
+    names.sort_unstable();
+    names.join(" ")
+}
+
 #[test]
 fn a_result_is_valid_until_its_read_set_is_written() {
     let mut ring = Ring::new(1 << 20, 10);
@@ -99,49 +106,21 @@ fn evicts_unwatched_results_first_in_lru_order() {
     let put = |cache: &mut Cache, k: &Key, watched| {
         cache.put(k, &live, 1, &outcome(k, &body, b"r"), watched)
     };
-    assert_eq!(put(&mut cache, &keys[0], true), []);
+    put(&mut cache, &keys[0], true);
     for key in &keys[1..4] {
-        assert_eq!(put(&mut cache, key, false), []);
+        put(&mut cache, key, false);
     }
     cache.find(&keys[1], "live", 1, &ring);
     cache.watch(&keys[2], true);
-    let gone = put(&mut cache, &keys[4], false);
-    assert_eq!(gone, [keys[3].clone()]);
+    put(&mut cache, &keys[4], false);
+    assert_eq!(names(&cache), "a b c e");
     cache.watch(&keys[0], false);
-    assert_eq!(put(&mut cache, &keys[3], false), [keys[1].clone()]);
-    assert_eq!(put(&mut cache, &keys[1], false), [keys[4].clone()]);
+    put(&mut cache, &keys[3], false);
+    assert_eq!(names(&cache), "a c d e");
+    put(&mut cache, &keys[1], false);
+    assert_eq!(names(&cache), "a b c d");
     assert_eq!(cache.stats().evictions, 3);
     assert!(cache.stats().bytes <= 10_000);
-}
-
-#[test]
-fn a_watched_querys_read_set_outlives_its_result() {
-    let ring = Ring::new(1 << 20, 1);
-    let mut cache = Cache::new(10_000);
-    let live = Arc::<str>::from("live");
-    let keys: Vec<Key> = ["a", "b", "c", "d", "e", "f"].map(key).to_vec();
-    // An oversized result leaves only its read set, and only if it is watched.
-    let large = outcome(&keys[0], &"x".repeat(3_000), b"r");
-    assert_eq!(cache.put(&keys[0], &live, 1, &large, true), []);
-    let bytes = cache.stats().bytes;
-    assert!((1..1_000).contains(&bytes), "{bytes}");
-    assert_eq!(value(cache.find(&keys[0], "live", 1, &ring)), None);
-    let unwatched = cache.put(&keys[1], &live, 1, &large, false);
-    assert_eq!(
-        (unwatched, cache.stats().bytes),
-        (vec![keys[1].clone()], bytes)
-    );
-    // When read sets fill the cache, results are evicted first, then the oldest read sets.
-    let mut put = |key: &Key| cache.put(key, &live, 1, &outcome(key, "1", &[7; 2_000]), true);
-    for key in &keys[1..5] {
-        assert_eq!(put(key), []);
-    }
-    assert_eq!(put(&keys[5]), keys[..2]);
-    assert_eq!(value(cache.find(&keys[5], "live", 1, &ring)), None);
-    for key in &keys {
-        cache.watch(key, false);
-    }
-    assert_eq!(cache.stats().bytes, 0);
 }
 
 #[test]
@@ -168,12 +147,17 @@ fn only_unused_and_unwatched_results_expire() {
     for key in [&unused, &used, &watched] {
         cache.put(key, &live, 10, &outcome(key, "1", b"a"), *key == watched);
     }
-    assert_eq!(cache.expire(EXPIRY_PERIOD_MS), []);
+    let left_after = |cache: &mut Cache, now_ms| {
+        cache.expire(now_ms);
+        names(cache)
+    };
+    let all = "unused used watched";
+    assert_eq!(left_after(&mut cache, EXPIRY_PERIOD_MS), all);
     assert!(value(cache.find(&used, "live", 10, &ring)).is_some());
-    assert_eq!(cache.expire(2 * EXPIRY_PERIOD_MS - 1), []);
-    assert_eq!(cache.expire(2 * EXPIRY_PERIOD_MS), [unused]);
+    assert_eq!(left_after(&mut cache, 2 * EXPIRY_PERIOD_MS - 1), all);
+    assert_eq!(left_after(&mut cache, 2 * EXPIRY_PERIOD_MS), "used watched");
     cache.watch(&watched, false);
-    assert_eq!(cache.expire(3 * EXPIRY_PERIOD_MS), [used]);
-    assert_eq!(cache.expire(4 * EXPIRY_PERIOD_MS), [watched]);
+    assert_eq!(left_after(&mut cache, 3 * EXPIRY_PERIOD_MS), "watched");
+    assert_eq!(left_after(&mut cache, 4 * EXPIRY_PERIOD_MS), "");
     assert_eq!(cache.stats().bytes, 0);
 }

@@ -39,15 +39,17 @@ impl Hub {
             Some(written) => {
                 let marked = self.marked;
                 let skips = |w: &Written| has_bug(CoreBug::WatchSkips) && w.index.is_multiple_of(8);
+                let mut latest = None;
                 for one in written.iter().filter(|w| w.index > marked && !skips(w)) {
-                    let mut touched = self.untracked.clone();
-                    for (space, key) in one.keys.iter() {
-                        self.index.touched(*space, key, |query| {
-                            touched.insert(query);
-                        });
-                    }
-                    for query in touched {
+                    latest = Some(one.index);
+                    let keys = one.keys.iter().map(|(space, key)| (*space, &key[..]));
+                    for query in self.read_sets.touched(keys) {
                         self.touch(query, one.index, now_ms, &mut invalidated);
+                    }
+                }
+                if let Some(index) = latest {
+                    for query in self.untracked.clone() {
+                        self.touch(query, index, now_ms, &mut invalidated);
                     }
                 }
             }
@@ -116,9 +118,21 @@ impl Hub {
             return;
         }
         distinct.at = at;
+        let is_new = distinct.is_refused || !self.read_sets.has(query);
+        let is_same = match &outcome.reads {
+            Some(reads) => {
+                self.untracked.remove(&query);
+                self.read_sets.keep(query, key, reads)
+            }
+            None => {
+                self.read_sets.remove(query);
+                !self.untracked.insert(query)
+            }
+        };
+        distinct.is_refused = is_new && self.read_sets.denied_bytes(query) > 0;
         // Earlier writes were matched against the old read set. If the read set has changed, any of
         // them may have touched its new parts.
-        let before = match distinct.reads == outcome.reads {
+        let before = match is_same {
             true => at.min(distinct.touched),
             false => at,
         };
@@ -144,19 +158,6 @@ impl Hub {
                 *at = now_ms;
             }
         }
-        if distinct.reads != outcome.reads {
-            if let Some(old) = distinct.reads.take() {
-                self.index.remove(query, &old);
-            }
-            if let Some(new) = &outcome.reads {
-                self.index.insert(query, new);
-            }
-            distinct.reads = outcome.reads.clone();
-        }
-        match distinct.reads {
-            Some(_) => self.untracked.remove(&query),
-            None => self.untracked.insert(query),
-        };
     }
 
     /// Drops a query's read set, so that any write invalidates it.
@@ -164,11 +165,7 @@ impl Hub {
         let Some(query) = self.ids.get(key).copied() else {
             return;
         };
-        if let Some(distinct) = self.queries.get_mut(&query)
-            && let Some(old) = distinct.reads.take()
-        {
-            self.index.remove(query, &old);
-            self.untracked.insert(query);
-        }
+        self.read_sets.remove(query);
+        self.untracked.insert(query);
     }
 }

@@ -97,7 +97,7 @@ fn enforces_limits_and_a_rejection_changes_nothing() {
     rest.sort();
     assert_eq!(rest, [key("a"), key("b")]);
     assert_eq!((hub.watches(), hub.queries(), hub.bytes()), (0, 0, 0));
-    assert!(hub.index.is_empty() && hub.untracked.is_empty() && hub.ids.is_empty());
+    assert!(hub.read_sets.is_empty() && hub.untracked.is_empty() && hub.ids.is_empty());
 }
 
 #[test]
@@ -164,6 +164,33 @@ fn reevaluates_an_exception_when_its_read_set_is_written() {
 }
 
 #[test]
+fn only_a_new_query_is_refused_for_lack_of_memory() {
+    let account = Account::default();
+    let mut hub = Hub::new(bounds(), 1, Revision(1)).with_account(account.clone());
+    let ring = Ring::new(1 << 20, 1);
+    let asks = ["old", "new", "small"].map(|name| ask(name, name));
+    hub.open(1, &asks, Revision(0)).unwrap();
+    let mut lacks = |name, rows: std::ops::Range<u16>| {
+        let (key, mut reads) = (key(name), ReadSetBuilder::default());
+        rows.for_each(|row| reads.record(Space::Index, &row.to_be_bytes()));
+        let outcome = QueryOutcome::new(&key, Ok("1".into()), Some(reads.finish()));
+        hub.learn(&key, 1, &outcome, &ring, LIVE);
+        hub.lacking_bytes(&key).is_some()
+    };
+    assert!(!lacks("old", 0..1));
+    let none = crate::memory::Limits {
+        budget: 0,
+        maximum: 0,
+        allowance: 0,
+    };
+    account.record(none, 0, 0);
+    assert!(!lacks("old", 0..900) && !lacks("small", 0..50));
+    assert!(lacks("new", 1_000..1_900) && lacks("new", 1_000..1_901));
+    account.record(Default::default(), 0, 0);
+    assert!(!lacks("new", 1_000..1_900));
+}
+
+#[test]
 fn does_not_resend_a_result_that_the_client_has() {
     let mut hub = Hub::new(bounds(), 5, Revision(5));
     let ring = Ring::new(1 << 20, 5);
@@ -220,7 +247,7 @@ enum Move {
     Step(u64, u64),
     /// A call evaluates a query in the state this many entries ago.
     Call(usize, u64),
-    /// The cache evicts a query's read set.
+    /// A query's read set is forgotten.
     Evict(usize),
     Add(u64, usize),
     Remove(u64, usize),
@@ -435,7 +462,7 @@ proptest! {
         }
         walk.hub.close(1);
         walk.hub.close(2);
-        prop_assert!(walk.hub.index.is_empty() && walk.hub.untracked.is_empty());
+        prop_assert!(walk.hub.read_sets.is_empty() && walk.hub.untracked.is_empty());
         prop_assert_eq!(walk.hub.bytes(), 0);
     }
 }
