@@ -160,6 +160,7 @@ impl Consensus {
         outgoing.set_bandwidth(settings.snapshot_bandwidth_bytes);
         let config = settings.timing.config(&me)?;
         let network = transport::peers::Network {
+            shared_record: Arc::default(),
             links: links.clone(),
             outgoing: outgoing.clone(),
         };

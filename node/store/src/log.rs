@@ -160,6 +160,12 @@ impl Log {
         })
     }
 
+    /// The limit on the flushed records that are kept in memory.
+    #[doc(hidden)]
+    pub fn max_tail_bytes(&self) -> u64 {
+        self.tail_bytes
+    }
+
     /// Creates a reader. There may be any number, on any thread.
     pub fn reader(&self) -> LogReader {
         LogReader {

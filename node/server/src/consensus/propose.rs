@@ -66,6 +66,8 @@ type Complete = openraft::alias::OneshotReceiverOf<Types, ClientWriteResult<Type
 pub struct AppliedSignal {
     complete: Complete,
     local: Arc<LocalRaft>,
+    /// Lets replication and the state machine share this copy, even if it has left the log's tail.
+    _entry: Arc<Entry>,
 }
 
 impl AppliedSignal {
@@ -114,10 +116,7 @@ impl Proposer {
         loop {
             let (stages, mut appended, flushed) = Stages::new();
             let (responder, mut complete) = ProgressResponder::complete_only();
-            let proposed = Proposed {
-                entry: entry.clone(),
-                stages: Some(stages),
-            };
+            let proposed = Proposed::new(entry.clone(), Some(stages));
             self.local
                 .raft
                 .write(proposed)
@@ -134,6 +133,7 @@ impl Proposer {
                 applied: AppliedSignal {
                     complete,
                     local: self.local.clone(),
+                    _entry: entry.clone(),
                 },
             };
             let refused = tokio::select! {

@@ -1,5 +1,6 @@
 //! The Raft log and state machine, and their maintenance.
 
+mod backlog;
 mod checkpoints;
 pub(super) mod hang;
 pub(super) mod log;

@@ -3,6 +3,7 @@
 pub(super) mod addresses;
 pub(super) mod handshake;
 pub(super) mod links;
+pub(super) mod message;
 pub(super) mod peers;
 mod piggyback;
 pub(super) mod relay;

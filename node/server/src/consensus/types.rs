@@ -17,7 +17,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 openraft::declare_raft_types!(
     /// openraft's type configuration.
@@ -56,8 +56,29 @@ pub(crate) struct Peer {
 /// A proposed entry. Only the proposing node has its stages.
 #[derive(Clone)]
 pub(crate) struct Proposed {
-    pub(crate) entry: Arc<Entry>,
+    pub(crate) contents: Contents,
     pub(crate) stages: Option<Arc<Stages>>,
+    /// Counts it among the entries that wait to be applied.
+    pub(crate) waiting: Option<Arc<OwnedSemaphorePermit>>,
+}
+
+#[derive(Clone, PartialEq)]
+pub(crate) enum Contents {
+    Loaded(Arc<Entry>),
+    /// Only for an entry that waits to be applied; see `storage::backlog`.
+    InLog {
+        bytes: u64,
+    },
+}
+
+impl Proposed {
+    pub(crate) fn new(entry: Arc<Entry>, stages: Option<Arc<Stages>>) -> Self {
+        Self {
+            contents: Contents::Loaded(entry),
+            stages,
+            waiting: None,
+        }
+    }
 }
 
 impl fmt::Debug for Proposed {
@@ -68,17 +89,16 @@ impl fmt::Debug for Proposed {
 
 impl fmt::Display for Proposed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{:?} at revision {}",
-            self.entry.kind, self.entry.revision
-        )
+        match &self.contents {
+            Contents::Loaded(entry) => write!(f, "{:?} at revision {}", entry.kind, entry.revision),
+            Contents::InLog { bytes } => write!(f, "{bytes} bytes in the log"),
+        }
     }
 }
 
 impl PartialEq for Proposed {
     fn eq(&self, other: &Self) -> bool {
-        self.entry == other.entry
+        self.contents == other.contents
     }
 }
 
@@ -224,7 +244,7 @@ pub(crate) fn stored_membership(bytes: Option<Bytes>) -> io::Result<StoredMember
 }
 
 /// The format version of everything that this module encodes. Other versions are rejected.
-const FORMAT: u8 = 1;
+pub(super) const FORMAT: u8 = 1;
 
 /// Format byte, then postcard.
 ///
@@ -270,11 +290,17 @@ pub(crate) fn bad_data(why: impl Into<String>) -> io::Error {
 }
 
 /// Converts an entry to its stored form.
+///
+/// # Panics
+/// If it lacks its contents. Only the state machine gets such entries, and it loads them first.
 pub(crate) fn record(entry: &RaftEntry) -> LogRecord {
     let position = position(&entry.log_id);
     let payload = match &entry.payload {
         EntryPayload::Blank => Payload::Blank,
-        EntryPayload::Normal(proposed) => Payload::Entry(proposed.entry.clone()),
+        EntryPayload::Normal(proposed) => match &proposed.contents {
+            Contents::Loaded(entry) => Payload::Entry(entry.clone()),
+            Contents::InLog { .. } => panic!("entry {position} was not loaded from the log"),
+        },
         EntryPayload::Membership(membership) => {
             Payload::Membership(WireMembership::new(Some(position), membership).encode())
         }
@@ -286,10 +312,7 @@ pub(crate) fn record(entry: &RaftEntry) -> LogRecord {
 pub(crate) fn entry(record: LogRecord) -> io::Result<RaftEntry> {
     let payload = match record.payload {
         Payload::Blank => EntryPayload::Blank,
-        Payload::Entry(entry) => EntryPayload::Normal(Proposed {
-            entry,
-            stages: None,
-        }),
+        Payload::Entry(entry) => EntryPayload::Normal(Proposed::new(entry, None)),
         Payload::Membership(bytes) => {
             EntryPayload::Membership(decode::<WireMembership>(&bytes)?.membership()?)
         }

@@ -7,6 +7,7 @@ use redb::{Durability, WriteTransaction};
 use super::tail::{self, Changes};
 use crate::{
     backend::OpenFile,
+    record::LogRecord,
     sabotage::{CoreBug, has_bug},
     tables::{FORMAT, JOURNALED_FORMAT, LOG, OWN, own},
 };
@@ -14,6 +15,8 @@ use crate::{
 /// After a crash, redb scans the file unless the last commit has saved its free lists. From this
 /// size of the log on, that would take long enough to justify slower commits.
 const QUICK_REPAIR_BYTES: u64 = 256 << 20;
+/// The largest record that is appended through a cursor.
+const CURSOR_BYTES: u64 = 64 << 10;
 
 /// Writes `changes` in one durable commit, and returns the new size of the records in the file.
 /// `epoch` is the journal's new epoch, if it changes.
@@ -57,13 +60,24 @@ fn write_records(
     {
         log.retain_in(from.., |_, raw| forget(bytes, raw))?;
     }
-    let mut end = log.upper_bound_mut(Bound::<u64>::Unbounded)?;
-    for record in &changes.records {
+    let mut encode = |record: &LogRecord| {
         let raw = record.encode();
         *bytes += raw.len() as u64;
-        end.insert_before(record.position.index, &raw[..])?;
+        raw
+    };
+    // A cursor appends faster, but copies each record and the last leaf twice more. So it gets no
+    // large record, and none whose predecessor may be large.
+    let is_small = |record: &LogRecord| record.size() <= CURSOR_BYTES;
+    for run in (changes.records).chunk_by(|left, right| is_small(left) && is_small(right)) {
+        log.insert(run[0].position.index, &encode(&run[0])[..])?;
+        if run.len() > 1 {
+            let mut end = log.upper_bound_mut(Bound::<u64>::Unbounded)?;
+            for record in &run[1..] {
+                end.insert_before(record.position.index, &encode(record)[..])?;
+            }
+            end.close()?;
+        }
     }
-    end.close()?;
     Ok(())
 }
 

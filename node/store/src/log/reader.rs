@@ -63,8 +63,11 @@ impl LogReader {
     pub fn get_in_memory(&self, range: Range<u64>, max_bytes: u64) -> Option<Vec<LogRecord>> {
         let tail = self.shared.tail.read();
         let range = existing(&tail, range);
-        (range.is_empty() || range.start >= tail.first())
-            .then(|| within(&tail.records, range, max_bytes))
+        if range.is_empty() || range.start >= tail.first() {
+            return Some(within(&tail.records, range, max_bytes));
+        }
+        let record = tail.departed(range.start)?;
+        (range.end == range.start + 1 || record.size() >= max_bytes).then(|| vec![record])
     }
 
     /// The log's bounds, including unflushed changes.

@@ -1,8 +1,12 @@
 //! The log's in-memory state, and how it is loaded from the file. This module never writes.
 
-use std::collections::VecDeque;
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Weak},
+};
 
 use bytes::Bytes;
+use flower_engine::Entry;
 use redb::{ReadableDatabase, ReadableTable};
 
 use super::{Bounds, FILE, journal::Frame};
@@ -10,7 +14,7 @@ use crate::{
     backend::OpenFile,
     disk::FileName,
     error::OpenError,
-    record::{LogPosition, LogRecord},
+    record::{LogPosition, LogRecord, Payload},
     tables::{LOG, OWN, own},
 };
 
@@ -35,6 +39,9 @@ pub(super) struct Tail {
     pub(super) pending: Pending,
     /// Records up to this index leave memory as soon as they are in the file.
     pub(super) released: Option<u64>,
+    /// The last record that has left `records`. A large one does so at once, while its proposer
+    /// still holds it, and each reader would otherwise make two more copies.
+    departed: Option<(LogPosition, Weak<Entry>)>,
 }
 
 /// The changes that the next flush must write.
@@ -180,8 +187,21 @@ impl Tail {
                 break;
             }
             self.bytes -= record.size();
+            self.departed = match &record.payload {
+                Payload::Entry(entry) => Some((record.position, Arc::downgrade(entry))),
+                Payload::Blank | Payload::Membership(_) => None,
+            };
             self.records.pop_front();
         }
+    }
+
+    /// The record at `index`, if it was the last to leave and is still in use.
+    pub(super) fn departed(&self, index: u64) -> Option<LogRecord> {
+        let (position, entry) = (self.departed.as_ref()).filter(|(at, _)| at.index == index)?;
+        Some(LogRecord {
+            position: *position,
+            payload: Payload::Entry(entry.upgrade()?),
+        })
     }
 }
 

@@ -12,7 +12,7 @@ use std::{
 
 use flower_api::ids::MemberId;
 use flower_store::{
-    Bounds, Flushed, Log, LogPosition, LogReader,
+    Bounds, Flushed, Log, LogPosition, LogReader, LogRecord,
     sabotage::{self, CoreBug, has_bug},
 };
 use futures::{Stream, StreamExt, TryStreamExt, stream};
@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use rand::RngCore;
 use tokio::sync::{oneshot, watch};
 
-use super::state::StateStore;
+use super::{backlog::Backlog, state::StateStore};
 
 use crate::{
     consensus::types::{
@@ -58,6 +58,7 @@ struct Shared {
     member: MemberId,
     log: Arc<Log>,
     reader: LogReader,
+    backlog: Backlog,
     queue: Mutex<Queue>,
     flushed: watch::Sender<Option<Flushed>>,
 }
@@ -92,6 +93,7 @@ impl FlushedLog {
         Self(Arc::new(Shared {
             env: env.clone(),
             member,
+            backlog: Backlog::new(log.max_tail_bytes()),
             log: Arc::new(log),
             reader,
             queue: Mutex::default(),
@@ -158,9 +160,21 @@ impl FlushedLog {
     pub(crate) fn reader(&self) -> &LogReader {
         &self.0.reader
     }
+
+    pub(super) fn entries(&self) -> Reader {
+        self.0.entries()
+    }
 }
 
 impl Shared {
+    fn entries(&self) -> Reader {
+        Reader {
+            env: self.env.clone(),
+            log: self.reader.clone(),
+            backlog: self.backlog.clone(),
+        }
+    }
+
     fn wait_for_flush(self: &Arc<Self>) -> oneshot::Receiver<()> {
         let (sender, done) = oneshot::channel();
         self.enqueue(Waiter::Done(sender));
@@ -271,10 +285,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn get_log_reader(&mut self) -> Reader {
-        Reader {
-            env: self.shared.env.clone(),
-            log: self.shared.reader.clone(),
-        }
+        self.shared.entries()
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
@@ -363,18 +374,19 @@ impl RaftLogStorage<Types> for LogStore {
 pub(crate) struct Reader {
     env: Env,
     log: LogReader,
+    backlog: Backlog,
 }
 
 impl RaftLogReader<Types> for Reader {
+    /// openraft uses this to replay the log at a start, and to find ids and configurations.
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<RaftEntry>>
     where
         RB: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
     {
-        let Range { start, end } = indexes(&range);
-        self.read(start, end, u64::MAX).await
+        self.entries_stream(range).await.try_collect().await
     }
 
-    /// Reads a few entries at a time, because applying can be far behind the log.
+    /// openraft collects the whole stream to apply it, so entries may come without their contents.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<RaftEntry>>
     where
         RB: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
@@ -398,7 +410,7 @@ impl RaftLogReader<Types> for Reader {
             let next = read.last().map_or(end, |last| last.log_id.index() + 1);
             Ok(Some((stream::iter(read).map(io::Result::Ok), next)))
         });
-        chunks.try_flatten()
+        (chunks.try_flatten()).map_ok(|entry| reader.backlog.admit(entry))
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -432,18 +444,24 @@ fn indexes(range: &impl RangeBounds<u64>) -> Range<u64> {
 }
 
 impl Reader {
+    async fn read(&self, start: u64, end: u64, max_bytes: u64) -> io::Result<Vec<RaftEntry>> {
+        let records = self.records(start..end, max_bytes).await?;
+        records.into_iter().map(entry).collect()
+    }
+
     /// Entries that have left memory are read on the thread that reads the log for backups. On the
     /// log thread, they would delay its flushes.
-    async fn read(&self, start: u64, end: u64, max_bytes: u64) -> io::Result<Vec<RaftEntry>> {
-        let records = match self.log.get_in_memory(start..end, max_bytes) {
-            Some(records) => records,
-            None => {
-                let log = self.log.clone();
-                let read = move || log.get(start..end, max_bytes);
-                let done = self.env.run_on(ThreadId::Archive, read).await;
-                done.map_err(io::Error::other)?.map_err(failed)?
-            }
-        };
-        records.into_iter().map(entry).collect()
+    pub(super) async fn records(
+        &self,
+        range: Range<u64>,
+        max_bytes: u64,
+    ) -> io::Result<Vec<LogRecord>> {
+        if let Some(records) = self.log.get_in_memory(range.clone(), max_bytes) {
+            return Ok(records);
+        }
+        let log = self.log.clone();
+        let read = move || log.get(range, max_bytes);
+        let done = self.env.run_on(ThreadId::Archive, read).await;
+        done.map_err(io::Error::other)?.map_err(failed)
     }
 }

@@ -26,13 +26,14 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedMutexGuard, watch};
 
 use super::{
+    backlog,
     log::FlushedLog,
     recent::{Recent, Written},
 };
 
 use crate::{
     consensus::types::{
-        LogId, SnapshotMeta, StoredMembership, Types, log_id, position, record, stored_membership,
+        LogId, SnapshotMeta, StoredMembership, Types, log_id, position, stored_membership,
     },
     env::{Env, Fatal, ThreadId, ThreadLocal},
 };
@@ -541,24 +542,26 @@ struct ToApply {
 
 /// The entries to apply together, and the size of their patches.
 async fn next_batch(
+    log: &FlushedLog,
     entries: &mut (impl Stream<Item = io::Result<EntryResponder<Types>>> + Unpin),
 ) -> io::Result<(Vec<ToApply>, u64)> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+    let (mut batch, mut responders, mut bytes) = (Vec::new(), Vec::new(), 0);
     while batch.len() < APPLY_AT_ONCE
         && bytes < APPLY_BYTES
         && let Some(item) = entries.next().await
     {
         let (entry, responder) = item?;
-        let record = record(&entry);
-        let patches = record.payload.patches().iter();
-        bytes += patches.map(|patch| patch.size()).sum::<u64>();
-        batch.push(ToApply {
-            position: record.position,
-            payload: record.payload,
-            responder,
-        });
+        bytes += backlog::size(&entry);
+        batch.push(entry);
+        responders.push(responder);
     }
-    Ok((batch, bytes))
+    let records = backlog::load(log, batch).await?.into_iter().zip(responders);
+    let batch = records.map(|(record, responder)| ToApply {
+        position: record.position,
+        payload: record.payload,
+        responder,
+    });
+    Ok((batch.collect(), bytes))
 }
 
 impl RaftStateMachine<Types> for StateStore {
@@ -579,7 +582,7 @@ impl RaftStateMachine<Types> for StateStore {
     {
         let mut entries = entries.fuse();
         loop {
-            let (batch, bytes) = next_batch(&mut entries).await?;
+            let (batch, bytes) = next_batch(&self.0.log, &mut entries).await?;
             if batch.is_empty() {
                 return Ok(());
             }

@@ -13,7 +13,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use flower_api::{MemberId, limits::MIB, report::Recovery};
 use flower_store::LogPosition;
 use parking_lot::Mutex;
@@ -24,14 +23,12 @@ use super::{
     handshake::{
         self, HandshakeError, Hello, PROTOCOL, PeerSecrets, Refusal, level_of, protocol_of,
     },
+    message::Message,
     wire::{PeerRequest, PeerResponse, Purpose},
 };
 use crate::{
     consensus::{
-        contact::Contacts,
-        members::identity::LocalMember,
-        recovery::inquiry,
-        types::{WireVote, encode},
+        contact::Contacts, members::identity::LocalMember, recovery::inquiry, types::WireVote,
     },
     env::{ByteStream, Env, Fatal, Mono},
 };
@@ -101,7 +98,7 @@ struct Link {
 }
 
 struct Call {
-    body: Bytes,
+    body: Message,
     deadline: Mono,
     reply: oneshot::Sender<Result<PeerResponse, CallError>>,
 }
@@ -228,7 +225,7 @@ impl Links {
         limit: Duration,
     ) -> Result<PeerResponse, CallError> {
         let (reply, response) = oneshot::channel();
-        let body = encode(request.borrow());
+        let body = Message::of(request.borrow());
         // An append can be large, so only its encoded form is kept while it is sent.
         drop(request);
         let limit = limit + transit(body.len() as u64);

@@ -18,6 +18,7 @@ use openraft::{
 
 use super::{
     links::{CallError, Links},
+    message::SharedRecord,
     wire::{Append, AppendOutcome, PeerRequest, PeerResponse, Purpose, TransferRefusal},
 };
 
@@ -45,12 +46,14 @@ type Rpc<T> = Result<T, RPCError<Types>>;
 pub(crate) struct Network {
     pub(crate) links: Arc<Links>,
     pub(crate) outgoing: Arc<Outgoing>,
+    pub(crate) shared_record: Arc<SharedRecord>,
 }
 
 /// A client for one member and purpose.
 pub(crate) struct Client {
     links: Arc<Links>,
     outgoing: Arc<Outgoing>,
+    shared_record: Arc<SharedRecord>,
     member: MemberId,
     address: String,
     append: Purpose,
@@ -63,6 +66,7 @@ impl Network {
         Client {
             links: self.links.clone(),
             outgoing: self.outgoing.clone(),
+            shared_record: self.shared_record.clone(),
             member: MemberId(target),
             address: peer.address.clone(),
             append,
@@ -170,7 +174,11 @@ impl RaftNetworkV2<Types> for Client {
             acknowledged: self.links.acknowledged(self.member, vote),
             previous: id(&rpc.prev_log_id),
             committed: id(&rpc.leader_commit),
-            records: rpc.entries.iter().map(|e| record(e).encode()).collect(),
+            records: rpc
+                .entries
+                .iter()
+                .map(|e| self.shared_record.encode(&record(e)))
+                .collect(),
             word: self.links.contacts().freshness(self.member),
         });
         let limit = match self.append {

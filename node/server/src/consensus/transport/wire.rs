@@ -180,8 +180,12 @@ pub(crate) enum SnapshotResponse {
 const HEAD: usize = 12;
 
 pub(super) fn frame_head(number: u64, body: &[u8]) -> io::Result<[u8; HEAD]> {
-    let length = u32::try_from(body.len())
-        .map_err(|_| bad_data(format!("a message of {} bytes is too large", body.len())))?;
+    frame_head_of(number, body.len())
+}
+
+pub(super) fn frame_head_of(number: u64, bytes: usize) -> io::Result<[u8; HEAD]> {
+    let length = u32::try_from(bytes)
+        .map_err(|_| bad_data(format!("a message of {bytes} bytes is too large")))?;
     let mut head = [0; HEAD];
     head[..4].copy_from_slice(&length.to_be_bytes());
     head[4..].copy_from_slice(&number.to_be_bytes());

@@ -21,7 +21,7 @@ use super::{Call, CallError, DIAL_PAUSE, IDLE_LIMIT, Links, STUCK_LIMIT, Stream,
 use crate::{
     consensus::{
         contact::Contacts,
-        transport::wire::{PeerResponse, Purpose, SMALL_FRAME, read_frame, write_frame},
+        transport::wire::{PeerResponse, Purpose, SMALL_FRAME, read_frame},
         types::decode,
     },
     env::Mono,
@@ -151,7 +151,7 @@ impl Runner {
             .lock()
             .insert(number, (until, call.reply));
         let sent = env
-            .until(until, write_frame(&mut open.write, number, &call.body))
+            .until(until, call.body.write(&mut open.write, number))
             .await;
         if !matches!(sent, Some(Ok(()))) {
             open.waiting.replies.lock().clear();
