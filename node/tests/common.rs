@@ -190,17 +190,9 @@ impl Node {
             .open(self.dir.with_extension("log"));
         let log = log.unwrap();
         let port = |n: u16| (self.base + n).to_string();
-        let mut command = command(
-            self.program.as_deref(),
-            &[
-                "serve",
-                "--listen",
-                self.host,
-                "--memory-limit-bytes",
-                "512Mi",
-            ],
-        );
+        let mut command = command(self.program.as_deref(), &["serve", "--listen", self.host]);
         command
+            .env("FLOWER_MEMORY_LIMIT_BYTES", "512Mi")
             .args(["--data", self.dir.to_str().unwrap()])
             .args(["--name", self.dir.file_name().unwrap().to_str().unwrap()])
             .args(["--advertise", &self.peer()])

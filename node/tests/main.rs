@@ -15,6 +15,7 @@ mod http_abuse;
 mod jobs;
 mod killed;
 mod loopback;
+mod memory;
 mod network;
 mod npm;
 mod partitions;

@@ -43,6 +43,7 @@ pub mod internal {
     pub use crate::js::attachments::{Attachments, attach_to_outcome, take_attachments};
     pub use crate::js::heap::{shared_heap_bytes, tracks_heap_pages};
     pub use crate::partition::restore::{rollbacks::is_table_import, swap::expiry_holds};
+    pub use crate::txn::memory::{ORDINARY_WRITE_BYTES, WriteMemory};
 }
 
 // Module paths of the first release.

@@ -52,6 +52,12 @@ pub(crate) fn too_large(what: &str, bytes: u64, limit: u64, setting: &str) -> Ca
     CallError::Refused(Problem::new(413, code::TOO_LARGE, "Too large", detail).setting(setting))
 }
 
+/// The node has denied memory to a mutation's writes.
+pub(crate) fn no_write_memory() -> CallError {
+    let detail = "this node has no memory for another large write; retry shortly";
+    CallError::Refused(Problem::new(429, code::OVERLOADED, "Overloaded", detail).retryable())
+}
+
 /// A fault is too large for its receipt. No setting raises this limit.
 pub(crate) fn fault_too_large(what: &str, bytes: u64, limit: u64) -> CallError {
     let detail = format!(

@@ -5,6 +5,7 @@ pub(crate) mod cursor;
 pub(crate) mod derived;
 mod files;
 pub(crate) mod indexes;
+pub(crate) mod memory;
 pub mod receipt;
 pub(crate) mod references;
 pub(crate) mod search;

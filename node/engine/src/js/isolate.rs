@@ -32,6 +32,7 @@ use crate::{
     txn::{
         cursor::BAD_CURSOR,
         derived::{Building, PAGE_ROWS, Roots},
+        memory::WriteMemory,
         transaction::{DbError, Transaction},
     },
 };
@@ -56,6 +57,7 @@ pub struct Isolate {
     calls: u32,
     wall_ms: Option<u64>,
     caller: Caller,
+    write_memory: Option<Arc<dyn WriteMemory>>,
     /// The owner of the module state; `None` until the first call.
     owner: Option<Owner>,
     waiting: waiting::Actions,
@@ -108,6 +110,7 @@ impl Isolate {
             calls: 0,
             wall_ms: None,
             caller: Caller::Service,
+            write_memory: None,
             owner: None,
             waiting: waiting::Actions::default(),
             spent: false,
@@ -154,6 +157,12 @@ impl Isolate {
     /// Sets the caller of the next query or mutation only. The default is [`Caller::Service`].
     pub fn set_caller(&mut self, caller: Caller) {
         self.caller = caller;
+    }
+
+    /// Makes all later calls ask `memory` before their writes grow large.
+    #[doc(hidden)]
+    pub fn set_write_memory(&mut self, memory: Arc<dyn WriteMemory>) {
+        self.write_memory = Some(memory);
     }
 
     /// Evaluates a query. An empty string means no arguments.
@@ -271,6 +280,7 @@ impl Isolate {
         let mut tx = Transaction::new(view, deployment, self.limits, stamp, deadline, writable);
         tx.wall_ms = self.wall_ms.unwrap_or(stamp.now_ms);
         tx.caller = caller;
+        tx.memory = self.write_memory.clone().filter(|_| writable);
         Ok(tx)
     }
 

@@ -7,7 +7,10 @@ use super::{
     batch::{Batch, PendingResponse, Proposed},
     preparing::{Next, Preparing},
 };
-use crate::data::{entry::EntryKind, view::Layers};
+use crate::{
+    data::{entry::EntryKind, view::Layers},
+    txn::memory::ORDINARY_WRITE_BYTES,
+};
 
 /// The size of the proposed batches, in full ones, above which the sequencer waits for them.
 const SATURATED_BATCHES: u64 = 7;
@@ -33,10 +36,18 @@ impl Sequencer {
 
     fn next_to_validate(&mut self) -> Option<Next> {
         match self.preparing.awaits_room() {
+            true if self.preparing.awaits_memory() && self.has_large_batches() => None,
             true if self.has_room() => self.preparing.restart(),
             true => None,
             false => self.preparing.next(),
         }
+    }
+
+    /// Whether the batches that are not applied yet hold more than an ordinary write.
+    pub(super) fn has_large_batches(&self) -> bool {
+        let proposed = self.proposed.iter().map(|one| &one.batch);
+        let batches = proposed.chain(&self.filling);
+        batches.map(|batch| batch.bytes).sum::<u64>() > ORDINARY_WRITE_BYTES
     }
 
     /// Backpressure: nothing starts while a closed batch is waiting to be proposed.

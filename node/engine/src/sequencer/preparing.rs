@@ -50,6 +50,8 @@ enum Progress {
     Deferred,
     /// Its result was too large for the window. It runs again when it is the oldest.
     Dropped,
+    /// The node had no memory for its writes. It runs again when no large write is ahead of it.
+    Postponed,
 }
 
 /// The result of validating the oldest command.
@@ -144,9 +146,29 @@ impl Preparations {
         }
     }
 
+    pub(super) fn postpone(&mut self, job: JobId) {
+        if let Some(found) = self.all.iter_mut().find(|p| p.job == job) {
+            found.progress = Progress::Postponed;
+        }
+    }
+
+    pub(super) fn is_oldest(&self, job: JobId) -> bool {
+        self.all.front().is_some_and(|front| front.job == job)
+    }
+
+    pub(super) fn take_oldest(&mut self, job: JobId) -> Option<Arc<Command>> {
+        Some(self.all.pop_front_if(|front| front.job == job)?.command)
+    }
+
     /// Whether the oldest command waits for room in the batches before it runs again.
     pub(super) fn awaits_room(&self) -> bool {
-        (self.all.front()).is_some_and(|front| front.progress == Progress::Dropped)
+        let is_dropped = |front: &Preparing| front.progress == Progress::Dropped;
+        self.awaits_memory() || self.all.front().is_some_and(is_dropped)
+    }
+
+    /// Whether it also waits until the batches are small.
+    pub(super) fn awaits_memory(&self) -> bool {
+        (self.all.front()).is_some_and(|front| front.progress == Progress::Postponed)
     }
 
     /// Restarts that command, and narrows the window, which has proved too wide.

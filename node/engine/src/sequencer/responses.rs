@@ -41,7 +41,8 @@ impl Sequencer {
         if self.leading.take().is_none() {
             return;
         }
-        let unprepared = self.preparing.clear();
+        let mut unprepared = self.preparing.clear();
+        unprepared.extend(mem::take(&mut self.set_aside).into_keys());
         let queued = mem::take(&mut self.queue).into_jobs();
         for job in unprepared.into_iter().chain(queued).collect::<Vec<_>>() {
             self.refuse(job, &Refusal::NotLeading, out);

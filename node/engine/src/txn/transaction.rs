@@ -10,6 +10,7 @@ use super::{
     cursor::Cursor,
     derived::{BackfillWrites, Building, Graph},
     indexes,
+    memory::{ORDINARY_WRITE_BYTES, WriteMemory},
     versions::{NOW, Version, Versions},
 };
 use crate::{
@@ -93,6 +94,7 @@ pub(crate) struct Transaction {
     pub(crate) building: Option<Building>,
     /// Its writes on behalf of a concurrent backfill.
     pub(crate) backfill_writes: BackfillWrites,
+    pub(crate) memory: Option<Arc<dyn WriteMemory>>,
     minted: u32,
     patch_bytes: u64,
 }
@@ -127,6 +129,7 @@ impl Transaction {
             public_message: None,
             building: None,
             backfill_writes: BackfillWrites::default(),
+            memory: None,
             minted: 0,
             patch_bytes: 0,
         }
@@ -139,6 +142,7 @@ impl Transaction {
         *self = Self {
             wall_ms: self.wall_ms,
             caller: std::mem::take(&mut self.caller),
+            memory: self.memory.take(),
             ..Self::new(
                 view,
                 deployment,
@@ -462,7 +466,11 @@ impl Transaction {
                 problem::budget(&self.limits, "bytes written", limit, setting::BYTES_WRITTEN);
             return Err(over.into());
         }
-        Ok(())
+        let memory = (self.memory.as_ref()).filter(|_| bytes > ORDINARY_WRITE_BYTES);
+        match memory.is_none_or(|memory| memory.allows(bytes)) {
+            true => Ok(()),
+            false => Err(problem::no_write_memory().into()),
+        }
     }
 }
 

@@ -113,3 +113,63 @@ fn large_results_of_deferred_mutations_are_made_again_as_the_log_takes_them() {
         effects = bench.step(Event::Applied { batch });
     }
 }
+
+#[test]
+fn a_mutation_without_memory_runs_again_once_the_large_writes_before_it_are_applied() {
+    let (mut bench, jobs) = side_by_side(3, &["a", "b", "c"]);
+    let [first, second, third] = [0, 1, 2].map(|at| jobs[at].0);
+    assert!(bench.sequencer.is_first(first) && !bench.sequencer.is_first(second));
+    assert!(preparations(&bench.sequencer.postpone(second, bench.now)).is_empty());
+    assert!(bench.ended(third, writes("x"), reads(&[])).is_empty());
+    // This batch leaves room for others, but holds memory that will soon be free.
+    let effects = bench.ended(first, commit(3 << 20), reads(&[]));
+    assert!(preparations(&effects).is_empty() && !bench.sequencer.is_first(second));
+    let batch = proposed(&effects)[0].0;
+    let effects = bench.step(Event::Applied { batch });
+    assert_eq!(preparations(&effects), [(second, 0)]);
+    assert!(bench.sequencer.is_first(second));
+    let effects = bench.ended(second, commit(3 << 20), reads(&[]));
+    let batch = proposed(&effects)[0].0;
+    let effects = bench.step(Event::Applied { batch });
+    assert_eq!(responses(&effects), [(2, "done".to_owned())]);
+}
+
+#[test]
+fn a_mutation_that_has_become_the_oldest_meanwhile_runs_again_at_once() {
+    let (mut bench, jobs) = side_by_side(2, &["a", "b"]);
+    bench.ended(jobs[0].0, writes("x"), reads(&[]));
+    let effects = bench.sequencer.postpone(jobs[1].0, bench.now);
+    assert_eq!(preparations(&effects), [(jobs[1].0, 1)]);
+    assert!(bench.sequencer.is_first(jobs[1].0));
+}
+
+#[test]
+fn others_pass_a_mutation_that_is_set_aside_and_its_retries_join_it() {
+    let (mut bench, jobs) = side_by_side(2, &["a", "b"]);
+    let large = jobs[0].0;
+    bench.ended(jobs[1].0, writes("x"), reads(&[]));
+    let batch = proposed(&bench.sequencer.set_aside(large, bench.now))[0].0;
+    let effects = bench.step(Event::Applied { batch });
+    assert_eq!(responses(&effects), [(2, "done".to_owned())]);
+    assert!(bench.call(3, "a", "{}").is_empty());
+    let (job, stamp, _) = preparing(&bench.sequencer.resume(large, None, bench.now));
+    assert_eq!((job, stamp.revision), (large, Revision(13)));
+    let batch = proposed(&bench.ended(large, writes("y"), reads(&[])))[0].0;
+    let expected = [(1, "done".to_owned()), (3, "replayed".to_owned())];
+    assert_eq!(responses(&bench.step(Event::Applied { batch })), expected);
+}
+
+#[test]
+fn a_mutation_that_is_set_aside_ends_with_a_refusal_or_with_the_leadership() {
+    let (mut bench, jobs) = side_by_side(2, &["a", "b"]);
+    for (job, _) in &jobs {
+        bench.sequencer.set_aside(*job, bench.now);
+    }
+    let problem = Problem::new(429, "overloaded", "Overloaded", "no memory");
+    let effects = (bench.sequencer).resume(jobs[0].0, Some(problem.into()), bench.now);
+    assert_eq!(responses(&effects)[0].0, 1);
+    assert_eq!(responses(&bench.step(Event::LostLeadership))[0].0, 2);
+    bench.lead(2);
+    assert!(preparations(&bench.sequencer.resume(jobs[1].0, None, bench.now)).is_empty());
+    assert_eq!(preparations(&bench.call(3, "a", "{}")).len(), 1);
+}

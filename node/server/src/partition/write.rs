@@ -11,6 +11,7 @@ pub mod prepare;
 mod proposer;
 mod quota;
 pub(crate) mod relay;
+mod room;
 pub mod route;
 pub(crate) mod scheduler;
 mod startup;
@@ -74,7 +75,7 @@ struct Shared {
 /// An effect that needs the async runtime.
 enum Deferred {
     WakeAt(Mono),
-    Confirm(Fut<'static, ()>),
+    Spawn(&'static str, Fut<'static, ()>),
 }
 
 impl Writer {
@@ -222,7 +223,7 @@ impl Owner {
                 Ok(()) = leadership.changed() => drop(self.0.drive(Driver::follow)),
                 Some(effect) = deferred.recv() => match effect {
                     Deferred::WakeAt(at) => timer = env.clock.sleep_until(at),
-                    Deferred::Confirm(task) => env.tasks.spawn_brief("confirmation", task),
+                    Deferred::Spawn(name, task) => env.tasks.spawn_brief(name, task),
                 },
                 () = &mut timer => {
                     timer = never();

@@ -21,7 +21,11 @@ use parking_lot::{Mutex, MutexGuard};
 use rand::{Rng, rngs::StdRng};
 
 use super::{
-    Bundles, LOAD_FACTOR, Purpose, Report, actions::Heaps, problems::internal, unloading::Unload,
+    Bundles, LOAD_FACTOR, Purpose, Report,
+    actions::Heaps,
+    problems::internal,
+    unloading::Unload,
+    write_memory::{Grant, Turn, Writes},
 };
 use crate::{
     env::{Clock, Mono},
@@ -75,6 +79,7 @@ pub struct Isolates {
     entropy: Arc<Mutex<StdRng>>,
     bundles: Arc<Bundles>,
     memory: Reservation,
+    writes: Arc<Writes>,
     /// The hash of the last backfill batch, and when that ended.
     last_backfill: Option<(String, Mono)>,
     pub(crate) active: ActiveCache,
@@ -126,6 +131,7 @@ impl Isolates {
             clock,
             entropy,
             bundles,
+            writes: Arc::new(Writes::new(memory.account().clone())),
             memory,
             last_backfill: None,
             active: ActiveCache::default(),
@@ -165,6 +171,17 @@ impl Isolates {
             (None, _) => self.cost = None,
         }
         result
+    }
+
+    /// Runs a mutation or a job, which reserves memory as its writes grow.
+    pub(crate) fn reserving<T>(
+        &mut self,
+        turn: Turn,
+        reserved: Option<Reservation>,
+        evaluate: impl FnOnce(&mut Self) -> T,
+    ) -> (T, Grant) {
+        self.writes.begin(turn, reserved);
+        (evaluate(self), self.writes.end())
     }
 
     pub(crate) fn evaluate_as(
@@ -320,6 +337,7 @@ impl Isolates {
             CallError::Refused(internal(detail))
         })?;
         isolate.seed_crypto(self.entropy());
+        isolate.set_write_memory(self.writes.clone());
         Ok(isolate)
     }
 

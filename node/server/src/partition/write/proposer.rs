@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use flower_api::limits::BATCH_BYTES;
 use flower_engine::{
     Entry, Patch,
+    internal::ORDINARY_WRITE_BYTES,
     sequencer::{BatchFailure, BatchId, Event},
 };
 use tokio::sync::mpsc;
@@ -14,21 +14,19 @@ use crate::{
     consensus::{Leadership, ProposeError},
     env::Fatal,
     memory::{Owner, Reservation},
+    workers::WRITE_COPIES,
 };
 
 /// How long a batch may wait to enter the log while a new leader waits for a quorum.
 const PROPOSE_LIMIT: Duration = Duration::from_secs(5);
-
-/// The memory that is set aside for Raft covers entries up to this size.
-const ORDINARY_BYTES: u64 = 2 * BATCH_BYTES;
-/// An entry is in memory itself, twice for the log file, and once for each of two followers.
-const COPIES: u64 = 5;
 
 pub(super) struct ToPropose {
     pub lead: Leadership,
     pub epoch: u64,
     pub batch: BatchId,
     pub entry: Entry,
+    /// What its large mutations have reserved.
+    pub memory: Vec<Reservation>,
 }
 
 /// Proposes batches in the order in which they were closed. After a failure, drops the rest of that
@@ -57,13 +55,10 @@ pub(super) async fn proposer(
             if let Some(held) = parts.consensus.pacer().admit(bytes).await {
                 parts.metrics.writes_held.inc_by(held.as_secs_f64());
             }
-            if bytes > ORDINARY_BYTES {
-                memory = Some(
-                    parts
-                        .env
-                        .claim_memory(Owner::LargeWrites, COPIES * bytes)
-                        .await,
-                );
+            next.memory.clear();
+            if bytes > ORDINARY_WRITE_BYTES {
+                let claim = (parts.env).claim_memory(Owner::LargeWrites, WRITE_COPIES * bytes);
+                memory = Some(claim.await);
             }
             let deadline = parts.env.clock.mono() + PROPOSE_LIMIT;
             parts
