@@ -15,7 +15,7 @@ pub(super) async fn footprint(at: AdminTarget, output: Output) -> Result<(), Fai
     let report = with_spinner("querying the node", client.report(&at)).await?;
     match output {
         Output::Json => print::json(
-            &json!({ "footprint": report.footprint, "disk": report.disk, "capacity": report.capacity, "resources": report.resources }),
+            &json!({ "footprint": report.footprint, "disk": report.disk, "capacity": report.capacity, "resources": report.resources, "recommendedBytes": recommended_bytes(&report) }),
         ),
         Output::Text => {
             print::line(text(&report));
@@ -86,6 +86,15 @@ fn text(report: &Report) -> String {
     text + &ratios(now) + &outlook(report)
 }
 
+/// The figure of `kubectl flower size`. The report's own is for autoscaling, and never falls, but
+/// older nodes have no other.
+fn recommended_bytes(report: &Report) -> Option<u64> {
+    match (report.resources).and_then(|resources| resources.memory_advice) {
+        Some(advice) => Some(advice.recommended_bytes()),
+        None => report.capacity.as_ref()?.recommended_memory_bytes,
+    }
+}
+
 /// The disk forecast and the memory recommendation, once the node has them.
 fn outlook(report: &Report) -> String {
     let capacity = report.capacity.clone().unwrap_or_default();
@@ -99,8 +108,7 @@ fn outlook(report: &Report) -> String {
             ),
             None => "\nThe volume is not filling up.".to_owned(),
         });
-    let memory = capacity
-        .recommended_memory_bytes
+    let memory = recommended_bytes(report)
         .map(|bytes| format!("\nRecommended memory limit: {}.", print::bytes(bytes)));
     let format = report.resources.and_then(|resources| {
         let format = resources.storage_format?.name();

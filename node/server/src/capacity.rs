@@ -18,7 +18,7 @@ use flower_api::{
     capacity::{Capacity, Resources, StorageFormat},
     sizing::{CachePolicy, MemoryPlan, files_bytes},
 };
-use flower_store::{compaction, internal::CallReads};
+use flower_store::compaction;
 use parking_lot::Mutex;
 
 use crate::{
@@ -36,7 +36,6 @@ use pressure::Pressure;
 use value_cache::{Reads, ValueCacheSize};
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(2);
-const PAGE_BYTES: u64 = 4096;
 
 /// Samples a node's usage, and resizes its caches.
 pub(crate) struct Monitor {
@@ -136,18 +135,23 @@ impl Monitor {
     }
 
     async fn size_value_cache(&self) {
-        let Some(plan) = self.plan() else { return };
+        let Some((model, calls)) = self.model().zip(self.group.env.disk.call_reads()) else {
+            return;
+        };
         let cache = self.group.consensus.committed_stats().value_cache;
-        let of_calls = self.group.env.disk.call_reads().map(CallReads::disk_pages);
-        let disk_pages = of_calls.or_else(|| Some(self.meter.disk_read_bytes()? / PAGE_BYTES));
         let reads = Reads {
             cached_bytes: cache.bytes,
+            row_hits: self.group.consensus.view().row_cache_hits(),
             misses: cache.misses,
-            // Where the host does not tell, every miss may have reached the disk.
-            disk_pages: disk_pages.unwrap_or(cache.misses),
+            disk_pages: calls.disk_pages(),
         };
-        let now = self.group.now();
-        let changed = (self.sizing.lock().value_cache).observe(reads, plan.value_cache_bytes, now);
+        let changed = {
+            let sizing = &mut *self.sizing.lock();
+            let adviser = &sizing.adviser;
+            let cost = |bytes| adviser.displacement(&model, value_cache::MIN_BYTES, bytes);
+            let planned = model.plan.value_cache_bytes;
+            (sizing.value_cache).observe(reads, planned, cost, self.group.now())
+        };
         if changed {
             self.reapply_plan().await;
         }

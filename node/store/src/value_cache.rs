@@ -54,6 +54,8 @@ pub(crate) struct ValueCache {
     stamps: Box<[Mutex<[u64; SLOTS]>]>,
     hits: AtomicU64,
     misses: AtomicU64,
+    /// The hits outside the metadata, which every call reads. `hits` counts the others.
+    row_hits: AtomicU64,
 }
 
 type Entries = Cache<
@@ -85,15 +87,17 @@ impl ValueCache {
             stamps: (0..STRIPES).map(|_| Mutex::new([0; SLOTS])).collect(),
             hits: AtomicU64::new(0),
             misses: AtomicU64::new(0),
+            row_hits: AtomicU64::new(0),
         }
     }
 
     /// An empty cache that continues this one's counters.
     pub(crate) fn successor(&self, capacity: u64) -> Self {
-        let ValueCacheStats { hits, misses, .. } = self.stats();
+        let copy = |counter: &AtomicU64| counter.load(Ordering::Relaxed).into();
         Self {
-            hits: hits.into(),
-            misses: misses.into(),
+            hits: copy(&self.hits),
+            misses: copy(&self.misses),
+            row_hits: copy(&self.row_hits),
             ..Self::new(capacity)
         }
     }
@@ -123,10 +127,10 @@ impl ValueCache {
             Some(_) => Some(held.value),
             None => metadata::get(held.value?, space, key),
         });
-        let counter = if found.is_some() {
-            &self.hits
-        } else {
-            &self.misses
+        let counter = match (&found, space) {
+            (Some(_), Space::Data | Space::Cells) => &self.row_hits,
+            (Some(_), _) => &self.hits,
+            (None, _) => &self.misses,
         };
         counter.fetch_add(1, Ordering::Relaxed);
         found
@@ -186,11 +190,15 @@ impl ValueCache {
         (&self.stamps[hash % STRIPES], hash / STRIPES % SLOTS)
     }
 
+    pub(crate) fn row_hits(&self) -> u64 {
+        self.row_hits.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn stats(&self) -> ValueCacheStats {
         ValueCacheStats {
             bytes: self.entries.as_ref().map_or(0, Cache::weight),
             values: self.entries.as_ref().map_or(0, |e| e.len() as u64),
-            hits: self.hits.load(Ordering::Relaxed),
+            hits: self.hits.load(Ordering::Relaxed) + self.row_hits(),
             misses: self.misses.load(Ordering::Relaxed),
         }
     }

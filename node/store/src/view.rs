@@ -350,6 +350,12 @@ impl StateView {
         blocks + plain.map(|space| totals.bytes_in(space)).sum::<u64>()
     }
 
+    /// The hits of the value cache on rows and cells.
+    #[doc(hidden)]
+    pub fn row_cache_hits(&self) -> u64 {
+        self.cache.row_hits()
+    }
+
     /// The same state, read through another cache.
     pub(crate) fn with_cache(&self, cache: Arc<ValueCache>) -> Self {
         Self {

@@ -8,6 +8,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use flower_api::internal::memory::{Estimate, MemoryAdvice};
 
+use super::value_cache::Displacement;
 use crate::env::Mono;
 use load::Load;
 pub(super) use load::{Demand, Observation, Totals};
@@ -79,6 +80,11 @@ impl Adviser {
                 estimate,
             }),
         }
+    }
+
+    /// What a value cache of `bytes` would cost the present load, beside one of `least`.
+    pub fn displacement(&self, model: &Model, least: u64, bytes: u64) -> Displacement {
+        model.displacement(&self.load, least, bytes)
     }
 
     /// Gives no advice until the next observation, because the limit has changed.

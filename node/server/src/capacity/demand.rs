@@ -46,7 +46,7 @@ impl Monitor {
         self.sizing.lock().adviser.observe(&observation, &model);
     }
 
-    fn model(&self) -> Option<Model> {
+    pub(super) fn model(&self) -> Option<Model> {
         let heap_growth = self.group.workers.max_heap_growth();
         let value_cache_bytes = self.group.consensus.committed_stats().value_cache.bytes;
         let query_cache_bytes = self.group.queries.registry().cache_stats().bytes;

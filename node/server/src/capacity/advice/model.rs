@@ -11,7 +11,7 @@ use flower_api::{
 };
 
 use super::load::{Demand, Load};
-use crate::capacity::{budget, limits::Policy, pressure};
+use crate::capacity::{budget, limits::Policy, pressure, value_cache::Displacement};
 
 /// The goal allows this many disk reads a second, or one in so many calls if that is more.
 const GOAL_READS: f64 = 100.0;
@@ -22,8 +22,6 @@ const HORIZON: u64 = 4;
 const STEP_BYTES: u64 = 32 * MIB;
 /// A ceiling should be this many times its use, so that reaching it raises the recommendation.
 const CEILING_MARGIN: f64 = 1.25;
-/// A value cache that holds this much would grow as soon as reads reach the disk.
-const BUSY_VALUE_CACHE_BYTES: u64 = 3 * MIB;
 
 /// How a running node uses its memory.
 pub(crate) struct Model {
@@ -55,19 +53,37 @@ impl Model {
     }
 
     fn disk_reads(&self, plan: &MemoryPlan, load: &Load) -> f64 {
-        // Reads that these caches serve were not sampled, so their contents need room under any limit.
-        let mut values = self.value_cache_bytes;
-        if values >= BUSY_VALUE_CACHE_BYTES.min(self.plan.value_cache_bytes / 4 * 3) {
-            values = values.max(plan.value_cache_bytes);
+        let file_cache = self.file_cache_bytes(plan, load, self.value_cache_bytes);
+        load.distances.misses(file_cache)
+    }
+
+    /// What a value cache of `bytes` would cost, beside one of `least`.
+    pub(super) fn displacement(&self, load: &Load, least: u64, bytes: u64) -> Displacement {
+        let misses = |values| {
+            let file_cache = self.file_cache_bytes(&self.plan, load, values);
+            load.distances.misses(file_cache)
+        };
+        // Until the data has proved larger than the horizon, those beyond it are first reads.
+        let first_reads = match load.has_reached_horizon {
+            true => 0.0,
+            false => load.distances.misses(self.horizon_bytes()),
+        };
+        Displacement {
+            repeated_reads: misses(least) - first_reads,
+            added_reads: misses(bytes) - misses(least),
         }
+    }
+
+    /// The memory that is left to the kernel. Reads that the node's caches serve were not sampled,
+    /// so their contents need room under any limit.
+    fn file_cache_bytes(&self, plan: &MemoryPlan, load: &Load, values: u64) -> u64 {
         let mut results = self.query_cache_bytes;
         if results >= self.plan.query_cache_bytes / 4 * 3 {
             results = results.max(plan.query_cache_bytes);
         }
         let caches = plan.page_cache_bytes + values + results;
         let taken = budget::PROGRAM_BYTES + load.demand.bytes as u64 + caches;
-        let file_cache = plan.limit_bytes.saturating_sub(taken);
-        load.distances.misses(file_cache)
+        plan.limit_bytes.saturating_sub(taken)
     }
 
     /// Whether the work fits without pressure, and below the ceilings that a higher limit would raise.
