@@ -26,6 +26,10 @@ function createCertificates(cwd) {
 export class Node {
   /** The last page of metrics that it served. */
   metrics = "";
+  /** @type {Record<string, string>} */
+  #env = {};
+  /** Absent while the test keeps it down. @type {import("node:child_process").ChildProcess | undefined} */
+  process;
 
   /** @param {Cluster} cluster @param {number} index @param {Cgroup} cgroup @param {import("node:tls").SecureContext} [secureContext] */
   constructor(cluster, index, cgroup, secureContext) {
@@ -39,12 +43,13 @@ export class Node {
     this.cgroup = cgroup;
   }
 
-  /** @param {Record<string, string>} env */
-  start(env) {
+  /** @param {Record<string, string>} env By default, that of the last start. */
+  start(env = this.#env) {
+    this.#env = env;
     const { binary, data, logs, scope } = this.cluster;
     const ports = `--client-port=${this.client.port} --peer-port=${this.peerPort} --admin-port=${this.admin.port}`;
     const args = `serve --name=${this.name} --data=${this.name} --listen=${HOST} --advertise=${this.address} ${ports}`.split(" ");
-    const log = openSync(join(logs, `${this.name}.log`), "w");
+    const log = openSync(join(logs, `${this.name}.log`), "a");
     const [shell, ...command] = this.cgroup.command([binary, ...args]);
     const child = spawn(shell, command, { cwd: data, env, stdio: ["ignore", log, log] });
     closeSync(log);
@@ -52,7 +57,7 @@ export class Node {
     this.exit = new Promise((resolve) => child.on("error", scope.fail).on("close", resolve));
     child.on("exit", (code, signal) => {
       const event = this.cgroup.oomKills() ? "was OOM-killed" : `exited with ${signal ?? code}`;
-      if (scope.isOpen) scope.fail(new Error(`${this.name} ${event}`, { cause: this }));
+      if (scope.isOpen && this.process === child) scope.fail(new Error(`${this.name} ${event}`, { cause: this }));
     });
   }
 
@@ -71,9 +76,15 @@ export class Node {
     return Number(line.slice(name.length));
   }
 
-  async remove() {
-    this.process?.kill("SIGKILL");
+  async kill() {
+    const child = this.process;
+    this.process = undefined;
+    child?.kill("SIGKILL");
     await this.exit;
+  }
+
+  async remove() {
+    await this.kill();
     this.cgroup.remove();
   }
 }

@@ -18,6 +18,8 @@ const MAX_WATCHES = 12_000;
 /** Further watches use HTTP/2, because their TLS handshakes would take most of the test's CPU time. */
 const TLS_WATCH_CONNECTIONS = 300;
 const STREAMS_PER_SESSION = 100;
+const ITEMS_PER_CALL = 500;
+const EDIT_MS = 1000;
 
 /**
  * Opens streams at a steady rate until there are enough, and replaces those that close.
@@ -78,7 +80,40 @@ export async function holdIdleConnections({ plan }) {
 }
 
 /** @type {Prepare} */
-export async function holdWatches({ plan, target }) {
+export async function holdWatches(context) {
+  return keepWatching(context, (reader) => ({ name: "list", args: { folder: -reader, reader } }));
+}
+
+/** Watches of 50 rows each, some of which keep changing. @type {Prepare} */
+export async function holdListWatches(context) {
+  const { scope, plan, target } = context;
+  const places = Math.ceil(Math.min(target.metric("flower_watch_limit"), MAX_WATCHES) / plan.tenants.length);
+  for (const tenant of plan.tenants) {
+    for (let from = 0; from < places + ITEMS_PER_CALL; from += ITEMS_PER_CALL) {
+      const options = { headers: { "idempotency-key": `items-${from}` } };
+      await scope.retry("adding items", () => target.client.json(`/v1/p/${tenant}/m/addItems`, { from, count: ITEMS_PER_CALL }, options));
+    }
+  }
+  const watches = keepWatching(context, (reader) => ({ name: "items", args: { from: Math.floor(reader / plan.tenants.length) % places } }));
+  return {
+    start(client, intensity, count) {
+      watches.start(client, intensity, count);
+      client.scope.spawn(async () => {
+        for (let serial = 0; ; serial++) {
+          const tenant = plan.tenants[serial % plan.tenants.length];
+          count((await client.send(`/v1/p/${tenant}/m/editItem`, { place: (serial * 97) % places, text: `edit ${serial}` })).status);
+          await client.scope.sleep(EDIT_MS);
+        }
+      });
+    },
+  };
+}
+
+/**
+ * Keeps as many watches open as the node allows.
+ * @param {import("./scenario.mjs").Context} context @param {(reader: number) => object} createQuery @returns {import("./loads.mjs").Load}
+ */
+function keepWatching({ plan, target }, createQuery) {
   let reader = 0;
   /** @type {http2.ClientHttp2Session | undefined} */
   let session;
@@ -87,7 +122,7 @@ export async function holdWatches({ plan, target }) {
   function openWatch(client, onStatus) {
     reader++;
     const path = `/v1/p/${plan.tenants[reader % plan.tenants.length]}/watch`;
-    const body = JSON.stringify({ queries: [{ name: "list", args: { folder: -reader, reader } }] });
+    const body = JSON.stringify({ queries: [createQuery(reader)] });
     if (!plan.tls || reader < TLS_WATCH_CONNECTIONS) return openConnection(client, `POST ${path}`, body, onStatus);
     if (!session || session.closed || session.destroyed || reader % STREAMS_PER_SESSION === 0) {
       // The streams of a failed session close, and are counted then.

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { MIB } from "./cgroup.mjs";
 import { expectSuccess, HOST } from "./client.mjs";
-import { holdIdleConnections, holdWatches } from "./connections.mjs";
+import { holdIdleConnections, holdListWatches, holdWatches } from "./connections.mjs";
 
 /**
  * @typedef {import("./scenario.mjs").Context} Context
@@ -65,6 +65,17 @@ async function sendLargeBodies(context) {
   });
 }
 
+/** Two users save nearly as much as a mutation may, whatever the intensity. @param {Context} context @returns {Promise<Load>} */
+async function writeNearTheLimit(context) {
+  const args = { folder: 2, body: randomText(60_000), copies: context.plan.small ? 38 : 300 };
+  const load = repeatRequest(context, 2, async ({ client, tenant }) => {
+    const reply = await client.send(`/v1/p/${tenant}/m/save`, args);
+    if (reply.status === 200) context.ledger.record(tenant, "marks", JSON.parse(reply.text));
+    return reply;
+  });
+  return { ...load, start: (client, _intensity, count) => load.start(client, 1, count) };
+}
+
 /** @param {Context} context */
 async function readSlowly(context) {
   return repeatRequest(context, 300, ({ client, tenant, serial, slow }) =>
@@ -108,8 +119,10 @@ async function downloadFiles(context) {
 /** Each function prepares its load. @type {Record<string, (context: Context) => Promise<Load>>} */
 export const LOADS = {
   watches: holdWatches,
+  lists: holdListWatches,
   idle: holdIdleConnections,
   bodies: sendLargeBodies,
+  "large-writes": writeNearTheLimit,
   readers: readSlowly,
   actions: holdResponsesInActions,
   uploads: uploadFiles,

@@ -28,7 +28,7 @@ function parseInteger(flag, text, minimum) {
 
 /** @param {import("./scenario.mjs").Result} result @param {string} rerun */
 function formatResult({ plan, seconds, peaks, counts, failure }, rerun) {
-  const mix = [...(plan.tls ? ["tls"] : []), ...[...plan.loads, ...plan.tasks].map(({ name }) => name)];
+  const mix = [...(plan.tls ? ["tls"] : []), ...[...plan.loads, ...plan.tasks].map(({ name }) => name), ...(plan.replay ? ["replay"] : [])];
   const statuses = Object.entries(counts).map(([load, byStatus]) => [load, ...Object.entries(byStatus).map((entry) => entry.join("×"))].join(" "));
   const summary = [
     `seed ${plan.seed}: ${failure ? "FAILED" : "ok"} in ${seconds} s`,

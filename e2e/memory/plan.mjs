@@ -31,6 +31,7 @@ export function createPlan(seed, seconds, limitOverride) {
   return {
     seed,
     seconds,
+    seedLimitMib,
     limitMib,
     startLimitMib: tasks.some(({ name }) => name === "lower-limit") ? Math.round(limitMib * pick("start limit", [1.25, 1.5, 2])) : limitMib,
     small: sizeMib < STANDARD_MIB,
@@ -41,5 +42,7 @@ export function createPlan(seed, seconds, limitOverride) {
     earlierDeployments: pick("earlier deployments", [1, 2, 3, 4]),
     loads: select(LOADS).map((name) => ({ name, startMs: startMs(name, 0.25), intensity: scale * pick(`${name} intensity`, [0.5, 0.75, 1]) })),
     tasks,
+    /** It takes a minute, or longer with a larger limit. */
+    replay: seedLimitMib < FULL_LOAD_MIB && random("returning member") < 0.25,
   };
 }

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { Cluster, Node } from "./cluster.mjs";
 import { Ledger } from "./ledger.mjs";
 import { LOADS, randomText } from "./loads.mjs";
+import { replayBacklog } from "./replay.mjs";
 import { Scope } from "./scope.mjs";
 import { checkProgress, deploy, QUIET_TENANT, TASKS } from "./tasks.mjs";
 
@@ -31,7 +32,7 @@ function monitor(scope, node) {
     for (; ; await scope.sleep(SAMPLE_MS)) node.cgroup.sample();
   });
   scope.spawn(async () => {
-    for (; ; await scope.sleep(PROBE_MS)) await scope.retry(`/metrics on ${node.name}`, () => node.scrape());
+    for (; ; await scope.sleep(PROBE_MS)) await scope.retry(`/metrics on ${node.name}`, async () => node.process && node.scrape());
   });
 }
 
@@ -110,6 +111,7 @@ async function exercise(context) {
   log(context, "formed the group");
   await populate(context);
   await overload(context);
+  if (context.plan.replay) await replayBacklog(context);
   await Promise.all(cluster.nodes.map((node) => ledger.verify(scope, node)));
   log(context, "read back all writes");
   checkPeaks(cluster);

@@ -12,7 +12,7 @@ use crate::programs;
 use crate::programs::on_path;
 use crate::run::show;
 
-const NAMES: [&str; 26] = [
+const NAMES: [&str; 28] = [
     "notes",
     "pgo",
     "latency",
@@ -22,11 +22,13 @@ const NAMES: [&str; 26] = [
     "absence",
     "volume",
     "sizing",
+    "value-cache",
     "density",
     "history",
     "totals",
     "allocator",
     "watches",
+    "lists",
     "garden",
     "partitions",
     "backup",

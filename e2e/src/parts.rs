@@ -236,6 +236,10 @@ pub const ALL: &[Part] = &[
                 "FLOWER_POWER_CUTS_FIRST_SEED={seed} FLOWER_POWER_CUTS=1000 \
                  cargo test --quiet {packages} --test it power_cut::",
             ),
+            // Unlike that of `ci`, this seed has watched lists, writes of 15 MB and a replay.
+            Check::function("memory-replay", |run| {
+                Box::pin(checks::as_root(run, "e2e/memory/run --seed 22"))
+            }),
         ],
         background: &[Check::search(
             "differential",

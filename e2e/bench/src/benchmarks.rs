@@ -9,6 +9,7 @@ mod failover;
 mod footprint;
 mod history;
 pub mod latency;
+mod lists;
 pub mod notes;
 pub mod overload;
 mod partitions;
@@ -23,6 +24,7 @@ mod tls;
 mod totals;
 mod traceparent;
 mod upkeep;
+mod value_cache;
 pub mod volume;
 mod watches;
 
@@ -61,6 +63,8 @@ pub enum Name {
     Volume,
     /// The memory recommendation beside the disk reads under real limits
     Sizing,
+    /// The automatic size of the value cache beside fixed ones
+    ValueCache,
     /// One million values and counters beside Redis
     Density,
     /// Appends to short and long histories
@@ -71,6 +75,8 @@ pub enum Name {
     Allocator,
     /// Delivery delay with 1,000 and 10,000 watches
     Watches,
+    /// The cost of a write while each user watches a list of their own
+    Lists,
     /// An audited application with timers and queues on 16 tenants and 8 Raft groups
     Garden,
     /// Memory and call cost with 10,000 partitions
@@ -146,10 +152,12 @@ impl Name {
             Self::Soak => soak::summary,
             Self::Accounts | Self::TpcB => pgbench::summary,
             Self::Budgets
+            | Self::Lists
             | Self::Sizing
             | Self::Totals
             | Self::Traceparent
             | Self::Upkeep
+            | Self::ValueCache
             | Self::Watches => return None,
         })
     }
@@ -180,6 +188,8 @@ impl Name {
             Self::Traceparent => traceparent::checks(all),
             Self::Soak => soak::checks(all),
             Self::Watches => watches::checks(all),
+            Self::Lists => lists::checks(all),
+            Self::ValueCache => value_cache::checks(all),
             Self::Allocator | Self::Pgo => Vec::new(),
         })
     }
@@ -205,6 +215,8 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         Name::Totals => totals::run(options, &mut samples).await?,
         Name::Allocator => allocator::run(options, &mut samples).await?,
         Name::Watches => watches::run(options, &mut samples).await?,
+        Name::Lists => lists::run(options, &mut samples).await?,
+        Name::ValueCache => value_cache::run(options, &mut samples).await?,
         Name::Garden => garden = Some(garden::run(options, &mut samples).await?),
         Name::Partitions => partitions::run(options, &mut samples).await?,
         Name::Backup => backup::run(options, &mut samples).await?,

@@ -87,7 +87,7 @@ pub struct Options {
     /// Compare --flower with this binary in alternating rounds of notes (the default), latency or table
     #[arg(long, value_name = "PATH", conflicts_with_all = NOT_PAIRED)]
     pub against: Option<PathBuf>,
-    /// With --against, latency, notes or overload, run only the workloads whose names contain this text
+    /// With --against, latency, lists, notes, overload or value-cache, run only the workloads whose names contain this text
     #[arg(long, value_name = "TEXT", conflicts_with = "publish")]
     pub only: Option<String>,
     /// A flower binary built with --no-default-features, for the allocator benchmark
@@ -229,10 +229,15 @@ impl Options {
             self.volume.volume_parts.is_empty() || names.contains(&Name::Volume),
             "--volume-parts applies only to the volume benchmark"
         );
-        let filters = |name: &Name| matches!(name, Name::Latency | Name::Notes | Name::Overload);
+        let filters = |name: &Name| {
+            matches!(
+                name,
+                Name::Latency | Name::Lists | Name::Notes | Name::Overload | Name::ValueCache
+            )
+        };
         ensure!(
             self.only.is_none() || self.against.is_some() || names.iter().all(filters),
-            "--only applies only to --against, latency, notes and overload"
+            "--only applies only to --against, latency, lists, notes, overload and value-cache"
         );
         Ok(())
     }

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use flower_api::internal::memory::MemoryAdvice;
+use flower_api::internal::memory::{Basis, MemoryAdvice};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -25,6 +25,8 @@ const PREDICT_FROM_MIB: u64 = 512;
 /// In descending order, so that only the first must warm its caches.
 const LIMITS_MIB: [u64; 12] = [896, 768, 704, 640, 576, 512, 448, 416, 384, 352, 320, 256];
 const SETTLE: Duration = Duration::from_secs(3);
+/// How much longer the load runs while the node says that it has not enough data.
+const ADVICE_WAIT: Duration = Duration::from_secs(600);
 const ADVICE: &str = "Flower, advice";
 const BACKUP: &str = "Flower, backup";
 const SMALLEST: &str = "Flower, smallest";
@@ -75,7 +77,16 @@ struct Trial<'a> {
 impl Trial<'_> {
     async fn run(&self, options: &Options, samples: &mut Samples) -> Result<()> {
         sleep(Duration::from_secs(options.size(45, 36))).await;
-        let values = self.rates(sleep(CYCLE)).await?.0;
+        let start = Instant::now();
+        let max_wait = options.size(ADVICE_WAIT, Duration::ZERO);
+        while self.advice().await?.recent.basis == Basis::NotEnoughData
+            && start.elapsed() < max_wait
+        {
+            sleep(CYCLE).await;
+        }
+        let waited = start.elapsed().as_secs_f64();
+        let mut values = self.rates(sleep(CYCLE)).await?.0;
+        values.insert(Metric::Seconds, waited);
         let estimate = self.record_advice(ADVICE, values, samples).await?.recent;
 
         let backup = super::backup::job(self.group, "backup", json!({ "name": self.case }));
@@ -103,22 +114,27 @@ impl Trial<'_> {
         Ok(())
     }
 
+    async fn advice(&self) -> Result<MemoryAdvice> {
+        let resources = admin::report(self.group.admin_ports[0]).await?.resources;
+        let advice = resources.and_then(|resources| resources.memory_advice);
+        advice.context("the node gives no memory advice")
+    }
+
+    /// An estimate that is not conclusive covers only the work, so it is recorded without a limit.
     async fn record_advice(
         &self,
         label: &str,
         mut values: Values,
         samples: &mut Samples,
     ) -> Result<MemoryAdvice> {
-        let resources = admin::report(self.group.admin_ports[0]).await?.resources;
-        let advice = resources.and_then(|resources| resources.memory_advice);
-        let advice = advice.context("the node gives no memory advice")?;
-        values.extend([
-            (Metric::LimitMib, advice.peak.needed_bytes as f64 / MIB),
-            (
-                Metric::GoalReads,
-                advice.recent.goal_reads_per_second as f64,
-            ),
-        ]);
+        let advice = self.advice().await?;
+        let goal = advice.recent.goal_reads_per_second;
+        values.insert(Metric::GoalReads, goal as f64);
+        if advice.recent.basis.is_conclusive() {
+            values.insert(Metric::LimitMib, advice.peak.needed_bytes as f64 / MIB);
+        } else {
+            eprintln!("  {}: no advice ({:?})", self.case, advice.recent.basis);
+        }
         samples.add(self.case, label, values);
         Ok(advice)
     }

@@ -54,6 +54,10 @@ pub enum Metric {
     ReadMbPerSecond,
     /// Megabytes per second that reached the recipient.
     DeliveredMbPerSecond,
+    /// Open watches.
+    Watches,
+    /// Evaluations of queries.
+    EvaluationsPerCall,
     /// CPU time of all replicas.
     ServerMicrosPerCall,
     /// CPU time of the load generator.
@@ -74,6 +78,12 @@ pub enum Metric {
     SystemMib,
     /// Highest resident memory since the node started.
     PeakMib,
+    /// The growth of a node's own memory outside its caches, for each open watch.
+    KibPerWatch,
+    /// The part of that in read sets.
+    ReadSetKibPerWatch,
+    /// The contents of the value cache.
+    ValueCacheMib,
     /// The cgroup's memory limit.
     LimitMib,
     /// Pages per second that a node predicted its calls to read from the disk.
@@ -138,6 +148,7 @@ pub enum Metric {
 
 impl Metric {
     /// The column heading.
+    #[allow(clippy::too_many_lines)] // a table
     pub fn label(self) -> &'static str {
         match self {
             Self::CallsPerSecond => "Calls/s",
@@ -164,6 +175,8 @@ impl Metric {
             Self::PeakLagSeconds => "Peak lag s",
             Self::ReadMbPerSecond => "Read MB/s",
             Self::DeliveredMbPerSecond => "Delivered MB/s",
+            Self::Watches => "Watches",
+            Self::EvaluationsPerCall => "Evaluations/call",
             Self::ServerMicrosPerCall => "Server µs/call",
             Self::DriverMicrosPerCall => "Driver µs/call",
             Self::ServerCores => "Server cores",
@@ -174,6 +187,9 @@ impl Metric {
             Self::LeaderOwnMib => "Leader own MiB",
             Self::SystemMib => "System MiB",
             Self::PeakMib => "Peak MiB",
+            Self::KibPerWatch => "KiB/watch",
+            Self::ReadSetKibPerWatch => "Read set KiB",
+            Self::ValueCacheMib => "Value cache MiB",
             Self::LimitMib => "Limit MiB",
             Self::PredictedReads => "Predicted reads/s",
             Self::CallReads => "Reads/s of calls",
