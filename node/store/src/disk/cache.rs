@@ -60,6 +60,9 @@ pub trait FileCache: fmt::Debug + Send + Sync {
     fn write_out(&self) -> io::Result<()> {
         Ok(())
     }
+
+    /// Precedes a commit, and waits while commits are outrunning [`Self::write_out`].
+    fn wait_for_room(&self) {}
 }
 
 /// The kernel's cache of a real file.
@@ -145,6 +148,10 @@ impl FileCache for KernelCache {
 
     fn write_out(&self) -> io::Result<()> {
         self.writeback.run()
+    }
+
+    fn wait_for_room(&self) {
+        self.writeback.wait_for_room();
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, fs::File, io, ops::Range};
 
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 /// The granularity of tracking, and the amount of dirty data per piece.
 const PIECE_BYTES: u64 = 512 << 10;
@@ -13,8 +13,17 @@ const MAX_PIECES: u64 = 64;
 #[derive(Debug)]
 pub(super) struct Writeback {
     file: File,
-    /// Bytes written since the last sync, by region of the file.
-    dirty: Mutex<BTreeMap<u64, u64>>,
+    dirty: Mutex<Dirty>,
+    progress: Condvar,
+}
+
+/// The bytes written since the last pass began.
+#[derive(Debug, Default)]
+struct Dirty {
+    by_region: BTreeMap<u64, u64>,
+    bytes: u64,
+    /// During a pass, commits wait above this.
+    allowed_bytes: Option<u64>,
 }
 
 impl Writeback {
@@ -22,31 +31,52 @@ impl Writeback {
         Self {
             file,
             dirty: Mutex::default(),
+            progress: Condvar::new(),
         }
     }
 
     pub fn written(&self, offset: u64, bytes: usize) {
-        *self.dirty.lock().entry(offset / PIECE_BYTES).or_default() += bytes as u64;
+        let mut dirty = self.dirty.lock();
+        *dirty.by_region.entry(offset / PIECE_BYTES).or_default() += bytes as u64;
+        dirty.bytes += bytes as u64;
     }
 
     pub fn dirty_bytes(&self) -> u64 {
-        self.dirty.lock().values().sum()
+        self.dirty.lock().bytes
+    }
+
+    /// Holds a writer to half the speed of a running pass, so that each pass leaves less to do.
+    pub fn wait_for_room(&self) {
+        let is_ahead = |dirty: &mut Dirty| dirty.allowed_bytes.is_some_and(|to| dirty.bytes > to);
+        self.progress.wait_while(&mut self.dirty.lock(), is_ahead);
     }
 
     /// Writes out all but the last piece. Durability still takes a sync.
     pub fn run(&self) -> io::Result<()> {
+        self.run_with(|range| write_out(&self.file, range))
+    }
+
+    fn run_with(&self, mut write: impl FnMut(Range<u64>) -> io::Result<()>) -> io::Result<()> {
         let dirty = std::mem::take(&mut *self.dirty.lock());
-        let piece = PIECE_BYTES.max(dirty.values().sum::<u64>() / MAX_PIECES);
-        let (mut start, mut pending) = (0, 0);
-        for (region, bytes) in dirty {
-            pending += bytes;
-            if pending >= piece {
+        let piece = PIECE_BYTES.max(dirty.bytes / MAX_PIECES);
+        let (mut start, mut done, mut reached) = (0, 0, 0);
+        let result = dirty.by_region.into_iter().try_for_each(|(region, bytes)| {
+            reached += bytes;
+            if reached - done >= piece {
                 let end = (region + 1) * PIECE_BYTES;
-                write_out(&self.file, start..end)?;
-                (start, pending) = (end, 0);
+                self.allow(Some(reached / 2));
+                write(start..end)?;
+                (start, done) = (end, reached);
             }
-        }
-        Ok(())
+            Ok(())
+        });
+        self.allow(None);
+        result
+    }
+
+    fn allow(&self, bytes: Option<u64>) {
+        self.dirty.lock().allowed_bytes = bytes;
+        self.progress.notify_all();
     }
 }
 
@@ -71,4 +101,54 @@ fn write_out(file: &File, range: Range<u64>) -> io::Result<()> {
 #[cfg(not(target_os = "linux"))]
 fn write_out(_: &File, _: Range<u64>) -> io::Result<()> {
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{sync::mpsc, thread};
+
+    use super::*;
+
+    const COMMIT_BYTES: u64 = 64 << 10;
+
+    fn with_dirty_pieces(count: u64) -> Writeback {
+        let writeback = Writeback::new(tempfile::tempfile().unwrap());
+        (0..count).for_each(|piece| writeback.written(piece * PIECE_BYTES, PIECE_BYTES as usize));
+        writeback
+    }
+
+    #[test]
+    fn a_writer_that_is_faster_than_the_disk_leaves_half_as_much_to_the_next_pass() {
+        let writeback = &with_dirty_pieces(8);
+        let (start, started) = mpsc::channel();
+        let (commit, committed) = mpsc::channel();
+        thread::scope(|scope| {
+            scope.spawn(move || {
+                started.recv().unwrap();
+                for _ in 0..100 {
+                    writeback.wait_for_room();
+                    writeback.written(0, COMMIT_BYTES as usize);
+                    commit.send(writeback.dirty_bytes()).unwrap();
+                }
+            });
+            let write = |range: Range<u64>| {
+                let _ = start.send(());
+                let limit = range.end / 2 + COMMIT_BYTES;
+                assert!(committed.iter().any(|bytes| bytes == limit));
+                thread::yield_now();
+                assert_eq!(writeback.dirty_bytes(), limit);
+                Ok(())
+            };
+            writeback.run_with(write).unwrap();
+        });
+        assert_eq!(writeback.dirty_bytes(), 100 * COMMIT_BYTES);
+    }
+
+    #[test]
+    fn a_failed_pass_releases_the_writers() {
+        let writeback = with_dirty_pieces(2);
+        let failed = writeback.run_with(|_| Err(io::ErrorKind::StorageFull.into()));
+        assert_eq!(failed.unwrap_err().kind(), io::ErrorKind::StorageFull);
+        assert_eq!(writeback.dirty.lock().allowed_bytes, None);
+    }
 }

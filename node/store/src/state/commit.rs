@@ -47,6 +47,9 @@ impl Commit {
     /// Writes the buffered entries to redb, without syncing.
     #[must_use]
     pub fn write(&self) -> CommitResult {
+        if let Some(cache) = self.open.pages.cache() {
+            cache.wait_for_room();
+        }
         let _calls = CallScope::enter();
         CommitResult(self.try_write())
     }

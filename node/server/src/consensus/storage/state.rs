@@ -370,7 +370,7 @@ impl StateStore {
             return Ok(());
         };
         let mut before = u64::MAX;
-        // Each pass leaves what was committed meanwhile. Another helps only while that shrinks.
+        // Commits slow down so that each pass halves the rest, until that is only a few commits.
         while (MIN_WRITE_OUT_BYTES..before / 4 * 3).contains(&cache.unwritten_bytes()) {
             before = cache.unwritten_bytes();
             let cache = cache.clone();
