@@ -84,6 +84,9 @@ struct Shared {
     state: Mutex<State>,
     views: Views,
     log: FlushedLog,
+    /// Held for a checkpoint and the writes before it. A second one would otherwise begin, and
+    /// stop commits, while its job waits behind those writes. Taken before `file`.
+    preparing: tokio::sync::Mutex<()>,
     /// Held for a whole checkpoint or snapshot installation. Taken before `turn`.
     file: Arc<tokio::sync::Mutex<()>>,
     /// Serializes applying, installing and the start of a checkpoint.
@@ -141,6 +144,7 @@ impl StateStore {
             state: Mutex::new(state),
             views,
             log,
+            preparing: tokio::sync::Mutex::default(),
             file: Arc::default(),
             turn: Arc::default(),
             committing: Arc::default(),
@@ -316,16 +320,20 @@ impl StateStore {
         self.0.views.oldest_age_ms(self.0.env.clock.mono().ms())
     }
 
-    /// Makes everything applied durable, after the log. Entries are applied meanwhile.
+    /// Makes everything applied so far durable, after the log. Entries are applied meanwhile.
     pub(crate) async fn checkpoint(&self) -> io::Result<Checkpointed> {
-        self.write_out().await?;
+        let wanted = self.view().applied();
+        let _preparing = self.0.preparing.lock().await;
+        if self.checkpoint_position() < wanted {
+            self.write_out().await?;
+        }
         // The jobs own these guards, because they go on if this future is dropped.
         let file = self.0.file.clone().lock_owned().await;
         let turn = self.0.turn.clone().lock_owned().await;
         let applied = self.view().applied();
         let current = *self.0.checkpointed.borrow();
         let is_damaged = self.view().damage().is_some();
-        if let Some(current) = current.filter(|c| c.position() == applied && !is_damaged) {
+        if let Some(current) = current.filter(|c| c.position() >= wanted && !is_damaged) {
             return Ok(current);
         }
         #[cfg(test)]
