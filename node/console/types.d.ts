@@ -137,6 +137,7 @@ export interface Report {
     plan?: { limitBytes: number; heapsBytes: number; logBytes: number; pageCacheBytes: number; valueCacheBytes: number };
   };
   disk: { capacityBytes: number; freeBytes: number };
+  storage?: { parts?: { kind: string; name: string; rows: number; bytes: number }[] };
   partitioning?: { partitions: number };
   backup?: BackupStatus;
 }

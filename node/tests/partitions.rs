@@ -3,6 +3,7 @@
 mod canaries;
 mod cluster;
 mod deployments;
+mod footprint;
 mod isolation;
 mod metrics;
 mod quotas;

@@ -116,9 +116,9 @@ pub struct Compaction {
 pub struct CompactionResult {
     /// Start time, in milliseconds since 1970.
     pub at_ms: u64,
-    /// File size before.
+    /// The disk space of the file before.
     pub before_bytes: u64,
-    /// File size after.
+    /// Its disk space after.
     pub after_bytes: u64,
     /// Keys and values stored at that time.
     pub stored_bytes: u64,

@@ -4,8 +4,11 @@ pub mod catch_up;
 pub mod ending;
 pub mod expiry;
 pub mod files;
+pub mod growth;
+pub mod human;
 pub mod memory;
 pub mod moved;
+pub mod parts;
 pub mod periods;
 pub mod request;
 // A table, in which `rustfmt` would give each attribute of a route a line.

@@ -409,6 +409,9 @@ pub struct Report {
     /// Retained log and lagging members; absent before version 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub catch_up: Option<crate::internal::catch_up::CatchUpReport>,
+    /// What fills the disk; absent before version 0.6.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<crate::internal::parts::StorageUse>,
 }
 
 /// The names of the variables and secrets that a group's active and backfilling bundles require.
@@ -464,6 +467,21 @@ impl Report {
             variables: None,
             files: None,
             catch_up: None,
+            storage: None,
         }
+    }
+
+    /// The disk space of `state.redb` and of `raft.redb`. A file's length is often far more, because
+    /// redb doubles it as it grows, and the new half takes no space until it is written.
+    #[doc(hidden)]
+    pub fn disk_bytes(&self) -> [u64; 2] {
+        if let Some(storage) = &self.storage {
+            return [storage.state_disk_bytes, storage.log_disk_bytes];
+        }
+        // Earlier versions report only the sum, or nothing.
+        let both = self.resources.and_then(|resources| resources.volume);
+        let both = both.map_or(u64::MAX, |volume| volume.file_bytes);
+        let state = self.footprint.state_file_bytes.min(both);
+        [state, self.footprint.log_file_bytes.min(both - state)]
     }
 }

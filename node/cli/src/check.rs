@@ -7,7 +7,7 @@ use std::{
 };
 
 use clap::Args;
-use flower_api::{manifest::Manifest, partitions::WARNING};
+use flower_api::{internal::growth::Growth, manifest::Manifest, partitions::WARNING};
 use flower_engine::{
     Deployment, Isolate,
     deploy::{Difference, Impact, Inputs, compare_with},
@@ -26,8 +26,8 @@ pub(super) struct CheckArgs {
     /// If the check passes, write the bundle to this file, for a ConfigMap or `kubectl flower deploy`.
     #[arg(long, value_name = "FILE")]
     emit: Option<PathBuf>,
-    /// Compare with the deployed application and exit with 3 if a change can lose data. Without
-    /// this flag, no node is contacted.
+    /// Compare with the deployed application, predict the growth of the stored data, and exit with 3
+    /// if a change can lose data. Without this flag, no node is contacted.
     #[arg(long)]
     deployed: bool,
     #[command(flatten)]
@@ -74,6 +74,7 @@ struct Comparison {
     /// The active deployment's hash, if any.
     hash: Option<String>,
     differences: Vec<Difference>,
+    growth: Growth,
 }
 
 pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure> {
@@ -185,8 +186,13 @@ async fn differences(
         true => client.derived_inputs(&at).await?,
         false => Inputs::new(),
     };
+    let growth = match hash {
+        Some(_) => crate::growth::predict(&client, &at, source).await,
+        None => Growth::default(),
+    };
     Ok(Comparison {
         hash,
+        growth,
         differences: compare_with(&before, manifest, &inputs),
     })
 }
@@ -305,6 +311,9 @@ fn print_against(against: &Comparison, checked: &str) {
             }
             for Difference { impact, what } in &against.differences {
                 print::line(format_args!("  {:<15} {what}", word(*impact)));
+            }
+            for line in against.growth.lines() {
+                print::line(format_args!("  {:<15} {line}", "disk"));
             }
         }
     }

@@ -11,10 +11,14 @@ use clap::Args;
 use flower_api::{
     admin::{AdminApi, AdminError, Deploy, Deployed, Endpoint, code},
     internal::{expiry::Candidate, request::Request, requests},
+    manifest::Manifest,
     partitions::WARNING,
     report::BuildInfo,
 };
-use flower_engine::jobs::expiry;
+use flower_engine::{
+    deploy::{Difference, Impact, compare},
+    jobs::expiry,
+};
 use flower_server::config::CallLimits;
 
 use crate::{
@@ -63,6 +67,7 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
     }
     if let Some((manifest, _)) = &looked {
         crate::versions::warn_of_edits(&client, &at, &call.source, manifest).await;
+        show_growth(&client, &at, &call.source, manifest).await;
     }
     let mut shown = None;
     if looked.is_none_or(|(manifest, _)| expiry::tables(&manifest).next().is_some()) {
@@ -104,6 +109,20 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
             print::line(bundle::describe(&deployed));
             Ok(())
         }
+    }
+}
+
+/// Asks only if the bundle builds or migrates something, so that other deployments take no longer.
+async fn show_growth(client: &AdminClient, at: &Endpoint, source: &str, manifest: &Manifest) {
+    let Ok(Some(active)) = client.deployment(at).await else {
+        return;
+    };
+    let builds = |difference: &Difference| difference.impact == Impact::NeedsBuild;
+    if compare(&active.manifest, manifest).iter().any(builds)
+        || active.manifest.migrations != manifest.migrations
+    {
+        let growth = crate::growth::predict(client, at, source).await;
+        growth.lines().into_iter().for_each(print::error_line);
     }
 }
 

@@ -1,27 +1,103 @@
-//! `flower footprint`: a node's memory and disk use, compared with its plan.
+//! `flower footprint`: a node's memory and disk use, compared with its plan, and what fills its disk.
 
+use clap::Args;
 use flower_api::{
-    admin::AdminApi,
+    admin::{AdminApi, AdminError, Endpoint},
+    internal::{
+        human::{duration_text, time_until_full},
+        parts::{MeasurePartition, Part, PartKind, Parts},
+        request::Request,
+        requests,
+    },
     limits,
-    report::{Footprint, Report},
+    report::Report,
     sizing::MemoryPlan,
 };
 use serde_json::json;
 
-use super::{AdminTarget, Failure, Output, print, progress::with_spinner};
+use super::{
+    Failure, Output, PartitionTarget,
+    admin_client::AdminClient,
+    print,
+    progress::{self, with_spinner},
+};
 
-pub(super) async fn footprint(at: AdminTarget, output: Output) -> Result<(), Failure> {
-    let (client, at) = at.client()?;
+#[derive(Debug, Args)]
+#[command(mut_arg("partition", |arg| arg.help("List only this partition's tables and indexes")))]
+pub(super) struct FootprintArgs {
+    /// List every table and index, not only the 20 largest.
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    at: PartitionTarget,
+}
+
+pub(super) async fn footprint(args: FootprintArgs, output: Output) -> Result<(), Failure> {
+    let (scoped, at) = args.at.client()?;
+    let client = scoped.clone().in_partition(None);
     let report = with_spinner("querying the node", client.report(&at)).await?;
-    match output {
-        Output::Json => print::json(
-            &json!({ "footprint": report.footprint, "disk": report.disk, "capacity": report.capacity, "resources": report.resources, "recommendedBytes": recommended_bytes(&report) }),
-        ),
-        Output::Text => {
-            print::line(text(&report));
-            Ok(())
-        }
+    let partition = args.at.chosen();
+    let parts = match (&report.storage, partition) {
+        (None, _) => None,
+        (Some(_), None) => requests::GetParts.send(&client, &at, &()).await?,
+        (Some(_), Some(_)) => Some(measure(&scoped, &at).await?),
+    };
+    if output == Output::Json {
+        let [state, log] = report.disk_bytes();
+        return print::json(&json!({
+            "footprint": report.footprint, "disk": report.disk, "capacity": report.capacity, "resources": report.resources,
+            "recommendedBytes": recommended_bytes(&report),
+            "stateDiskBytes": state, "logDiskBytes": log, "partition": partition, "parts": parts,
+        }));
     }
+    let of = match partition {
+        Some(partition) => format!("PARTITION {partition}"),
+        None => format!("GROUP {}", report.identity.group),
+    };
+    let parts = match parts {
+        Some(parts) if args.all => parts_table(&of, &parts),
+        Some(parts) => parts_table(&of, &parts.largest()),
+        None if report.storage.is_some() => "The node is still measuring its tables.".to_owned(),
+        None => "This node does not report the sizes of its tables.".to_owned(),
+    };
+    let notes = ratios(&report) + &outlook(&report);
+    print::line(format!("{}\n\n{parts}\n{notes}", text(&report)).trim_end());
+    Ok(())
+}
+
+/// Adds up all pages of the client's partition.
+async fn measure(client: &AdminClient, at: &Endpoint) -> Result<Parts, AdminError> {
+    let bar = progress::bytes("measuring", 0);
+    let (mut call, mut parts) = (MeasurePartition::default(), Parts::default());
+    loop {
+        let page = requests::MeasurePartition.send(client, at, &call).await?;
+        parts = parts.0.into_iter().chain(page.parts.0).collect();
+        if page.next.is_none() {
+            bar.finish_and_clear();
+            return Ok(parts);
+        }
+        bar.set_length(page.stored_bytes.unwrap_or(0).max(parts.bytes()));
+        bar.set_position(parts.bytes());
+        call.from = page.next;
+    }
+}
+
+fn parts_table(of: &str, parts: &Parts) -> String {
+    let row = |part: &Part| {
+        let rows = match part.kind {
+            PartKind::Metadata => "-".to_owned(),
+            _ => indicatif::HumanCount(part.rows).to_string(),
+        };
+        let name = match part.kind {
+            PartKind::Other => "(see --all)".to_owned(),
+            _ => print::brief(&part.name, usize::MAX),
+        };
+        let share = format!("{:.1}%", 100.0 * part.bytes as f64 / parts.bytes() as f64);
+        let kind = part.kind.name().to_owned();
+        vec![kind, name, rows, print::bytes(part.bytes), share]
+    };
+    let head = [of, "NAME", "ROWS", "STORED", "SHARE"];
+    print::table(&head, parts.0.iter().map(row).collect(), 2).trim_fmt()
 }
 
 fn text(report: &Report) -> String {
@@ -70,9 +146,10 @@ fn text(report: &Report) -> String {
             vec![what.to_owned(), print::known(now), print::known(at_most)]
         });
     let mut text = print::table(&["MEMORY", "CURRENT", "AT MOST"], rows.collect(), 1).trim_fmt();
+    let [state_bytes, log_bytes] = report.disk_bytes();
     let disk = [
-        ("state.redb", print::bytes(now.state_file_bytes)),
-        ("raft.redb", print::bytes(now.log_file_bytes)),
+        ("state.redb", print::bytes(state_bytes)),
+        ("raft.redb", print::bytes(log_bytes)),
         ("stored keys and values", print::bytes(now.stored_bytes)),
         ("receipts", now.receipts.to_string()),
         ("free", print::bytes(report.disk.free_bytes)),
@@ -83,7 +160,7 @@ fn text(report: &Report) -> String {
         "\n\n{}",
         print::table(&["DISK", "CURRENT"], rows.into(), 1).trim_fmt()
     );
-    text + &ratios(now) + &outlook(report)
+    text
 }
 
 /// The figure of `kubectl flower size`. The report's own is for autoscaling, and never falls, but
@@ -102,9 +179,9 @@ fn outlook(report: &Report) -> String {
         .forecast
         .map(|forecast| match forecast.seconds_until_full {
             Some(seconds) => format!(
-                "\nAt the rate of the last {} min, the volume would be full in {:.1} days.",
-                forecast.measured_seconds.div_ceil(60),
-                seconds as f64 / 86_400.0
+                "\nAt the rate of the last {}, the volume would be full {}.",
+                duration_text(forecast.measured_seconds * 1_000),
+                time_until_full(seconds)
             ),
             None => "\nThe volume is not filling up.".to_owned(),
         });
@@ -122,18 +199,19 @@ fn outlook(report: &Report) -> String {
     format.into_iter().chain(disk).chain(memory).collect()
 }
 
-fn ratios(now: &Footprint) -> String {
+fn ratios(report: &Report) -> String {
+    let now = &report.footprint;
     let stored = now.stored_bytes as f64;
     // With few rows, the ratios reflect only the size of an empty file.
     if now.stored_bytes < limits::MIB {
         return String::new();
     }
-    let file = now.state_file_bytes as f64 / stored;
+    let file = report.disk_bytes()[0] as f64 / stored;
     let resident = now
         .resident_bytes
         .map(|bytes| format!(", {:.2} bytes of memory", bytes as f64 / stored));
     format!(
-        "\n\nEach stored byte takes {file:.2} bytes of disk{}.",
+        "\nEach stored byte takes {file:.2} bytes of disk{}.",
         resident.unwrap_or_default()
     )
 }

@@ -31,6 +31,7 @@ mod files;
 mod footprint;
 mod fork;
 mod grant;
+mod growth;
 mod help;
 mod import;
 mod init;
@@ -159,8 +160,8 @@ enum Command {
     Clock(clock::ClockArgs),
     /// Show the cluster's members, their roles and their replication lag.
     Status(StatusArgs),
-    /// Show a node's memory and disk use.
-    Footprint(StatusArgs),
+    /// Show a node's memory and disk use, and the size of each table and index.
+    Footprint(footprint::FootprintArgs),
     /// Transfer leadership and mark the node not ready, so that it can be stopped.
     PrepareStop(StatusArgs),
     /// Rebuild the group from this node's data after a permanent loss of quorum.
@@ -265,7 +266,7 @@ pub fn run() -> ExitCode {
         Command::Restore(args) => block_on(restore::restore(args, output)),
         Command::Clock(args) => block_on(clock::clock(args, output)),
         Command::Status(args) => block_on(status::status(args.at, output)),
-        Command::Footprint(args) => block_on(footprint::footprint(args.at, output)),
+        Command::Footprint(args) => block_on(footprint::footprint(args, output)),
         Command::Recover(args) => block_on(recover::recover(args, output)),
         Command::Compact(args) => block_on(compact::compact(args.at, output)),
         Command::Scrub(args) => block_on(scrub::scrub(args.at, output)),

@@ -1,4 +1,4 @@
-// Groups, members, and their memory and write rate over time.
+// Groups, members, their memory and write rate over time, and what they store.
 /** @import { Group } from "../cluster.js" */
 /** @import { Context, Member, Report } from "../types.js" */
 import { lineChart, meter } from "../chart.js";
@@ -57,7 +57,26 @@ function groupCard(group) {
     [report && muted(`Term ${report.term} · revision ${number(report.positions.revision)}`), health],
     table(["Node", "Role", "Status", "Lag", "Memory", "Disk"], members.map((member) => memberRow(member, leader))),
     h("div", { class: "charts" }, memoryChart(group), writeChart(id), report && caches(report)),
+    report && parts(report),
   );
+}
+
+/**
+ * The largest tables, indexes and other parts of all the group's partitions.
+ * @param {Report} report
+ */
+function parts({ storage }) {
+  if (!storage) return null;
+  if (!storage.parts) return h("p", {}, muted("The sizes of the tables are being measured."));
+  const total = storage.parts.reduce((sum, part) => sum + part.bytes, 0);
+  const rows = storage.parts.map(({ kind, name, rows, bytes: size }) => [
+    badge(kind),
+    name && code(name),
+    kind === "metadata" ? muted("–") : number(rows),
+    bytes(size),
+    `${number((100 * size) / total)}%`,
+  ]);
+  return rows.length > 0 && table(["Stored data", "Name", "Rows", "Size", "Share"], rows);
 }
 
 /**

@@ -5,5 +5,6 @@ pub(crate) mod expired;
 pub mod explain;
 pub mod export;
 pub mod files;
+pub(crate) mod footprint;
 pub mod import;
 pub mod lint;

@@ -281,6 +281,7 @@ mod compare;
 mod diff;
 mod duplicates;
 pub(crate) mod fill;
+pub(crate) mod growth;
 mod history;
 #[cfg(feature = "planted")]
 mod injected_bugs;
@@ -290,6 +291,7 @@ pub(crate) mod layout;
 pub(crate) mod migrations;
 mod plan;
 mod record;
+mod sample;
 mod staging;
 mod sweep;
 #[cfg(test)]

@@ -39,7 +39,10 @@ pub mod internal {
         },
         export::table::TableScan,
         files::inventory::{FileInventory, FilePosition, ListedFile},
+        footprint::{MeasuredUpTo, measure_partition},
     };
+    pub use crate::data::parts::{Count, PartSizes, Tenants};
+    pub use crate::deploy::growth::{Predicted, Prediction};
     pub use crate::js::attachments::{Attachments, attach_to_outcome, take_attachments};
     pub use crate::js::heap::{shared_heap_bytes, tracks_heap_pages};
     pub use crate::partition::restore::{rollbacks::is_table_import, swap::expiry_holds};

@@ -13,6 +13,7 @@ mod expiry;
 mod exposure;
 pub(crate) mod files;
 pub(crate) mod groups;
+mod growth;
 mod locate;
 mod migrations;
 mod mover;

@@ -4,6 +4,7 @@
 pub(crate) mod clock;
 mod explain;
 mod export;
+mod footprint;
 mod import;
 pub(crate) mod jobs;
 mod migrations;

@@ -63,11 +63,11 @@ impl OpenDir {
         if !self.is_compaction_due() {
             return Ok(());
         }
-        let stats = self.state.stats();
+        let (stats, before_bytes) = (self.state.stats(), self.state.disk_bytes());
         let mut result = CompactionResult {
             at_ms: now_ms,
-            before_bytes: stats.file_bytes,
-            after_bytes: stats.file_bytes,
+            before_bytes,
+            after_bytes: before_bytes,
             stored_bytes: stats.totals.stored_bytes(),
             error: Some("interrupted by a restart".to_owned()),
         };
@@ -81,7 +81,7 @@ impl OpenDir {
         match Verified::copy_of(self.state.view(), self.dir.disk().clone(), CACHE_BYTES) {
             Ok(copy) => {
                 copy.install_compacted(&mut self.state)?;
-                result.after_bytes = self.state.stats().file_bytes;
+                result.after_bytes = self.state.disk_bytes();
                 result.error = None;
                 tracing::info!(result.after_bytes, "compacted the state file");
             }

@@ -40,6 +40,21 @@ pub(crate) fn is_undecided(totals: &Totals) -> bool {
     packed.all(|space| totals.records_in(space) == 0)
 }
 
+/// The size of these keys and values in full blocks.
+pub fn dense_bytes(sorted: &std::collections::BTreeMap<Vec<u8>, bytes::Bytes>) -> u64 {
+    let records = Vec::from_iter(sorted.iter().map(|(key, value)| block::Record {
+        key,
+        key_delta: None,
+        value: block::Value::New(value),
+    }));
+    let (mut rest, mut bytes) = (&records[..], 0);
+    while let Some((block, count)) = block::build(rest, &[]) {
+        bytes += block::entry_bytes(rest[0].key, &block) as u64;
+        rest = &rest[count..];
+    }
+    bytes
+}
+
 /// The total size of the file's blocks; `None` if it is not dense.
 pub(crate) fn block_bytes(
     own: &impl ReadableTable<Bytes, Bytes>,

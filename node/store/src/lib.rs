@@ -61,6 +61,7 @@ pub mod internal {
     #[cfg(feature = "sim")]
     pub use crate::sim_disk::latency::{Latency, ReadStats};
     pub use crate::{
+        dense::dense_bytes,
         disk::{
             CachedFile,
             cache::{Cached, FileCache},

@@ -1,140 +1,122 @@
-//! The stored bytes of each named partition, as of the last commit. Local to the node.
+//! The stored bytes of each named partition, and of each table, index and derived value, as of the
+//! last commit. Local to the node.
 //!
 //! A file without saved sizes is measured in steps, in key order. Commits add the changes to the
-//! keys that have been measured, and later steps find the others. The sizes are saved with each
-//! checkpoint only once the group uses quotas, so that an upgrade alone adds nothing to the file.
+//! keys that have been measured, and later steps find the others. Quotas need the partitions, so
+//! those are measured first.
 
-use std::{collections::BTreeMap, ops::Bound};
+mod partitions;
+mod parts;
 
-use flower_api::{PartitionId, features::FeatureLevel};
-use flower_engine::{
-    Direction, Space, View, ViewError, Write,
-    key::meta,
-    partition::{Partition, owner_of, quota::COUNTED},
+use std::{
+    ops::{Bound, Range},
+    sync::Arc,
 };
-use redb::{ReadTransaction, ReadableTable, TableError, WriteTransaction};
+
+use flower_engine::{
+    Direction, Space, View, ViewError, Write, internal::Count, partition::quota::COUNTED,
+};
+use redb::{ReadTransaction, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
-use crate::tables::{self, SIZES};
+use self::partitions::Partitions;
+pub(crate) use self::parts::Parts;
+use crate::view::Totals;
 
 /// Bytes of records that one step reads.
 const STEP_BYTES: usize = 256 << 10;
-/// The keys of `_`. They need no measuring, because the group's totals include them.
-const ROOT_KEYS: std::ops::Range<&[u8]> = b"_\0"..b"_\x01";
-/// The only key of [`SIZES`].
-const SAVED: &[u8] = b"sizes";
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone)]
 pub(crate) struct Sizes {
-    /// Empty partitions are left out.
-    bytes: BTreeMap<Partition, u64>,
-    /// The first key that has not been measured; `None` once all have.
-    next: Option<(Space, Vec<u8>)>,
+    pub partitions: Arc<Partitions>,
+    pub parts: Arc<Parts>,
 }
 
-/// Changes in size by partition name. Adjacent changes to one partition are merged.
+/// The changes of one commit.
 #[derive(Default)]
-pub(crate) struct Changes(Vec<(Partition, i64)>);
-
-impl Changes {
-    fn add(&mut self, space: Space, key: &[u8], bytes: i64) {
-        match (owner_of(space, key), self.0.last_mut()) {
-            (None | Some((PartitionId::ROOT, _)), _) => {}
-            (Some((name, _)), Some((last, sum))) if last.name() == name => *sum += bytes,
-            (Some((name, _)), _) => self.0.extend(Partition::new(name).map(|one| (one, bytes))),
-        }
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-}
-
-fn feature_level(
-    table: &impl ReadableTable<&'static [u8], &'static [u8]>,
-) -> Result<FeatureLevel, redb::Error> {
-    let stored = table.get(meta::FEATURE_LEVEL)?;
-    let number = stored.and_then(|raw| raw.value().try_into().ok());
-    Ok(FeatureLevel(number.map_or(0, u64::from_be_bytes) as u16))
+pub(crate) struct Changes {
+    partitions: partitions::Changes,
+    parts: flower_engine::internal::PartSizes,
 }
 
 impl Sizes {
-    /// The sizes that were saved for the state with this checksum, or else a new measurement.
-    pub fn load(txn: &ReadTransaction, checksum: u128) -> Result<Self, redb::Error> {
-        let level = feature_level(&txn.open_table(tables::of_space(Space::Meta))?)?;
-        if level < FeatureLevel::PARTITIONS {
-            return Ok(Self::default());
-        }
-        let saved = match txn.open_table(SIZES) {
-            Err(TableError::TableDoesNotExist(_)) => None,
-            table => table?.get(SAVED)?,
-        };
-        let saved = saved.and_then(|raw| postcard::from_bytes::<(u128, Self)>(raw.value()).ok());
-        Ok(match saved {
-            Some((of, sizes)) if of == checksum => sizes,
-            _ => Self::unmeasured(),
+    /// The sizes that were saved for the state with these totals, or else a new measurement.
+    pub fn load(txn: &ReadTransaction, totals: &Totals) -> Result<Self, redb::Error> {
+        Ok(Self {
+            partitions: Partitions::load(txn, totals.checksum)?.into(),
+            parts: Parts::load(txn, totals)?.into(),
         })
     }
 
     pub fn unmeasured() -> Self {
         Self {
-            bytes: BTreeMap::new(),
-            next: Some((COUNTED[0], Vec::new())),
+            partitions: Partitions::unmeasured().into(),
+            parts: Parts::unmeasured().into(),
         }
     }
 
-    /// Saves the sizes of the state with this checksum, if the group uses quotas.
+    /// Saves the sizes of the state with this checksum.
     pub fn save(&self, txn: &WriteTransaction, checksum: u128) -> Result<(), redb::Error> {
-        let level = feature_level(&txn.open_table(tables::of_space(Space::Meta))?)?;
-        if level >= FeatureLevel::TENANTS {
-            let bytes = postcard::to_stdvec(&(checksum, self))
-                .map_err(|e| redb::Error::Corrupted(format!("cannot encode the sizes: {e}")))?;
-            txn.open_table(SIZES)?.insert(SAVED, &bytes[..])?;
+        self.partitions.save(txn, checksum)?;
+        self.parts.save(txn, checksum)
+    }
+
+    /// Records that a write has changed its record, unless a later step will see that.
+    pub fn note(&self, changes: &mut Changes, Write { space, key, .. }: &Write, change: Count) {
+        if self.partitions.next.has_passed(*space, key) {
+            changes.partitions.add(*space, key, change.bytes);
         }
-        Ok(())
-    }
-
-    pub fn is_complete(&self) -> bool {
-        self.next.is_none()
-    }
-
-    /// The bytes of a partition, given those of all together; `None` until all keys are measured.
-    pub fn of(&self, partition: &Partition, total: u64) -> Option<u64> {
-        self.is_complete().then(|| match partition.is_root() {
-            true => total.saturating_sub(self.bytes.values().sum()),
-            false => self.bytes.get(partition).copied().unwrap_or(0),
-        })
-    }
-
-    pub fn iter(&self) -> impl Iterator<Item = (&Partition, u64)> {
-        self.bytes
-            .iter()
-            .map(|(partition, bytes)| (partition, *bytes))
-    }
-
-    /// Records that a write has changed the size of its record, unless a later step will see that.
-    pub fn note(&self, changes: &mut Changes, Write { space, key, .. }: &Write, bytes: i64) {
-        let is_ahead = |(at, next): &(Space, Vec<u8>)| (*space, &key[..]) >= (*at, &next[..]);
-        if COUNTED.contains(space) && !self.next.as_ref().is_some_and(is_ahead) {
-            changes.add(*space, key, bytes);
+        if self.parts.next.has_passed(*space, key) {
+            changes.parts.add(*space, key, change);
         }
     }
 
     pub fn with(&self, changes: Changes) -> Self {
         let mut sizes = self.clone();
-        for (partition, change) in changes.0 {
-            let before = sizes.bytes.get(&partition).copied().unwrap_or(0);
-            match before.saturating_add_signed(change) {
-                0 => sizes.bytes.remove(&partition),
-                bytes => sizes.bytes.insert(partition, bytes),
-            };
+        if !changes.partitions.is_empty() {
+            sizes.partitions = self.partitions.with(changes.partitions).into();
+        }
+        if !changes.parts.is_empty() {
+            Arc::make_mut(&mut sizes.parts).sizes.merge(&changes.parts);
         }
         sizes
     }
 
     /// The sizes after measuring further keys of the committed state.
     pub fn step(&self, committed: &dyn View) -> Result<Self, ViewError> {
-        let (mut changes, mut next, mut read) = (Changes::default(), self.next.clone(), 0);
+        let mut sizes = self.clone();
+        match self.partitions.next.is_at_end() {
+            false => sizes.partitions = self.partitions.step(committed)?.into(),
+            true => sizes.parts = self.parts.step(committed)?.into(),
+        }
+        Ok(sizes)
+    }
+}
+
+/// The first key that has not been measured. The default is past the last one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Cursor(Option<(Space, Vec<u8>)>);
+
+impl Cursor {
+    const START: Self = Self(Some((COUNTED[0], Vec::new())));
+
+    pub fn is_at_end(&self) -> bool {
+        self.0.is_none()
+    }
+
+    fn has_passed(&self, space: Space, key: &[u8]) -> bool {
+        let is_ahead = |(at, next): &(Space, Vec<u8>)| (space, key) >= (*at, &next[..]);
+        COUNTED.contains(&space) && !self.0.as_ref().is_some_and(is_ahead)
+    }
+
+    /// Visits the next records, except those with the `skipped` keys.
+    fn step(
+        &self,
+        committed: &dyn View,
+        skipped: Range<&[u8]>,
+        mut visit: impl FnMut(Space, &[u8], &[u8]),
+    ) -> Result<Self, ViewError> {
+        let (mut next, mut read) = (self.0.clone(), 0);
         while read < STEP_BYTES
             && let Some((space, from)) = next
         {
@@ -142,12 +124,12 @@ impl Sizes {
             next = following.map(|space| (space, Vec::new()));
             let (from, to) = (Bound::Included(&from[..]), Bound::Unbounded);
             committed.scan(space, from, to, Direction::Forward, &mut |key, value| {
-                let resume = match ROOT_KEYS.contains(&key) {
-                    true => ROOT_KEYS.end,
+                let resume = match skipped.contains(&key) {
+                    true => skipped.end,
                     false if read >= STEP_BYTES => key,
                     false => {
                         read += key.len() + value.len();
-                        changes.add(space, key, (key.len() + value.len()) as i64);
+                        visit(space, key, value);
                         return true;
                     }
                 };
@@ -155,9 +137,6 @@ impl Sizes {
                 false
             })?;
         }
-        Ok(Self {
-            next,
-            ..self.with(changes)
-        })
+        Ok(Self(next))
     }
 }

@@ -325,7 +325,7 @@ impl State {
     pub fn committed_stats(&self) -> StateStats {
         let cache = self.open.db.cache_stats();
         let file_bytes = self.disk.len(FILE).ok().flatten().unwrap_or(0);
-        let usage = Usage::current(self.measured, file_bytes, &self.view());
+        let usage = Usage::current(self.measured, [file_bytes, self.disk_bytes()], &self.view());
         StateStats {
             file_bytes,
             allocated_bytes: Some(usage.allocated),
@@ -341,6 +341,11 @@ impl State {
             ..StateStats::default()
         }
         .with_totals(self.metadata.totals)
+    }
+
+    /// The disk space of the file, without its holes.
+    pub(crate) fn disk_bytes(&self) -> u64 {
+        self.disk.allocated(FILE).unwrap_or(0)
     }
 
     /// Closes the current file and opens the one that was renamed over it.

@@ -79,6 +79,8 @@ pub(crate) mod own {
     pub(crate) const STANDING: &[u8] = b"standing";
     /// A dense `state.redb`: the size of all blocks, u64 big endian.
     pub(crate) const BLOCK_BYTES: &[u8] = b"block_bytes";
+    /// `state.redb`: the checksum of a state and the sizes of its parts, postcard.
+    pub(crate) const PARTS: &[u8] = b"parts";
     /// A damaged `state.redb`: what was found first, as text.
     pub(crate) const DAMAGE: &[u8] = b"damage";
     /// `state.redb`: position and bytes of the configuration, postcard.

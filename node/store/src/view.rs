@@ -17,6 +17,8 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use self::{filter::Filter, stored::Stored};
+use flower_engine::partition::Partition;
+
 use crate::{
     backend::OpenFile,
     damage, dense,
@@ -171,7 +173,7 @@ impl StateView {
                     open.damage.record(&String::from_utf8_lossy(why.value()));
                     open.damage.set_saved();
                 }
-                match damage::contain(|| Sizes::load(&txn, metadata.totals.checksum)) {
+                match damage::contain(|| Sizes::load(&txn, &metadata.totals)) {
                     Err(error) if open.damage.record_error(&error) => Arc::new(Sizes::unmeasured()),
                     loaded => Arc::new(loaded?),
                 }
@@ -426,6 +428,10 @@ impl View for StateView {
 
     fn prefetch(&self, space: Space, keys: &mut dyn Iterator<Item = Vec<u8>>) -> bool {
         self.stored.prefetch_for_call(space, keys)
+    }
+
+    fn row_bounds(&self, partition: &Partition, table: &str) -> Option<[u64; 2]> {
+        self.rows_in(partition, table)
     }
 }
 

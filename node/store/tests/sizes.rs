@@ -1,10 +1,16 @@
-//! The stored bytes of partitions match a model while they are measured, written and saved.
+//! The stored bytes of partitions and tables match a model while they are measured, written and saved.
 
 use std::sync::Arc;
 
 use flower_api::features::FeatureLevel;
-use flower_engine::{PatchBuilder, Space, key::meta, partition::Partition, view::MemoryView};
-use flower_store::{Disk, Log, SimDisk, State};
+use flower_engine::{
+    PatchBuilder, Space,
+    internal::{PartSizes, Tenants},
+    key::meta,
+    partition::Partition,
+    view::MemoryView,
+};
+use flower_store::{Disk, Log, RealDisk, State, Verified};
 
 use crate::common::{SeededRng, entry, open_log, open_state, record};
 
@@ -13,6 +19,7 @@ const NAMES: [&str; 5] = ["_", "0", "a", "a_", "aa"];
 const COUNTED: [Space; 4] = [Space::Data, Space::Index, Space::Readers, Space::Cells];
 
 struct Fixture {
+    dir: tempfile::TempDir,
     disk: Arc<dyn Disk>,
     log: Log,
     state: Option<State>,
@@ -24,10 +31,12 @@ struct Fixture {
 impl Fixture {
     /// A state with enough data for several steps of a measurement.
     fn new(level: FeatureLevel) -> Self {
-        let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(3));
+        let dir = tempfile::tempdir().unwrap();
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(dir.path()).unwrap());
         let mut this = Self {
             log: open_log(&disk, 1 << 20),
             state: Some(open_state(&disk)),
+            dir,
             disk,
             model: MemoryView::default(),
             rng: SeededRng(7),
@@ -88,6 +97,33 @@ impl Fixture {
         self.state = Some(open_state(&self.disk));
     }
 
+    /// Removes the saved parts, which an earlier release does not write.
+    fn forget_parts(&mut self) {
+        self.restart();
+        self.state = None;
+        let db = redb::Database::open(self.dir.path().join("state.redb")).unwrap();
+        let txn = db.begin_write().unwrap();
+        let own = redb::TableDefinition::<&[u8], &[u8]>::new("own");
+        txn.open_table(own).unwrap().remove(&b"parts"[..]).unwrap();
+        txn.commit().unwrap();
+        drop(db);
+        self.state = Some(open_state(&self.disk));
+    }
+
+    fn check_parts(&mut self) {
+        self.restart();
+        let mut expected = PartSizes::default();
+        (self.model.entries()).for_each(|(space, key, value)| expected.insert(space, key, value));
+        let view = self.state().view();
+        for tenants in [Tenants::Root, Tenants::Named] {
+            assert_eq!(
+                view.part_sizes().unwrap().parts(tenants),
+                expected.parts(tenants)
+            );
+        }
+        assert_eq!(view.parts().unwrap().bytes(), view.totals().stored_bytes());
+    }
+
     /// Compares all partitions with the model, with and without a patch that is not applied.
     fn check(&mut self) {
         let (view, pending) = (self.state().view(), [Arc::new(self.patch().seal())]);
@@ -141,6 +177,27 @@ fn a_measurement_is_exact_despite_writes_between_its_steps() {
         !fixture.state().view().is_measured(),
         "nothing is saved without quotas"
     );
+}
+
+#[test]
+fn parts_are_exact_after_writes_a_measurement_across_restarts_and_a_snapshot() {
+    let mut fixture = Fixture::new(FeatureLevel::BASE);
+    fixture.check_parts();
+    fixture.forget_parts();
+    let mut steps = 0;
+    while fixture.state().view().part_sizes().is_none() {
+        let step = fixture.state().view().measure().unwrap();
+        fixture.state().finish_measurement(step);
+        fixture.write();
+        fixture.restart();
+        steps += 1;
+    }
+    assert!(steps > 5, "{steps}");
+    fixture.check_parts();
+    fixture.write();
+    let copy = Verified::copy_of(fixture.state().view(), fixture.disk.clone(), 1 << 20);
+    copy.unwrap().install(fixture.state()).unwrap();
+    fixture.check_parts();
 }
 
 #[test]

@@ -111,9 +111,9 @@ await expect(200, "shop", `${first.url}/v1/p/acme/m/signIn`, { body: {} });
 
 const BETWEEN_NODES = ["POST internal/1", "POST standby/inspect"];
 const FOR_READERS = [
-  ..."identity report reports logs groups partitions deployments backup/kept".split(" ").map((path) => `GET ${path}`),
+  ..."identity report reports footprint logs groups partitions deployments backup/kept".split(" ").map((path) => `GET ${path}`),
   ..."deployment derived-inputs migrations migrations/gaps jobs export q/{name} files/{kind}/{id}".split(" ").map((path) => `GET ${path}`),
-  ..."canaries/inspect jobs/list q/{name} watch".split(" ").map((path) => `POST ${path}`),
+  ..."canaries/inspect footprint/partition jobs/list q/{name} watch".split(" ").map((path) => `POST ${path}`),
   "PATCH watch/{id}",
 ];
 

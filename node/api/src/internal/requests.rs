@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    ending::{self, Ending}, expiry, files::VERIFY_PATH, moved,
+    ending::{self, Ending}, expiry, files::VERIFY_PATH, growth, moved, parts,
     request::{Allowed::*, Logged::*, Payload::*, Request, Route, Scope::*, post, status},
 };
 use crate::{
@@ -29,6 +29,20 @@ impl Request for GetReport {
     type Body = ();
     type Response = report::Report;
     const ROUTE: Route = status(path::REPORT).timeout(Read);
+}
+
+pub struct GetParts;
+impl Request for GetParts {
+    type Body = ();
+    type Response = Option<parts::Parts>;
+    const ROUTE: Route = status(parts::PATH).timeout(Read);
+}
+
+pub struct MeasurePartition;
+impl Request for MeasurePartition {
+    type Body = parts::MeasurePartition;
+    type Response = parts::PartitionPage;
+    const ROUTE: Route = post(parts::PARTITION_PATH, Readers).scope(Partition).logged(IfDenied);
 }
 
 pub struct GetLogs;
@@ -223,6 +237,14 @@ impl Request for CountExpired {
     type Response = expiry::ExpiredRows;
     const ROUTE: Route = post(expiry::PATH, Admins).scope(Root).on_leader().payload(Bundle)
         .audit("#bundle.source bundle.hash", "");
+}
+
+pub struct PredictGrowth;
+impl Request for PredictGrowth {
+    type Body = growth::PredictGrowth;
+    type Response = growth::Growth;
+    const ROUTE: Route = post(growth::PATH, Admins).scope(Root).on_leader().payload(Bundle)
+        .audit("#source", "");
 }
 
 pub struct StartCanaries;

@@ -52,6 +52,7 @@ fn report(member: u64, role: Role) -> Report {
         variables: None,
         files: None,
         catch_up: None,
+        storage: None,
         backup: None,
         tls: None,
         capacity: None,

@@ -75,6 +75,23 @@ pub fn pop(bytes: &[u8]) -> Option<(Value, &[u8])> {
     }
 }
 
+/// The bytes that follow the leading value, like [`pop`] but without decoding it.
+pub fn skip(bytes: &[u8]) -> Option<&[u8]> {
+    let (&tag, rest) = bytes.split_first()?;
+    match tag {
+        NULL | FALSE | TRUE => Some(rest),
+        NUMBER => rest.get(8..),
+        TEXT => skip_bytes(rest),
+        _ => None,
+    }
+}
+
+/// The same for [`pop_bytes`].
+pub fn skip_bytes(bytes: &[u8]) -> Option<&[u8]> {
+    let end = bytes.windows(2).position(|pair| pair == [0, 0])?;
+    Some(&bytes[end + 2..])
+}
+
 fn number(ordered: u64) -> Option<Value> {
     let negative = ordered >> 63 == 0;
     let bits = if negative {
@@ -137,6 +154,17 @@ pub fn mint_id(revision: Revision, counter: u32) -> Option<String> {
     digits(revision.0, REVISION_CHARS, &mut id);
     digits(u64::from(counter), ID_CHARS - REVISION_CHARS, &mut id);
     Some(id)
+}
+
+/// A valid id as a number of 80 bits.
+pub fn id_number(id: &str) -> u128 {
+    u128::from_str_radix(id, 32).unwrap_or(0)
+}
+
+/// The inverse of [`id_number`].
+pub fn number_id(number: u128) -> String {
+    let digit = |at: usize| ALPHABET[(number >> (5 * at) & 31) as usize] as char;
+    (0..ID_CHARS).rev().map(digit).collect()
 }
 
 /// Whether a string has the form of a row id.

@@ -57,6 +57,17 @@ pub trait View: Send + Sync {
         false
     }
 
+    /// What the maintained totals say about the number of a table's rows in a partition, if anything.
+    /// They may lack the latest writes.
+    #[doc(hidden)]
+    fn row_bounds(
+        &self,
+        _partition: &crate::data::partition::Partition,
+        _table: &str,
+    ) -> Option<[u64; 2]> {
+        None
+    }
+
     /// Whether this is the view of a partition other than `_`.
     fn is_named_partition(&self) -> bool {
         !self.partition().is_root()

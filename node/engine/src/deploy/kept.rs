@@ -13,7 +13,7 @@ use flower_api::manifest::Manifest;
 use super::{Deployment, walk};
 use crate::{
     Space, View, ViewError,
-    data::cell::{CellId, Generation},
+    data::cell::{CellId, Generation, target::INPUT},
 };
 
 /// The tables, indexes (`table.index`) and derived values that each versioned value has read.
@@ -22,8 +22,6 @@ pub type Inputs = BTreeMap<String, BTreeSet<String>>;
 /// Among the stored index names, this and a derived value's name give its generation. On its own,
 /// it gives that of the reader records. It sorts before all index names.
 const MARK: char = '#';
-/// The kind byte of an input record; see [`crate::data::cell::target`] for the others.
-const INPUT: u8 = b'e';
 
 impl Deployment {
     /// The generation of a derived value's cells.

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use flower_api::plain;
 
-use super::Deployment;
+use super::{Deployment, sample};
 use crate::{
     data::{
         codec,
@@ -19,6 +19,8 @@ use crate::{
 
 /// Rows are counted up to this number, and estimated beyond it.
 const COUNTED: u64 = 10_000;
+/// The size of the sample for that estimate.
+const SAMPLED_RUNS: usize = 64;
 /// The most keys that one scan visits, including those that it skips.
 const VISITED: usize = 16_000;
 /// The most bytes of rows and adjacent cells read in one scan. A single record may exceed it.
@@ -147,51 +149,30 @@ pub(super) fn has_cells(
     Ok(!found.found.is_empty() || !found.end)
 }
 
-/// The number of rows in a table. For a large table it is estimated from the revisions in row ids.
+/// The number of rows in a table. For a large table it comes from the maintained totals, or from a
+/// sample where those leave it open.
 pub(super) fn rows_of(view: &dyn View, table: &str) -> Result<u64, ViewError> {
-    let (mut rows, mut first, mut last) = (0u64, 0.0, 0.0);
     let prefix = record::table_prefix(table);
     let end = codec::after_prefix(&prefix);
     let (from, to) = (
         Bound::Included(&prefix[..]),
         end.as_deref().map_or(Bound::Unbounded, Bound::Excluded),
     );
+    let mut rows = 0;
     view.scan(Space::Data, from, to, Direction::Forward, &mut |key, _| {
-        if key.ends_with(ROW_TAIL) {
-            last = rank(key);
-            first = if rows == 0 { last } else { first };
-            rows += 1;
-        }
+        rows += u64::from(key.ends_with(ROW_TAIL));
         rows < COUNTED
     })?;
     if rows < COUNTED {
         return Ok(rows);
     }
-    let mut greatest = last;
-    view.scan(Space::Data, from, to, Direction::Backward, &mut |key, _| {
-        greatest = rank(key);
-        false
-    })?;
-    let share = (last - first) / (greatest - first);
-    let share = if share > 0.0 && share <= 1.0 {
-        share
-    } else {
-        1.0
+    let [least, most] = (view.row_bounds(view.partition(), table)).unwrap_or([0, u64::MAX]);
+    let runs = match least < most {
+        true => sample::runs(view, table, SAMPLED_RUNS)?,
+        false => Vec::new(),
     };
-    Ok((rows as f64 / share) as u64)
-}
-
-/// A number that increases with the row id in the key of a row or an adjacent cell.
-fn rank(key: &[u8]) -> f64 {
-    let nul = key.iter().rposition(|b| *b == 0).unwrap_or(0);
-    let id = &key[nul.saturating_sub(codec::ID_CHARS)..nul];
-    id.iter().fold(0.0, |sum, byte| {
-        let digit = match byte {
-            b'0'..=b'9' => byte - b'0',
-            _ => byte.saturating_sub(b'a') + 10,
-        };
-        sum * 32.0 + f64::from(digit)
-    })
+    let sampled = runs.iter().map(|run| run.rows).sum::<f64>() as u64;
+    Ok(sampled.clamp(least, most).max(COUNTED))
 }
 
 /// Formats a row count.

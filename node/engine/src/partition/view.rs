@@ -45,6 +45,10 @@ impl<G: Deref<Target: View> + Send + Sync> View for Scoped<G> {
         self.group.get(space, stored.as_deref().unwrap_or(key))
     }
 
+    fn row_bounds(&self, partition: &Partition, table: &str) -> Option<[u64; 2]> {
+        self.group.row_bounds(partition, table)
+    }
+
     fn prefetch(&self, space: Space, keys: &mut dyn Iterator<Item = Vec<u8>>) -> bool {
         let stored = |key: Vec<u8>| match self.partition.key(space, &key) {
             Some(stored) => stored.to_vec(),

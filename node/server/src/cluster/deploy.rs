@@ -143,7 +143,7 @@ impl Deployer {
     }
 
     /// Rejects a bundle that is too large for the limit or the volume.
-    pub(super) fn admit_bundle(&self, source: &str) -> Result<(), Box<Problem>> {
+    pub(super) fn admit_bundle_size(&self, source: &str) -> Result<(), Box<Problem>> {
         let limit = self.group.settings.bundle_bytes;
         if source.len() as u64 > limit {
             return Err(Box::new(
@@ -156,6 +156,11 @@ impl Deployer {
                 .setting("FLOWER_LIMIT_BUNDLE"),
             ));
         }
+        Ok(())
+    }
+
+    pub(super) fn admit_bundle(&self, source: &str) -> Result<(), Box<Problem>> {
+        self.admit_bundle_size(source)?;
         if self.group.router.leads()
             && let Some(full) = self.group.storage_full()
         {

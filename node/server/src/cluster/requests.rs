@@ -21,7 +21,7 @@ use flower_engine::{
 use futures::FutureExt;
 
 use super::{
-    Coordinator, RestoreAction, Result, admission, canaries, expiry, files,
+    Coordinator, RestoreAction, Result, admission, canaries, expiry, files, growth,
     locate::Inspection,
     migrations::{HistoryStatus, examine},
     removal::RemovalState,
@@ -212,12 +212,18 @@ pub(super) static FILE_INVENTORY: GroupRequest<(Partition, FilePosition), FileIn
             .stored(FileInventory::read(view, partition, from))
     });
 
+/// What a bundle, given as its source and the JSON of its manifest, would add to the group.
+pub(super) static PREDICT_GROWTH: GroupRequest<(String, String), growth::Response> =
+    on_any(27, registered, |cluster, origin, bundle| {
+        Box::pin(growth::own_growth(&cluster.group, bundle, origin.deadline))
+    });
+
 #[rustfmt::skip]
 pub(super) static ALL: &[&dyn Serve] = &[
     &INSPECT, &LOCATE, &STATUS, &LIST, &RUN, &TENANCIES, &VALIDATE, &GROUP_LOADS, &OWN_LOADS,
     &RESTORE, &TIES, &CANARY, &OWN_OUTCOMES, &DUE, &GROUP_VARIABLES, &OWN_VARIABLES,
     &SURVEY_MIGRATIONS, &MIGRATION_HISTORY, &ADMIT, &OWN_VOLUME, &HISTORIES, &FILES, &UNUSED_FILES,
-    &REVOCATIONS, &COUNT_EXPIRED, &FOLDER_OWNER, &FILE_INVENTORY,
+    &REVOCATIONS, &COUNT_EXPIRED, &FOLDER_OWNER, &FILE_INVENTORY, &PREDICT_GROWTH,
 ];
 
 /// Only a registered group serves the request to another node.

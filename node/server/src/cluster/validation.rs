@@ -20,6 +20,7 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+pub(super) use self::dry_run::next_revision;
 use super::{Deployer, Result, locate::SURVEY, request::Message, requests::VALIDATE};
 use crate::{env::Mono, partition::write::prepare::bad_bundle};
 

@@ -406,6 +406,16 @@ fn stored(scrape: &mut Scrape, report: &Report, observed: &Observed) {
         }
     }
     scrape.number("flower_stored_bytes", footprint.stored_bytes);
+    if let Some(storage) = &report.storage {
+        for (file, bytes) in ["state", "raft"].into_iter().zip(report.disk_bytes()) {
+            scrape.set("flower_file_disk_bytes", &[file], bytes as f64);
+        }
+        for part in storage.parts.iter().flat_map(|parts| &parts.0) {
+            let labels = [part.kind.name(), &part.name];
+            scrape.set("flower_part_bytes", &labels, part.bytes as f64);
+            scrape.set("flower_part_rows", &labels, part.rows as f64);
+        }
+    }
     // The ratio is meaningless for an empty database.
     if footprint.stored_bytes > 0 {
         let stored = footprint.stored_bytes as f64;

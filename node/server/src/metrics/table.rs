@@ -386,7 +386,16 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Size of the in-memory log tail.",
     ),
-    gauge("flower_file_bytes", &["file"], "Size of a data file."),
+    gauge(
+        "flower_file_bytes",
+        &["file"],
+        "Length of a data file, with the holes that take no disk space.",
+    ),
+    gauge(
+        "flower_file_disk_bytes",
+        &["file"],
+        "Disk space of a data file.",
+    ),
     gauge(
         "flower_file_allocated_bytes",
         &["file"],
@@ -403,6 +412,16 @@ pub const METRICS: &[Metric] = &[
         "Total size of stored keys and values.",
     ),
     gauge(
+        "flower_part_bytes",
+        &["kind", "part"],
+        "Stored bytes of the 20 largest tables, indexes, derived values and other parts; the kind `other` sums up the rest.",
+    ),
+    gauge(
+        "flower_part_rows",
+        &["kind", "part"],
+        "Rows, index entries, cells, jobs or receipts of those parts.",
+    ),
+    gauge(
         "flower_resident_per_stored_ratio",
         &[],
         "Resident set divided by stored bytes.",
@@ -410,7 +429,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "flower_file_per_stored_ratio",
         &[],
-        "State file size divided by stored bytes.",
+        "Length of the state file, with its holes, divided by stored bytes.",
     ),
     gauge("flower_receipts", &[], "Stored receipts."),
     gauge(

@@ -7,6 +7,7 @@ use std::{
 
 use flower_api::{
     GroupId, MemberId, Revision,
+    internal::parts::{Part, PartKind, Parts, StorageUse},
     report::{
         BuildInfo, ConfigVersion, Configuration, DeploymentInfo, Disk, FollowerLag, Footprint,
         Identity, Lifecycle, Positions, Role,
@@ -96,6 +97,7 @@ fn report() -> Report {
         variables: None,
         files: None,
         catch_up: Some(catch_up()),
+        storage: Some(storage()),
         capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {
@@ -108,6 +110,19 @@ fn report() -> Report {
             ..Footprint::default()
         },
         disk: DISK,
+    }
+}
+
+fn storage() -> StorageUse {
+    StorageUse {
+        state_disk_bytes: 60,
+        log_disk_bytes: 20,
+        parts: Some(Parts(vec![Part {
+            kind: PartKind::Index,
+            name: "orders.byDay".into(),
+            rows: 3,
+            bytes: 50,
+        }])),
     }
 }
 

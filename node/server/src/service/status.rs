@@ -7,6 +7,7 @@ use std::sync::{Arc, atomic::Ordering};
 use flower_api::{
     backup::BackupStatus,
     features::FeatureLevel,
+    internal::parts::{Parts, StorageUse},
     jobs::Summary,
     partitions::Partitioning,
     report::{DeploymentInfo, FeatureLevels, Footprint, Report, StoredOwner},
@@ -186,6 +187,7 @@ impl Status {
             variables: None,
             files: self.files.as_ref().and_then(|files| files.status()),
             catch_up: Some(self.group.consensus.catch_ups().report(view)),
+            storage: Some(self.storage(view)),
             backup: Some(self.backups.status(stored.backup)),
             tls: self.group.env.net.tls().map(|tls| tls.status()),
             partitioning: stored.partitioning,
@@ -240,6 +242,15 @@ impl Status {
             plan: self.capacity.plan(),
             ..Footprint::default()
         })
+    }
+
+    fn storage(&self, view: &StateView) -> StorageUse {
+        let [state_disk_bytes, log_disk_bytes] = self.group.consensus.volume().file_bytes();
+        StorageUse {
+            state_disk_bytes,
+            log_disk_bytes,
+            parts: view.parts().map(Parts::largest),
+        }
     }
 
     /// The size of `raft.redb`, if available.

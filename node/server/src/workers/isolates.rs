@@ -295,7 +295,18 @@ impl Isolates {
         stamp: Stamp,
         deadline: &Deadline,
     ) -> Result<deploy::EvaluatedBatch, CallError> {
-        let hash = &task.deployment.hash;
+        let build = |isolate: &mut Isolate| isolate.build(task, stamp, deadline);
+        self.with_next(&task.deployment, deadline, build)
+    }
+
+    /// Runs `work` with a deployment that is not active, beside the one that is.
+    pub(crate) fn with_next<T>(
+        &mut self,
+        deployment: &Arc<Deployment>,
+        deadline: &Deadline,
+        work: impl FnOnce(&mut Isolate) -> Result<T, CallError>,
+    ) -> Result<T, CallError> {
+        let hash = &deployment.hash;
         *self.state.bundle.lock() = Some(hash.clone());
         if runs(&self.kept, hash) {
             std::mem::swap(&mut self.kept, &mut self.spare);
@@ -306,10 +317,10 @@ impl Isolates {
             .filter(|spare| spare.deployment().hash == *hash)
         {
             Some(isolate) => isolate,
-            None => self.load(Arc::clone(&task.deployment))?,
+            None => self.load(Arc::clone(deployment))?,
         };
-        isolate.set_layout(Layout::of(&task.deployment))?;
-        let done = isolate.build(task, stamp, deadline);
+        isolate.set_layout(Layout::of(deployment))?;
+        let done = work(&mut isolate);
         self.spare = done.is_ok().then_some(isolate);
         self.last_backfill = Some((hash.clone(), self.clock.mono()));
         self.state.note(&done, deadline);

@@ -12,7 +12,7 @@ use flower_api::{
     capacity::StorageFormat,
     limits::{MIB, PEER_MESSAGE_BYTES},
 };
-use flower_engine::Space;
+use flower_engine::{Space, Write, internal::PartSizes};
 use redb::{Durability, WriteTransaction};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -27,6 +27,7 @@ use crate::{
     error::Fatal,
     pages,
     record::LogPosition,
+    sizes::Parts,
     state::{self, Checkpointed, State},
     tables,
     view::{StateMetadata, StateView, Totals},
@@ -48,6 +49,8 @@ pub struct Receiving {
     file: Option<OpenFile>,
     header: Option<Header>,
     totals: Totals,
+    /// Counted on the way, which saves reading the whole file again.
+    parts: Parts,
     hash: Xxh3,
     uncommitted: u64,
     txn: Option<WriteTransaction>,
@@ -105,6 +108,7 @@ impl Receiving {
             file: Some(found.open),
             header: None,
             totals: Totals::default(),
+            parts: Parts::default(),
             hash: Xxh3::new(),
             uncommitted: 0,
             txn: None,
@@ -275,8 +279,19 @@ impl Receiving {
         written.map_err(failed)?;
         for (key, value) in rows {
             self.totals.add(space, key, value);
+            self.parts.sizes.insert(space, key, value);
             self.uncommitted += (key.len() + value.len()) as u64;
         }
+        Ok(())
+    }
+
+    /// Applies sorted writes of one space to the records received so far.
+    fn write(&mut self, run: &[&Write]) -> Result<(), redb::Error> {
+        let (mut totals, wanted, mut changes) = (self.totals, self.wanted, PartSizes::default());
+        let resized = &mut |write: &Write, change| changes.add(write.space, &write.key, change);
+        state::write_run(self.transaction()?, wanted, run, &mut totals, resized)?;
+        self.totals = totals;
+        self.parts.sizes.merge(&changes);
         Ok(())
     }
 
@@ -432,6 +447,7 @@ impl Verified {
             images,
         };
         state::put_metadata(&txn, &metadata)?;
+        receiving.parts.save(&txn, metadata.totals.checksum)?;
         receiving.open_file()?.pages.mark_complete()?;
         txn.commit()?;
         Ok(())

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use flower_api::capacity::StorageFormat;
-use flower_engine::Write;
+use flower_engine::{Write, internal::Count};
 use redb::{Table, WriteTransaction};
 
 use crate::{dense, tables, view::Totals};
@@ -13,14 +13,14 @@ type Bytes = &'static [u8];
 /// A gap with fewer new keys than this does not repay the cost of a cursor.
 const MIN_BULK: usize = 4;
 
-/// Applies the sorted, distinct writes of one space and updates `totals`. `resized` is told by how
-/// many bytes each record has grown.
+/// Applies the sorted, distinct writes of one space and updates `totals`. `resized` is told how
+/// each record has changed.
 pub(crate) fn write_run(
     txn: &WriteTransaction,
     wanted: Option<StorageFormat>,
     mut run: &[&Write],
     totals: &mut Totals,
-    resized: &mut impl FnMut(&Write, i64),
+    resized: &mut impl FnMut(&Write, Count),
 ) -> Result<(), redb::Error> {
     if let Some(writer) = dense::Writer::open(txn, run[0].space, totals, wanted)? {
         let changes: Vec<_> = run
@@ -51,7 +51,7 @@ pub(super) fn count(
     write @ Write { space, key, value }: &Write,
     old: Option<&[u8]>,
     totals: &mut Totals,
-    resized: &mut impl FnMut(&Write, i64),
+    resized: &mut impl FnMut(&Write, Count),
 ) {
     if let Some(value) = value {
         totals.add(*space, key, value);
@@ -59,8 +59,8 @@ pub(super) fn count(
     if let Some(old) = old {
         totals.subtract(*space, key, old);
     }
-    let size = |value: Option<&[u8]>| value.map_or(0, |value| (key.len() + value.len()) as i64);
-    resized(write, size(value.as_deref()) - size(old));
+    let new = value.as_ref().map(bytes::Bytes::len);
+    resized(write, Count::change(key, old.map(<[u8]>::len), new));
 }
 
 /// Returns whether the key is new.
@@ -68,7 +68,7 @@ fn write_one(
     table: &mut Table<Bytes, Bytes>,
     write @ Write { key, value, .. }: &Write,
     totals: &mut Totals,
-    resized: &mut impl FnMut(&Write, i64),
+    resized: &mut impl FnMut(&Write, Count),
 ) -> Result<bool, redb::Error> {
     let before = match value {
         Some(value) => table.insert(&key[..], &value[..])?,
@@ -88,7 +88,7 @@ fn fill_gap(
     table: &mut Table<Bytes, Bytes>,
     run: &[&Write],
     totals: &mut Totals,
-    resized: &mut impl FnMut(&Write, i64),
+    resized: &mut impl FnMut(&Write, Count),
 ) -> Result<usize, redb::Error> {
     let mut cursor = table.lower_bound_mut(Bound::Included(&run[0].key[..]))?;
     let fitting = match cursor.peek_next()? {

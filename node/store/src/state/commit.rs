@@ -91,10 +91,7 @@ impl Commit {
         metadata.totals = tally.totals;
         put_metadata(&txn, &metadata)?;
         txn.commit()?;
-        let sizes = match tally.changes.is_empty() {
-            true => self.view.sizes().clone(),
-            false => Arc::new(self.view.sizes().with(tally.changes)),
-        };
+        let sizes = Arc::new(self.view.sizes().with(tally.changes));
         Ok((metadata.totals, sizes))
     }
 
@@ -106,7 +103,7 @@ impl Commit {
     ) -> Result<(), redb::Error> {
         let is_small = dense::is_undecided(totals);
         let mut write = |writes: &[&Write], totals: &mut Totals| {
-            let resized = &mut |write: &_, bytes| self.view.sizes().note(changes, write, bytes);
+            let resized = &mut |write: &_, change| self.view.sizes().note(changes, write, change);
             let mut runs = writes.chunk_by(|a, b| a.space == b.space);
             runs.try_for_each(|run| write_run(txn, self.open.wanted, run, totals, resized))
         };
@@ -133,7 +130,7 @@ impl Commit {
         writes: &[&Write],
         Tally { totals, changes }: &mut Tally,
     ) -> Result<(), redb::Error> {
-        let resized = &mut |write: &_, bytes| self.view.sizes().note(changes, write, bytes);
+        let resized = &mut |write: &_, change| self.view.sizes().note(changes, write, change);
         for write in writes {
             let old = self.view.committed().get(write.space, &write.key);
             count(write, old.ok().flatten().as_deref(), totals, resized);

@@ -49,10 +49,19 @@ impl Usage {
         })
     }
 
-    /// The last measurement of a small file, or else an estimate that extrapolates it.
-    pub fn current(measured: Option<Self>, file_bytes: u64, view: &StateView) -> Self {
+    /// The last measurement of a small file, or else an estimate that extrapolates it. The holes of
+    /// the file, by which its length exceeds its disk space, are no fragmentation.
+    pub fn current(
+        measured: Option<Self>,
+        [file_bytes, disk_bytes]: [u64; 2],
+        view: &StateView,
+    ) -> Self {
         if let Some(exact) = measured.filter(|_| file_bytes <= MEASURED_FILE_BYTES) {
-            return exact;
+            let fragmented = (exact.fragmented).min(disk_bytes.saturating_sub(exact.records));
+            return Self {
+                fragmented,
+                ..exact
+            };
         }
         let ratio = measured
             .filter(|one| one.records >= REPRESENTATIVE_BYTES)
@@ -61,8 +70,8 @@ impl Usage {
             });
         let records = record_bytes(view);
         Self {
-            allocated: file_bytes.min((records as f64 * ratio) as u64),
-            fragmented: file_bytes.saturating_sub(records),
+            allocated: disk_bytes.min((records as f64 * ratio) as u64),
+            fragmented: disk_bytes.saturating_sub(records),
             records,
         }
     }

@@ -53,16 +53,18 @@ pub(crate) fn keys(begin: &[u8], from: &[u8], to: Option<&[u8]>, reader: &CellId
 
 /// Parses the reader from one of [`keys`] without its `begin` prefix.
 pub(crate) fn reader(tail: &[u8]) -> Option<CellId> {
-    let rest = match tail.split_first()? {
-        (&OPEN, rest) => codec::pop_bytes(rest)?.1,
+    CellId::from_bytes(reader_bytes(tail)?)
+}
+
+pub(super) fn reader_bytes(tail: &[u8]) -> Option<&[u8]> {
+    match tail.split_first()? {
+        (&OPEN, rest) => codec::skip_bytes(rest),
         (&FORK, rest) => {
             let (_, rest) = TreePath::pop(rest)?;
-            let (_, rest) = codec::pop_bytes(rest.get(1..)?)?;
-            codec::pop_bytes(rest)?.1
+            codec::skip_bytes(codec::skip_bytes(rest.get(1..)?)?)
         }
-        _ => return None,
-    };
-    CellId::from_bytes(rest)
+        _ => None,
+    }
 }
 
 /// The range of records for the windows without an upper bound that contain `key`.

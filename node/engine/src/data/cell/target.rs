@@ -14,6 +14,8 @@ use crate::data::{codec, reads::Window, record};
 const ROW: u8 = b'r';
 const CELL: u8 = b'c';
 const INDEX: u8 = b'i';
+/// The kind of the record of a versioned value's input, which lies among the reader records.
+pub(crate) const INPUT: u8 = b'e';
 /// Follows the shared values if the window covers all entries that have them.
 const WHOLE: u8 = 0;
 /// Follows the shared values if the window has further bounds.
@@ -233,6 +235,28 @@ pub(crate) fn window_reader<'a>(
             let first = after.next();
             let within = first.is_some_and(|rest| bounded == 0 || &rest[..] < to);
             Some((within, reader))
+        }
+        _ => None,
+    }
+}
+
+/// The end of a reader record's key, from the stored name of the reader on. `key` begins with the
+/// target.
+pub(crate) fn reader_of(key: &[u8]) -> Option<&[u8]> {
+    fn after_name(bytes: &[u8]) -> Option<&[u8]> {
+        Some(&bytes[bytes.iter().position(|byte| *byte == 0)? + 1..])
+    }
+    let (&kind, body) = key.split_first()?;
+    match kind {
+        INPUT => Some(body),
+        ROW => after_name(body)?.get(codec::ID_CHARS..),
+        // No name begins like a value.
+        CELL => std::iter::successors(after_name(body), |rest| codec::skip(rest)).last(),
+        INDEX => {
+            let (&count, values) = after_name(after_name(body)?)?.split_first()?;
+            let tail = (0..count).try_fold(values, |rest, _| codec::skip(rest))?;
+            let flat = window_reader(tail, &BTreeSet::new()).map(|(_, reader)| reader);
+            flat.or_else(|| spans::reader_bytes(tail))
         }
         _ => None,
     }

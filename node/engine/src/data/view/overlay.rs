@@ -39,6 +39,14 @@ impl View for Overlay {
         self.base.get(space, key)
     }
 
+    fn row_bounds(
+        &self,
+        partition: &crate::data::partition::Partition,
+        table: &str,
+    ) -> Option<[u64; 2]> {
+        self.base.row_bounds(partition, table)
+    }
+
     fn prefetch(&self, space: Space, keys: &mut dyn Iterator<Item = Vec<u8>>) -> bool {
         self.base.prefetch(space, keys)
     }

@@ -50,7 +50,7 @@ enum DryRunStep {
 }
 
 /// A revision that no index or cell is named after yet.
-pub(super) fn next_revision(view: &StateView) -> Revision {
+pub(in crate::cluster) fn next_revision(view: &StateView) -> Revision {
     Revision(view.revision().0 + 1)
 }
 

@@ -1,4 +1,4 @@
-//! Measures the stored bytes of the partitions in the background, after startup or a snapshot.
+//! Measures the stored bytes of the partitions and tables in the background, if the file lacks them.
 
 use std::time::Duration;
 
@@ -9,17 +9,23 @@ use crate::env::{Env, Fatal};
 const PAUSE_FACTOR: u32 = 3;
 const MIN_PAUSE: Duration = Duration::from_millis(1);
 
+fn is_complete(view: &flower_store::StateView) -> bool {
+    view.is_measured() && view.part_sizes().is_some()
+}
+
 /// Runs until the node stops.
 pub(super) async fn run(env: Env, state: StateStore) -> Result<(), Fatal> {
     let measure = async {
         loop {
-            while state.view().is_measured() {
+            while is_complete(&state.view()) {
                 state.replaced().await;
             }
             match state.measure().await {
                 Ok(took) => env.sleep(MIN_PAUSE.max(took * PAUSE_FACTOR)).await,
                 Err(_) if state.view().damage().is_some() => state.replaced().await,
-                Err(error) => return Fatal::new(format!("cannot measure the partitions: {error}")),
+                Err(error) => {
+                    return Fatal::new(format!("cannot measure the stored data: {error}"));
+                }
             }
         }
     };

@@ -36,8 +36,8 @@ pub(crate) struct RetainedLog {
     configured_limit: Mutex<Option<u64>>,
     /// Whether the file has grown, and has not shrunk since.
     is_enlarged: AtomicBool,
-    /// Whether the backup archive lacks the oldest entry. Such a log does not give way to writes.
-    awaits_archive: AtomicBool,
+    /// The first entry that the backup archive lacks. From there on, the log does not give way.
+    first_unarchived: AtomicU64,
     /// The file's size after the last shrinking, which is not repeated at that size.
     shrunk_bytes: AtomicU64,
 }
@@ -56,7 +56,7 @@ impl RetainedLog {
             usual_bytes,
             configured_limit: Mutex::default(),
             shrunk_bytes: AtomicU64::new(0),
-            awaits_archive: AtomicBool::new(false),
+            first_unarchived: AtomicU64::new(u64::MAX),
             // The previous process may have left it so.
             is_enlarged: (space.latest().log_bytes > 2 * usual_file_bytes(usual_bytes)).into(),
         })
@@ -73,18 +73,25 @@ impl RetainedLog {
     }
 
     pub(super) fn bytes_in(&self, measurement: &Measurement) -> u64 {
-        let kept_bytes = match self.awaits_archive.load(Ordering::Relaxed) {
-            true => self.usual_bytes.max(self.local.log.reader().log_bytes()),
-            false => self.usual_bytes,
-        };
+        let kept_bytes = self.usual_bytes.max(self.unarchived_bytes());
         match self.is_enlarged.load(Ordering::Relaxed) {
             true => (measurement.log_bytes).saturating_sub(usual_file_bytes(kept_bytes)),
             false => 0,
         }
     }
 
-    pub(super) fn set_awaits_archive(&self, awaits: bool) {
-        self.awaits_archive.store(awaits, Ordering::Relaxed);
+    pub(super) fn set_first_unarchived(&self, index: u64) {
+        self.first_unarchived.store(index, Ordering::Relaxed);
+    }
+
+    /// An estimate, as if all entries had the same size.
+    fn unarchived_bytes(&self) -> u64 {
+        let log = self.local.log.reader();
+        let bounds = log.bounds();
+        let [start, end] = [bounds.purged, bounds.last].map(|at| at.map_or(0, |at| at.index + 1));
+        let first = self.first_unarchived.load(Ordering::Relaxed).max(start);
+        let share = end.saturating_sub(first) as f64 / end.saturating_sub(start).max(1) as f64;
+        (log.log_bytes() as f64 * share) as u64
     }
 
     /// The volume, with that space counted as free.

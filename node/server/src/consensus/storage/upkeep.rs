@@ -93,6 +93,7 @@ impl Purge {
         let mut tick = self.local.env.tick(SMALL_LOG_EVERY);
         loop {
             self.release();
+            self.retained.set_first_unarchived(self.unarchived.first());
             let log_bytes = self.local.log.reader().log_bytes();
             self.retained.give_back(log_bytes).await?;
             if log_bytes >= self.after_bytes {
@@ -131,7 +132,6 @@ impl Purge {
                 .filter(|last| Some(*last) > purged)
         };
         // Those go first, so that entries retained for a voter never count against the archive.
-        self.retained.set_awaits_archive(last_archived().is_none());
         if let Some(last) = last_archived() {
             return Some(last);
         }

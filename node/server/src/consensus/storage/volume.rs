@@ -31,6 +31,12 @@ impl LocalVolume {
         self.space.used_beside_log()
     }
 
+    /// The disk space of the state's file and of the log's, as of the last second.
+    pub(crate) fn file_bytes(&self) -> [u64; 2] {
+        let latest = self.space.latest();
+        [latest.state_bytes, latest.log_bytes]
+    }
+
     /// The disk space limit for a long-lived view taken now.
     pub(crate) fn hold(&self) -> Hold {
         self.space.hold()

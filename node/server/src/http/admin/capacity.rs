@@ -1,4 +1,4 @@
-//! Admin routes for checkpoints, compaction, scrubs, resizing and the snapshot bandwidth limit.
+//! Admin routes for sizes, checkpoints, compaction, scrubs, resizing and the snapshot bandwidth limit.
 
 use std::sync::Arc;
 
@@ -23,6 +23,9 @@ pub(super) fn routes(table: &mut Table) {
         let result = node.group.consensus.checkpoint().await;
         result.map_err(|fatal| internal(fatal.to_string()))?;
         Ok(node.group.done())
+    });
+    table.add(requests::GetParts, async |call, ()| {
+        Ok(call.node()?.group.consensus.view().parts())
     });
     table.add(requests::Compact, compact);
     table.add(requests::Scrub, async |call, body| {

@@ -16,6 +16,10 @@ pub(super) fn routes(table: &mut Table) {
     table.add(requests::GetDerivedInputs, async |call, ()| {
         call.tenant(&call.node()?)?.derived_inputs()
     });
+    table.add(requests::MeasurePartition, async |call, body| {
+        let node = call.node()?;
+        call.tenant(&node)?.measure(body, call.deadline).await
+    });
     table.add(requests::ExplainCell, async |call, body| {
         let node = call.node()?;
         call.tenant(&node)?.explain_cell(body, call.deadline).await

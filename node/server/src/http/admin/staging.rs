@@ -33,6 +33,10 @@ pub(super) fn routes(table: &mut Table) {
         let node = call.node()?;
         node.deployer.count_expired(body, call.deadline).await
     });
+    table.add(requests::PredictGrowth, async |call, body| {
+        let node = call.node()?;
+        node.deployer.predict_growth(body, call.deadline).await
+    });
     table.add(requests::StartCanaries, async |call, body| {
         let node = call.node()?;
         node.deployer.start_canaries(body, call.deadline).await

@@ -2,13 +2,12 @@
 
 use bytes::Bytes;
 use flower_api::limits::FRAME_BYTES;
-use flower_engine::{Space, Write};
+use flower_engine::{Space, Write, internal::PartSizes};
 
 use super::{Receiving, entries, failed};
 use crate::{
     dense,
     snapshot::{DELETED, PRESENT, SnapshotError, refused},
-    state::write_run,
 };
 
 impl Receiving {
@@ -18,12 +17,13 @@ impl Receiving {
         self.prepare_for(space)?;
         let (before, wanted) = (self.totals, self.wanted);
         let mut last = self.last.clone().filter(|(of, _)| *of == space);
-        let mut totals = before;
+        let (mut totals, mut parts) = (before, PartSizes::default());
         for (first, block) in &blocks {
             let visit = &mut |key: &[u8], value: &[u8]| {
                 let follows = last.as_ref().is_none_or(|(_, last)| **last < *key);
                 key.clone_into(&mut last.get_or_insert((space, Vec::new())).1);
                 totals.add(space, key, value);
+                parts.insert(space, key, value);
                 follows && key.len() as u64 <= FRAME_BYTES
             };
             dense::visit_block(first, block, visit)
@@ -35,6 +35,7 @@ impl Receiving {
         };
         writer.append(&blocks).map_err(failed)?;
         (self.totals, self.last) = (totals, last);
+        self.parts.sizes.merge(&parts);
         self.uncommitted += body.len() as u64;
         Ok(())
     }
@@ -72,10 +73,7 @@ impl Receiving {
         }
         self.space = u8::MAX;
         self.prepare_for(space)?;
-        let (mut totals, wanted, run) = (self.totals, self.wanted, Vec::from_iter(&writes));
-        let txn = self.transaction().map_err(failed)?;
-        write_run(txn, wanted, &run, &mut totals, &mut |_, _| ()).map_err(failed)?;
-        self.totals = totals;
+        self.write(&Vec::from_iter(&writes)).map_err(failed)?;
         self.uncommitted += body.len() as u64;
         Ok(())
     }

@@ -11,7 +11,6 @@ use super::{COMMIT_BYTES, FILE, Verified};
 use crate::{
     Fatal, LogRecord, Payload,
     record::last_writes,
-    state::write_run,
     tables,
     view::{StateMetadata, StateView, stored::Stored},
 };
@@ -73,19 +72,15 @@ impl Verified {
             return Err(failed(format_args!("entry {next} is missing")));
         }
         let receiving = &mut self.receiving;
-        let mut totals = receiving.totals;
         let mut writes = last_writes(record.payload.patches());
         if let Some(selection) = &receiving.selection {
             writes.retain(|write| selection.includes(write.space, &write.key));
         }
-        let wanted = receiving.wanted;
-        let txn = receiving.transaction().map_err(failed)?;
         for run in writes.chunk_by(|a, b| a.space == b.space) {
-            write_run(txn, wanted, run, &mut totals, &mut |_, _| ()).map_err(failed)?;
+            receiving.write(run).map_err(failed)?;
         }
-        receiving.totals = totals;
         if let Some(header) = &mut receiving.header {
-            header.totals = totals;
+            header.totals = receiving.totals;
             header.applied = Some(record.position);
             match &record.payload {
                 Payload::Blank => {}
