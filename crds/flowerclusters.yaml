@@ -179,6 +179,11 @@ spec:
                         rule: has(self.secretRef) != has(self.configMapRef)
                     maxItems: 16
                     type: array
+                  ignoreDiskSpace:
+                    description: |-
+                      Deploys a bundle at once, whatever its indexes and derived values are predicted to take. By
+                      default, a bundle waits for volumes that are growing, and one that clearly cannot fit is held.
+                    type: boolean
                   refuseExpiry:
                     description: |-
                       Rejects a bundle whose `expires` would delete existing rows at once. By default, such a
@@ -3456,6 +3461,50 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              appGrowth:
+                description: The predicted growth of the stored data, until a new bundle is deployed.
+                nullable: true
+                properties:
+                  accepted:
+                    default: false
+                    description: The volumes have room, or `spec.app.ignoreDiskSpace` is set.
+                    type: boolean
+                  at:
+                    description: Time of the prediction.
+                    format: date-time
+                    type: string
+                  groups:
+                    description: The groups that grow.
+                    items:
+                      description: What a deployment adds to one group.
+                      properties:
+                        denseBytes:
+                          description: Their size in a dense state file.
+                          format: int64
+                          type: integer
+                        group:
+                          description: Group number.
+                          format: int32
+                          type: integer
+                          minimum: -2147483648
+                          maximum: 2147483647
+                        storedBytes:
+                          description: Bytes of the new keys and values.
+                          format: int64
+                          type: integer
+                      required:
+                      - denseBytes
+                      - group
+                      - storedBytes
+                      type: object
+                    type: array
+                  hash:
+                    description: SHA-256 of the bundle.
+                    type: string
+                required:
+                - at
+                - hash
+                type: object
               appRollout:
                 description: The application rollout under `spec.rollout.app`, until it completes.
                 nullable: true
@@ -3575,7 +3624,7 @@ spec:
                   StaleSpec, AppDeployed, Archiving, BackupVerified, SnapshotsKept, BackupCopied,
                   ReferencesResolved, CertificateValid,
                   VolumesExpandable, MemoryAtRisk, BackupsSuspended, DeletionProtected, RouteAccepted,
-                  SidecarsHealthy, FileStoreReady, Following, BackupsAtRisk, Reconciling, Stalled.
+                  SidecarsHealthy, FileStoreReady, Following, BackupsAtRisk, ScalingLimited, Reconciling, Stalled.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -3633,11 +3682,11 @@ spec:
                     format: date-time
                     type: string
                   fileBytes:
-                    description: Total file size of all replicas.
+                    description: Disk space of the files of all replicas.
                     format: int64
                     type: integer
                   filePercentOfStored:
-                    description: File size of the largest replica as a percentage of its stored bytes.
+                    description: Disk space of the largest replica as a percentage of its stored bytes.
                     format: int64
                     nullable: true
                     type: integer
@@ -4206,6 +4255,10 @@ spec:
                       minimum: -2147483648
                       maximum: 2147483647
                     type: array
+                  specMemory:
+                    description: The limit in `spec.resources`, up to `max`, by which the operator notices that it is raised.
+                    nullable: true
+                    type: string
                 type: object
               selector:
                 description: Selector of the pods, for the scale subresource.

@@ -314,6 +314,8 @@ pub const ALL: &[Part] = &[
         concurrent: &[
             &[t::operator_quiet::TEST],
             &[t::misconfigured::TEST],
+            &[t::surprises::TEST],
+            &[t::surprises::CRASH_LOOP],
             &[t::gitops::TEST],
             &[t::service_account::TEST],
             &[t::sidecars::TEST],
@@ -397,6 +399,7 @@ pub const ALL: &[Part] = &[
             &[t::memory::TEST],
             &[capacity::compaction::TEST],
             &[capacity::conversion::TEST],
+            &[capacity::deployment::TEST],
             &[capacity::forecast::TEST],
             &[capacity::volumes::TEST],
             &[capacity::outgrown::TEST],

@@ -79,6 +79,7 @@ pub mod sidecars;
 pub mod small_volumes;
 pub mod standby;
 pub mod storage_full;
+pub mod surprises;
 pub mod tenant_restore;
 pub mod tenants;
 pub mod tls;

@@ -67,6 +67,8 @@ pub enum Type {
     FileStoreReady,
     /// The backups of a standby or a restored cluster lack its source's encryption, or cannot begin.
     BackupsAtRisk,
+    /// The memory limit in the spec is above the highest that autoscaling may choose.
+    ScalingLimited,
 }
 
 impl Type {
@@ -99,6 +101,7 @@ impl Type {
             Self::Following => "Following",
             Self::FileStoreReady => "FileStoreReady",
             Self::BackupsAtRisk => "BackupsAtRisk",
+            Self::ScalingLimited => "ScalingLimited",
         }
     }
 }
@@ -377,6 +380,17 @@ reasons! {
     ServiceAccountMissing,
     // An unplanned change of leader
     FailedOver,
+    // The disk space of a deployment: an event and two holds
+    GrowthPredicted,
+    GrowingVolumes,
+    NoRoomForApp,
+    // The hold for a pod whose successor no node would take
+    PodUnschedulable,
+    // Events about edits of a StatefulSet
+    EditUndone,
+    EditKept,
+    // ScalingLimited
+    LimitAboveMax,
 }
 
 impl Reason {
@@ -440,6 +454,7 @@ impl Reason {
                 | Self::ConfiguringTls
                 | Self::CheckingImage
                 | Self::CheckingApp
+                | Self::GrowingVolumes
                 | Self::WaitingForMaintenance
                 | Self::RemovingGroups
                 | Self::Restoring

@@ -17,6 +17,7 @@ pub mod end_users;
 pub mod expose;
 pub mod files;
 pub mod generate;
+pub mod growth;
 pub mod kept;
 pub mod maintenance;
 pub mod partition;

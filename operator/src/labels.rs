@@ -27,6 +27,10 @@ pub const SHAPE_HASH: &str = "flowerdb.dev/template-shape-hash";
 pub const RESIZE: &str = "flowerdb.dev/resize";
 /// Marks a resize that the API server rejected.
 pub const RESIZE_REFUSED: &str = "refused";
+/// Marks a resize that the API server rejected because the pod's node is too small.
+pub(crate) const RESIZE_TOO_LARGE: &str = "too-large";
+/// Marks a resize that a ResourceQuota rejects for now.
+pub(crate) const RESIZE_OVER_QUOTA: &str = "over-quota";
 /// Pod annotation that requests a snapshot for its member, with the value `true`.
 pub const CATCH_UP: &str = "flowerdb.dev/catch-up";
 /// Time of the last snapshot request for a pod.
@@ -52,6 +56,8 @@ pub const FORK: &str = "flowerdb.dev/fork";
 pub const FINALIZER: &str = "flowerdb.dev/volume-claims";
 /// Hash of the last applied manifest, which detects removed fields.
 pub const APPLIED_HASH: &str = "flowerdb.dev/applied-hash";
+/// On a StatefulSet: the additions to its template that are not undone, as a JSON list of paths.
+pub(crate) const KEPT_EDITS: &str = "flowerdb.dev/kept-edits";
 /// Written by `kubectl rollout restart`. The operator restarts the pods in its own order.
 pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 /// The label by which a StatefulSet counts its updated pods.

@@ -1100,3 +1100,27 @@ tests:
       - expr: count by () (ALERTS{alertname="FlowerOperatorStalled", alertstate="firing"})
         eval_time: 30m
         exp_samples: [{ labels: '{}', value: 1 }]
+  - name: An alert outlasts a move of the operator, and ends with its cluster
+    interval: 30s
+    input_series:
+      - series: flower_operator_is_leader{pod="old"}
+        values: 1x10 stale
+      - series: flower_operator_is_leader{pod="new"}
+        values: _x12 0 1x30
+      - series: flower_operator_group_quorum_margin{namespace="shop", flower_cluster="orders", flower_group="0", pod="old"}
+        values: 0x10 stale
+      - series: flower_operator_group_voters{namespace="shop", flower_cluster="orders", flower_group="0", pod="old"}
+        values: 3x10 stale
+      - series: flower_operator_group_quorum_margin{namespace="shop", flower_cluster="orders", flower_group="0", pod="new"}
+        values: _x14 0x6 stale
+      - series: flower_operator_group_voters{namespace="shop", flower_cluster="orders", flower_group="0", pod="new"}
+        values: _x14 3x6 stale
+    alert_rule_test:
+      - { eval_time: 11m, alertname: FlowerQuorumAtRisk, exp_alerts: [] }
+    promql_expr_test:
+      # It is there at every half minute.
+      - expr: count_over_time(ALERTS{alertname="FlowerQuorumAtRisk", alertstate="firing"}[7m59s:30s])
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="FlowerQuorumAtRisk", alertstate="firing", severity="warning", namespace="shop", flower_cluster="orders", flower_group="0"}'
+            value: 16

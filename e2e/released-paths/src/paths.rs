@@ -910,7 +910,7 @@ items!(flower_operator::crd::autoscaling { Autoscaling GroupScaling MemoryScalin
 fields!(flower_operator::crd::autoscaling::Autoscaling { groups: _, memory: _, .. }); // A format that grows.
 fields!(flower_operator::crd::autoscaling::GroupScaling { min: _, max: _, target_volume_percent: _, target_cpu_percent: _, scale_up_seconds: _, scale_down_seconds: _ });
 fields!(flower_operator::crd::autoscaling::MemoryScaling { min: _, max: _, cooldown_seconds: _ });
-fields!(flower_operator::crd::autoscaling::ScalingStatus { groups: _, memory: _, memory_since: _, blocked: _, removed_groups: _ });
+fields!(flower_operator::crd::autoscaling::ScalingStatus { groups: _, memory: _, memory_since: _, blocked: _, removed_groups: _, .. }); // A format that grows.
 items!(flower_operator::crd::backup { ArchiveStatus Backup BackupPhase FlowerBackup FlowerBackupSpec FlowerBackupStatus GroupSnapshot RecoverableWindow Restore RestoreStatus RestoredGroup Store TimeRange });
 fields!(flower_operator::crd::backup::ArchiveStatus { recoverable_from: _, recoverable_to: _, last_snapshot_at: _, last_drill_at: _, drill_error: _, error: _, earlier_windows: _, encryption: _, kept: _, copy: _, .. }); // A format that grows.
 fields!(flower_operator::crd::backup::Backup { store: _, schedule: _, drill_schedule: _, retention: _, archive_interval: _, auto_restore: _, encryption: _, previous_stores: _, suspend: _, keep: _, copy: _, .. }); // A format that grows.

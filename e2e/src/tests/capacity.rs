@@ -15,6 +15,7 @@ use crate::workload::Caller;
 pub mod catch_up;
 pub mod compaction;
 pub mod conversion;
+pub mod deployment;
 pub mod forecast;
 pub mod no_room;
 pub mod outgrown;

@@ -16,10 +16,11 @@ pub struct Pod {
     pub running: bool,
     pub ready: bool,
     pub restarts: u64,
+    pub object: Value,
 }
 
 impl Pod {
-    fn parse(pod: &Value) -> Option<Self> {
+    pub fn parse(pod: &Value) -> Option<Self> {
         let (metadata, status) = (&pod["metadata"], &pod["status"]);
         let is_ready =
             |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
@@ -37,6 +38,7 @@ impl Pod {
                 .iter()
                 .filter_map(|one| one["restartCount"].as_u64())
                 .sum(),
+            object: pod.clone(),
         })
     }
 }
@@ -55,6 +57,8 @@ pub struct Cluster {
     pub name: String,
     pub object: Value,
     pub pods: Vec<Pod>,
+    /// Its StatefulSets; empty until they are read.
+    pub sets: Vec<Value>,
 }
 
 impl Cluster {
@@ -68,6 +72,7 @@ impl Cluster {
             name: name.into(),
             object,
             pods: Vec::new(),
+            sets: Vec::new(),
         };
         let pods = kubectl.get(&["pods", &cluster.selector(None)]).await?;
         cluster.pods = items(&pods["items"])

@@ -1,11 +1,12 @@
 //! Judges a FlowerCluster by its conditions, unless they are stale.
 
+use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::{
     cluster::Cluster,
     kubectl::{is_deleted, items, name, text},
-    standby,
+    pods, standby,
 };
 
 /// The condition of a type, or null.
@@ -35,7 +36,7 @@ fn urgency(condition: &Value) -> Option<u8> {
         // `Following` says what a promotion waits for.
         ("Available", "Promoting") => ("False", 2),
         (_, "VotersColocated") => ("True", 3),
-        (_, "NoRoomForSnapshot") => ("True", 4),
+        (_, "NoRoomForSnapshot" | "LimitAboveMax") => ("True", 4),
         ("Stalled", _) => ("True", 0),
         ("Available" | "Accepted" | "Following", _) => ("False", 1),
         ("Degraded" | "StaleSpec" | "BackupsSuspended", _) => ("True", 2),
@@ -49,8 +50,25 @@ fn urgency(condition: &Value) -> Option<u8> {
 
 /// One line that says whether the cluster is well. `stale` has the reasons not to trust its status.
 pub fn headline(cluster: &Cluster, stale: &[String]) -> String {
+    let (name, now) = (&cluster.name, Timestamp::now());
+    if let Some(crash) = pods::crash(cluster, now).filter(|_| !is_deleted(&cluster.object)) {
+        let is_down = !cluster.pods.iter().any(|pod| pod.ready)
+            || condition(&cluster.object, "Available")["status"] == "False";
+        let verdict = if is_down {
+            "is down"
+        } else {
+            "needs attention"
+        };
+        let stale = stale
+            .iter()
+            .map(|why| format!("; its status is stale ({why})"));
+        return format!("{name} {verdict}: {crash}{}", String::from_iter(stale));
+    }
     if stale.is_empty() {
-        return reported_headline(&cluster.object);
+        return match routine_update(cluster, now) {
+            Some((done, all)) => format!("{name} is updating, {done} of {all} pods done"),
+            None => reported_headline(&cluster.object),
+        };
     }
     // The pods of a standby are never ready.
     let should_serve =
@@ -63,6 +81,21 @@ pub fn headline(cluster: &Cluster, stale: &[String]) -> String {
         "has a stale status"
     };
     format!("{} {verdict} ({})", cluster.name, stale.join("; "))
+}
+
+/// The progress of an update, unless a condition has another cause than the pod that restarts.
+pub fn routine_update(cluster: &Cluster, now: Timestamp) -> Option<(usize, u64)> {
+    let object = &cluster.object;
+    let is_explained = |one: &Value| match (text(&one["type"]), text(&one["reason"])) {
+        ("Progressing" | "Reconciling" | "Ready", _) => true,
+        (_, "MemberMissing" | "MemberUnreachable" | "NoFailureTolerated") => true,
+        (_, "NoLeader" | "NoReadyPods" | "QuorumLost") => object["spec"]["replicas"] == 1,
+        _ => urgency(one).is_none(),
+    };
+    let is_routine = items(&object["status"]["conditions"])
+        .iter()
+        .all(is_explained);
+    pods::update(cluster, now).filter(|_| is_routine && !is_deleted(object))
 }
 
 fn reported_headline(object: &Value) -> String {
@@ -92,7 +125,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{kubectl::Kubectl, staleness};
+    use flower_operator::labels::{GROUP, TEMPLATE_HASH};
+
+    use crate::{cluster::Pod, kubectl::Kubectl, staleness};
 
     #[test]
     fn a_status_is_not_believed_when_its_pods_are_gone() {
@@ -112,12 +147,90 @@ mod tests {
                 name: "db".into(),
                 object: json!({"metadata": {"name": "db"}, "status": status}),
                 pods: Vec::new(),
+                sets: Vec::new(),
             };
             assert_eq!(
                 headline(&cluster, &staleness::contradictions(&cluster, &[])),
                 expected
             );
         }
+    }
+
+    /// Each pod has a template, an age in seconds, and a container's status. The update began a minute ago.
+    fn headline_of(pods: [(&str, i64, Value); 3], conditions: &str) -> String {
+        let ago = |seconds| Timestamp::now() - jiff::SignedDuration::from_secs(seconds);
+        let pod = |(at, (hash, age, container)): (usize, (&str, i64, Value))| {
+            let ready = if container.is_null() { "True" } else { "False" };
+            Pod::parse(&json!({
+                "metadata": {
+                    "name": format!("db-g0-{at}"), "creationTimestamp": ago(age).to_string(),
+                    "labels": { GROUP: "0" }, "annotations": { TEMPLATE_HASH: hash },
+                },
+                "status": {
+                    "phase": "Running", "containerStatuses": [container],
+                    "conditions": [{ "type": "Ready", "status": ready }],
+                },
+            }))
+        };
+        let condition = |text: &str| {
+            let words = Vec::from_iter(text.split(' '));
+            let since = ago(60).to_string();
+            json!({"type": words[0], "status": words[1], "reason": words[2], "message": "why", "lastTransitionTime": since})
+        };
+        let conditions = Vec::from_iter(conditions.split(',').map(condition));
+        let status =
+            json!({ "conditions": conditions, "readyReplicas": 2, "groups": [{ "formed": true }] });
+        let cluster = Cluster {
+            kubectl: Kubectl::default(),
+            name: "db".into(),
+            object: json!({ "metadata": { "name": "db" }, "status": status }),
+            pods: pods.into_iter().enumerate().filter_map(pod).collect(),
+            sets: vec![json!({
+                "metadata": { "labels": { GROUP: "0" } },
+                "spec": { "replicas": 3, "template": { "metadata": { "annotations": { TEMPLATE_HASH: "new" } } } },
+            })],
+        };
+        headline(&cluster, &staleness::contradictions(&cluster, &[]))
+    }
+
+    #[test]
+    fn an_update_is_told_from_a_lost_pod_and_from_a_crash() {
+        let (old, new) = (|| ("old", 900, Value::Null), || ("new", 30, Value::Null));
+        let starting = || ("new", 2, json!({ "state": { "running": {} } }));
+        let waiting = "Progressing True MemberUnhealthy,Degraded True MemberUnreachable";
+        let updating = |done| format!("db is updating, {done} of 3 pods done");
+        assert_eq!(headline_of([old(), new(), new()], waiting), updating(2));
+        assert_eq!(
+            headline_of([old(), starting(), new()], waiting),
+            updating(1)
+        );
+        assert_eq!(
+            headline_of([starting(), new(), new()], waiting),
+            updating(2)
+        );
+        let (steady, lost) = (
+            || ("new", 900, Value::Null),
+            "db needs attention (MemberUnreachable): why",
+        );
+        assert_eq!(headline_of([steady(), starting(), steady()], waiting), lost);
+        let silent = ("old", 900, starting().2);
+        assert_eq!(headline_of([old(), silent, new()], waiting), lost);
+        let full = headline_of(
+            [old(), starting(), new()],
+            "Progressing True RollingOut,Degraded True StorageFull",
+        );
+        assert_eq!(full, "db needs attention (StorageFull): why");
+        let crashed = json!({
+            "name": "flower", "state": { "waiting": { "reason": "CrashLoopBackOff" } },
+            "lastState": { "terminated": { "exitCode": 1, "message": "starting\nflower: bad flag\n" } },
+        });
+        assert_eq!(
+            headline_of(
+                [old(), ("new", 30, crashed), old()],
+                "Available False NoLeader"
+            ),
+            "db is down: pod db-g0-1 is crashing (exit code 1, flower: bad flag); see `kubectl logs db-g0-1 -c flower --previous`"
+        );
     }
 
     #[test]

@@ -12,6 +12,7 @@ mod delegate;
 mod health;
 mod kubectl;
 mod plan;
+mod pods;
 mod promote;
 mod redact;
 mod replace;
@@ -78,7 +79,7 @@ async fn run(
             let (printed, exit) = plan::run(&kubectl, &args).await?;
             return print(&printed).map(|()| exit);
         }
-        Command::Status { cluster, output } => status::run(&find(&cluster).await?, output).await?,
+        Command::Status { cluster, output } => status::run(find(&cluster).await?, output).await?,
         Command::Size { cluster, output } => size::run(&find(&cluster).await?, output).await?,
         Command::Promote(member) => promote::run(&find(&member.cluster).await?, &member).await?,
         Command::PromoteStandby(args) => {

@@ -1,5 +1,7 @@
 //! `plan`: the consequences of applying a file, from a server-side dry run.
 
+mod deployment;
+
 use std::{collections::BTreeSet, io::Write, process::ExitCode};
 
 use anyhow::{Context, Result, ensure};
@@ -44,23 +46,21 @@ pub async fn run(kubectl: &Kubectl, args: &Plan) -> Result<(String, ExitCode)> {
     let live = objects(&kubectl.run(&get).await?)?;
     let live: std::collections::BTreeMap<_, _> = live.iter().map(|one| (title(one), one)).collect();
     let (mut changes, mut others) = (Vec::new(), Vec::new());
-    for object in &wanted {
+    let affected = deployment::affected_clusters(kubectl, &wanted).await;
+    let all = || wanted.iter().chain(&affected);
+    for object in all() {
         let title = title(object);
-        let live = live.get(&title).copied();
-        let children = match live.filter(|live| live["kind"] == "FlowerCluster") {
-            Some(cluster) => children(kubectl, cluster, &wanted).await,
-            None => None,
-        };
-        match change(live, object, children.as_deref())
-            .with_context(|| format!("cannot read {title}"))?
-        {
+        let live = (live.get(&title).copied()).or(affected.iter().find(|one| *one == object));
+        let planned = plan_object(kubectl, live, object, &wanted).await;
+        match planned.with_context(|| format!("cannot read {title}"))? {
             Some(change) => changes.push(change),
+            None if all().any(|cluster| deployment::uses(cluster, object)) => {}
             None => others.push(title),
         }
     }
     ensure!(
         !changes.is_empty(),
-        "{} has no FlowerCluster, FlowerPartition or FlowerRestore",
+        "{} has no FlowerCluster, FlowerPartition or FlowerRestore, and no cluster's bundle",
         args.file
     );
     let mut effects = changes.iter().flat_map(|change| &change.effects);
@@ -80,9 +80,33 @@ pub async fn run(kubectl: &Kubectl, args: &Plan) -> Result<(String, ExitCode)> {
     Ok((printed, ExitCode::from(u8::from(refused))))
 }
 
-/// A cluster's StatefulSets, pods and claims, the StorageClasses and the FlowerPartitions, as far as
-/// the user may list them. The FlowerPartitions in `wanted` replace the live ones.
-async fn children(kubectl: &Kubectl, cluster: &Value, wanted: &[Value]) -> Option<Vec<Value>> {
+async fn plan_object(
+    kubectl: &Kubectl,
+    live: Option<&Value>,
+    object: &Value,
+    wanted: &[Value],
+) -> Result<Option<Change>> {
+    let Some(cluster) = live.filter(|live| live["kind"] == "FlowerCluster") else {
+        return change(live, object, None);
+    };
+    let moves = cluster["spec"]["pod"] != object["spec"]["pod"];
+    let children = children(kubectl, cluster, wanted, moves).await;
+    let mut change = change(live, object, children.as_deref())?;
+    if let Some(Change { effects, .. }) = &mut change {
+        effects.extend(deployment::effects(kubectl, object, wanted).await?);
+        effects.sort_by_key(|effect| effect.kind);
+    }
+    Ok(change)
+}
+
+/// A cluster's StatefulSets, pods and claims, the StorageClasses, quotas and FlowerPartitions, as far
+/// as the user may list them. The FlowerPartitions in `wanted` replace the live ones.
+async fn children(
+    kubectl: &Kubectl,
+    cluster: &Value,
+    wanted: &[Value],
+    moves: bool,
+) -> Option<Vec<Value>> {
     let mut kubectl = kubectl.clone();
     kubectl.namespace = Some(text(&cluster["metadata"]["namespace"]).to_owned());
     let selector = format!("--selector=flowerdb.dev/cluster={}", name(cluster));
@@ -104,12 +128,15 @@ async fn children(kubectl: &Kubectl, cluster: &Value, wanted: &[Value]) -> Optio
         .collect();
     let mut all = [items(&own.ok()?["items"]), items(&classes["items"])].concat();
     all.extend(tenants.into_values().cloned());
-    all.extend(hosts(&kubectl, &all).await);
+    let quotas = kubectl.get(&["resourcequotas"]).await.unwrap_or_default();
+    all.extend_from_slice(items(&quotas["items"]));
+    all.extend(hosts(&kubectl, &all, moves).await);
     Some(all)
 }
 
-/// The Nodes and PersistentVolumes of these pods and claims, as far as the user may read them.
-async fn hosts(kubectl: &Kubectl, children: &[Value]) -> Vec<Value> {
+/// The Nodes and PersistentVolumes of these pods and claims, as far as the user may read them. Pods
+/// that may move need all Nodes.
+async fn hosts(kubectl: &Kubectl, children: &[Value], moves: bool) -> Vec<Value> {
     let mut all = Vec::new();
     for (resource, field) in [("nodes", "nodeName"), ("persistentvolumes", "volumeName")] {
         let names = children
@@ -120,11 +147,15 @@ async fn hosts(kubectl: &Kubectl, children: &[Value]) -> Vec<Value> {
             continue;
         }
         let mut get = vec!["get", "--ignore-not-found", "--output=json", resource];
-        get.extend(names);
+        get.extend(
+            names
+                .into_iter()
+                .filter(|_| !(moves && resource == "nodes")),
+        );
         match kubectl.run(&get).await.and_then(|output| objects(&output)) {
             Ok(found) => all.extend(found),
             Err(_) => eprintln!(
-                "warning: cannot read {resource}, so it is unknown whether larger pods would fit"
+                "warning: cannot read {resource}, so it is unknown whether changed pods would fit"
             ),
         }
     }

@@ -6,7 +6,9 @@ use serde_json::Value;
 
 use crate::{
     cluster::Cluster,
+    health,
     kubectl::{Kubectl, items},
+    pods,
 };
 
 /// The reasons not to trust the status.
@@ -21,6 +23,11 @@ pub async fn find(cluster: &Cluster, leaders: &[Report]) -> Vec<String> {
 /// Where the pods and the leaders' own reports contradict the status.
 pub fn contradictions(cluster: &Cluster, leaders: &[Report]) -> Vec<String> {
     let status = cluster.status();
+    // In an update or a crash loop, pods and leaders change faster than the status can follow.
+    let now = jiff::Timestamp::now();
+    if health::routine_update(cluster, now).is_some() || pods::crash(cluster, now).is_some() {
+        return Vec::new();
+    }
     let ready = cluster.pods.iter().filter(|pod| pod.ready).count();
     let counts = [
         ("readyReplicas", "ready pods", ready),

@@ -1,8 +1,14 @@
 //! `status`: the operator's view of a cluster, with live figures from each group's leader.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use comfy_table::{Table, presets};
 use flower_api::report::Report;
+use flower_operator::{
+    amount::Amount,
+    internal::{size_text, time_until_full},
+};
 use serde_json::{Value, json};
 
 use crate::{
@@ -15,8 +21,11 @@ use crate::{
     tunnel::Admin,
 };
 
+const SETTLE_RETRIES: u32 = 3;
+
 /// Describes the cluster. It works without access to Secrets or pods, but then omits the lag.
-pub async fn run(cluster: &Cluster, output: Output) -> Result<String> {
+pub async fn run(cluster: Cluster, output: Output) -> Result<String> {
+    let cluster = &settled(cluster).await?;
     let leaders = match standby::is_standby(cluster) {
         true => Vec::new(),
         false => leaders(cluster).await,
@@ -29,6 +38,23 @@ pub async fn run(cluster: &Cluster, output: Output) -> Result<String> {
             json!({ "status": cluster.status(), "leaders": leaders, "stale": stale })
         ),
     })
+}
+
+/// Reads the cluster again while the operator has yet to notice a change, for a few seconds at most.
+async fn settled(mut cluster: Cluster) -> Result<Cluster> {
+    for retries in (0..=SETTLE_RETRIES).rev() {
+        let selector = cluster.selector(None);
+        let sets = cluster.kubectl.get(&["statefulsets", &selector]).await;
+        cluster.sets = items(&sets.unwrap_or_default()["items"]).to_vec();
+        let is_behind = !health::is_observed(&cluster.object)
+            || !staleness::contradictions(&cluster, &[]).is_empty();
+        if !is_behind || retries == 0 {
+            break;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        cluster = Cluster::find(&cluster.kubectl, &cluster.name).await?;
+    }
+    Ok(cluster)
 }
 
 async fn leaders(cluster: &Cluster) -> Vec<Report> {
@@ -136,6 +162,10 @@ fn summary(cluster: &Cluster, leaders: &[Report]) -> impl Iterator<Item = [Strin
     let lag = standby::is_standby(cluster).then(|| standby::lag(cluster));
     let catch_up = catch_up::describe(cluster, leaders);
     let rebuild = catch_up::describe_rebuild(leaders);
+    let size = Amount::from(field("/status/storage")).bytes();
+    let size = size.map(size_text).unwrap_or_default();
+    let days = field("/status/daysUntilFull").parse::<f64>().ok();
+    let full = days.map(|days| time_until_full((days * 86_400.0) as u64));
     let rows = [
         ["Namespace:", field("/metadata/namespace")],
         ["Being deleted since:", field("/metadata/deletionTimestamp")],
@@ -147,9 +177,9 @@ fn summary(cluster: &Cluster, leaders: &[Report]) -> impl Iterator<Item = [Strin
         ["Standby lag:", lag.as_deref().unwrap_or_default()],
         ["Image:", field("/status/image")],
         ["Application:", field("/status/app/hash")],
-        ["Volume size:", field("/status/storage")],
+        ["Volume size:", &size],
         ["Usage:", field("/status/footprint/summary")],
-        ["Days until full:", field("/status/daysUntilFull")],
+        ["Volumes full:", full.as_deref().unwrap_or_default()],
         ["TLS:", field("/status/tls/mode")],
         ["Recoverable:", &windows],
         ["Restored from:", field("/status/restore/source")],

@@ -3,16 +3,17 @@
 
 pub(super) mod admission;
 pub(super) mod archives;
-mod bundle;
+pub(super) mod bundle;
 pub(super) mod classes;
 pub(super) mod containers;
 pub(super) mod cordons;
+pub(super) mod edits;
 pub(super) mod expansions;
 pub(super) mod groups;
 pub(super) mod hosts;
 pub mod observed;
 pub mod pinned;
-mod quota;
+pub(super) mod quota;
 pub mod raft_view;
 pub(super) mod references;
 mod scheduling;

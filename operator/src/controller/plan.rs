@@ -20,6 +20,7 @@ use crate::{conditions::Reason, names::Ordinal};
 use limits::Limits;
 
 mod app_canary;
+pub(super) mod app_growth;
 mod app_rollout;
 pub mod bootstrap;
 mod canary;
@@ -28,6 +29,7 @@ pub(super) mod cluster;
 mod compaction;
 pub mod copies;
 mod damage;
+mod drain;
 pub(super) mod expansion;
 mod groups;
 mod growth;

@@ -29,8 +29,11 @@ use crate::{
 
 use EffectKind::{DataAtRisk, Disruption, Info, Move, Refused, Restart};
 
+#[doc(hidden)]
+pub mod deployment;
 mod model;
 mod standby;
+mod successors;
 
 /// One consequence of a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -81,7 +84,7 @@ pub fn cluster(live: Option<&FlowerCluster>, wanted: &FlowerCluster) -> Vec<Effe
 }
 
 /// Like [`cluster`]. `children` are the cluster's StatefulSets, pods and claims, and optionally the
-/// StorageClasses, FlowerPartitions, Nodes and PersistentVolumes; with them,
+/// StorageClasses, FlowerPartitions, ResourceQuotas, Nodes and PersistentVolumes; with them,
 /// the result includes earlier changes that are still pending.
 pub fn observed_cluster(
     live: Option<&FlowerCluster>,
@@ -107,10 +110,12 @@ pub fn observed_cluster(
             }
             if !new.paused {
                 oversized_pods(&state, &mut plan, &mut effects);
+                let children = children.unwrap_or_default();
+                successors::describe(&state, &mut plan, children, &mut effects);
                 pods(new, &plan, &mut effects);
                 volumes(new, &plan, &mut effects);
                 operations(&state, &plan, &mut effects);
-                pinned(&state, children.unwrap_or_default(), &mut effects);
+                pinned(&state, children, &mut effects);
             }
             if let Some(old) = &old {
                 settings(old, new, wanted, &mut effects);
@@ -132,6 +137,22 @@ pub fn observed_cluster(
     if wanted.spec.rebalancing.is_some() && live.is_some_and(|one| one.spec.rebalancing.is_none()) {
         effects.add(Move, "rebalancing may move partitions that name no group");
     }
+    autoscaling(live, wanted, &mut effects);
+    if wanted.spec.paused {
+        effects.add(
+            Info,
+            "the cluster is paused, so only volumeClaims.whenDeleted takes effect now",
+        );
+    } else if children.is_none() && live.is_some_and(|one| one.spec.paused) {
+        effects.add(
+            Restart,
+            "changes made during the pause take effect too, and are not listed",
+        );
+    }
+    effects.sorted()
+}
+
+fn autoscaling(live: Option<&FlowerCluster>, wanted: &FlowerCluster, effects: &mut Effects) {
     if wanted.spec.autoscaling != live.and_then(|one| one.spec.autoscaling.clone()) {
         if wanted.group_scaling().is_some() {
             effects.add(
@@ -146,18 +167,16 @@ pub fn observed_cluster(
             );
         }
     }
-    if wanted.spec.paused {
+    let limit = wanted.spec.resources.limits.get("memory");
+    if let Some((limit, policy)) = limit.zip(wanted.memory_scaling())
+        && limit.bytes() > policy.max.bytes()
+    {
+        let max = &policy.max;
         effects.add(
             Info,
-            "the cluster is paused, so only volumeClaims.whenDeleted takes effect now",
-        );
-    } else if children.is_none() && live.is_some_and(|one| one.spec.paused) {
-        effects.add(
-            Restart,
-            "changes made during the pause take effect too, and are not listed",
+            format!("autoscaling allows at most {max} of memory, not {limit}"),
         );
     }
-    effects.sorted()
 }
 
 const UNPROTECTS: &str = "turns deletion protection off";

@@ -100,6 +100,9 @@ pub struct ScalingStatus {
     /// When it chose that limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_since: Option<Time>,
+    /// The limit in `spec.resources`, up to `max`, by which the operator notices that it is raised.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spec_memory: Option<String>,
     /// Why the partitions of the surplus groups cannot be moved to the others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blocked: Option<String>,

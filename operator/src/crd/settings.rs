@@ -192,6 +192,10 @@ pub struct App {
     /// bundle is deployed, with a warning event.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refuse_expiry: bool,
+    /// Deploys a bundle at once, whatever its indexes and derived values are predicted to take. By
+    /// default, a bundle waits for volumes that are growing, and one that clearly cannot fit is held.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_disk_space: bool,
     /// Secrets and ConfigMaps whose keys supply the application's `secret()` and `variable()`
     /// declarations. A change to their contents needs no restart; a change to this list does.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -27,7 +27,7 @@ pub struct FlowerClusterStatus {
     /// StaleSpec, AppDeployed, Archiving, BackupVerified, SnapshotsKept, BackupCopied,
     /// ReferencesResolved, CertificateValid,
     /// VolumesExpandable, MemoryAtRisk, BackupsSuspended, DeletionProtected, RouteAccepted,
-    /// SidecarsHealthy, FileStoreReady, Following, BackupsAtRisk, Reconciling, Stalled.
+    /// SidecarsHealthy, FileStoreReady, Following, BackupsAtRisk, ScalingLimited, Reconciling, Stalled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -43,6 +43,9 @@ pub struct FlowerClusterStatus {
     /// The application rollout under `spec.rollout.app`, until it completes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_rollout: Option<AppRolloutStatus>,
+    /// The predicted growth of the stored data, until a new bundle is deployed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_growth: Option<super::growth::AppGrowthStatus>,
     /// The restarts under `spec.maintenance`, until they are complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<MaintenanceStatus>,
@@ -273,9 +276,9 @@ pub struct FootprintStatus {
     pub resident_bytes: Option<i64>,
     /// Key and value bytes on the largest replica, summed over the groups.
     pub stored_bytes: i64,
-    /// Total file size of all replicas.
+    /// Disk space of the files of all replicas.
     pub file_bytes: i64,
-    /// File size of the largest replica as a percentage of its stored bytes.
+    /// Disk space of the largest replica as a percentage of its stored bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_percent_of_stored: Option<i64>,
     /// Resident memory of the largest replica as a percentage of its stored bytes.

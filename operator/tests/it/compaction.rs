@@ -52,6 +52,18 @@ async fn a_request_overrides_the_conditions_for_automatic_compaction() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_holes_of_a_file_are_no_reason_to_compact_it() {
+    let mut env = TestEnv::sizable(json!({})).await;
+    bloat(&env, 1);
+    let resources = json!({ "volume": { "fileBytes": 2 << 20 } });
+    env.node(1, |node| {
+        node.resources = serde_json::from_value(resources).unwrap()
+    });
+    env.settle().await;
+    assert!(env.calls("compact").is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_dense_file_is_compared_with_its_encoded_size() {
     for (encoded_bytes, expected) in [(None, 0), (Some(600 << 20), 0), (Some(100 << 20), 1)] {
         let mut env = TestEnv::sizable(json!({})).await;

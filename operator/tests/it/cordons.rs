@@ -38,6 +38,28 @@ async fn the_leader_moves_once_to_a_schedulable_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_taint_of_an_autoscaler_counts_as_a_cordon() {
+    let mut env = placed().await;
+    for (ordinal, key) in [
+        "karpenter.sh/disrupted",
+        "ToBeDeletedByClusterAutoscaler",
+        "gpu",
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let (name, taint) = (
+            format!("node-{ordinal}"),
+            json!({ "key": key, "effect": "NoSchedule" }),
+        );
+        let node = json!({ "metadata": { "name": name }, "spec": { "taints": [taint] } });
+        env.api.put(&format!("v1/nodes/{name}"), node);
+    }
+    env.run(5).await;
+    assert_eq!((env.leader(), env.calls("transfer").len()), (Some(2), 1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_leader_stays_without_a_healthy_successor() {
     let mut env = placed().await;
     cordon(&env, 0, true);

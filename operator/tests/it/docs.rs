@@ -296,6 +296,7 @@ fn every_panel_aggregates() {
             let aggregates = ["sum", "max", "min", "count", "histogram_quantile"];
             let inner = query
                 .trim_start_matches("ceil(")
+                .trim_start_matches("sort_desc(")
                 .trim_start_matches("topk(10, ");
             assert!(
                 aggregates.iter().any(|one| inner.starts_with(one)),

@@ -119,6 +119,83 @@ async fn a_resize_that_the_kubelet_refuses_restarts_a_pod_only_if_that_helps() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_only_replica_outlasts_a_resize_that_the_api_server_refuses() {
+    for (refusal, hold, is_retried) in [
+        (("exceeded quota: team", ""), "ResourceQuota has room", true),
+        (
+            ("not enough capacity", "NodeCapacity"),
+            "is too small",
+            false,
+        ),
+    ] {
+        let mut env = placed(json!({ "replicas": 1 }), "zone").await;
+        let pods = env.uids("pods");
+        env.api.0.lock().resize_refusal = Some(refusal);
+        want_memory(&env, "7Gi");
+        env.run(5).await;
+        env.assert_holds(hold);
+        assert_eq!(env.notes("ResizeRefused").len(), 1);
+        env.api.0.lock().resize_refusal = None;
+        if !is_retried {
+            want_memory(&env, "1Gi");
+        }
+        env.settle().await;
+        assert!(env.uids("pods") == pods && env.published("PodResized"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_stays_while_no_node_matches_its_successor_and_its_volume() {
+    for (replicas, topology, zone, is_kept) in [
+        (1, "zone", "typo", true),
+        (3, "zone", "typo", true),
+        (1, "zone", "5", true),
+        (1, "zone", "0", false),
+    ] {
+        let mut env = placed(json!({ "replicas": replicas }), topology).await;
+        put_node(&env, 5, 5, &json!({}));
+        let (live, pods) = (env.object(), env.uids("pods"));
+        env.edit(|spec| spec["pod"]["nodeSelector"] = json!({ "zone": zone }));
+        let children = Vec::from_iter(env.api.0.lock().objects.values().cloned());
+        let effects =
+            preview::observed_cluster(Some(&live), &env.object(), Some(&children), (env.ctx.now)());
+        assert_eq!(
+            effects[0].kind == EffectKind::Refused,
+            is_kept,
+            "{effects:?}"
+        );
+        env.run(5).await;
+        assert_eq!(
+            (env.uids("pods") == pods, env.is("Stalled")),
+            (is_kept, is_kept)
+        );
+        assert_eq!(env.published("PodUnschedulable"), is_kept);
+        env.edit(|spec| spec["pod"]["nodeSelector"] = json!({}));
+        env.settle().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_preview_counts_the_pods_for_which_a_quota_has_room() {
+    let env = placed(json!({}), "zone").await;
+    let live = env.object();
+    want_memory(&env, "1Gi");
+    let mut children = Vec::from_iter(env.api.0.lock().objects.values().cloned());
+    children.push(json!({
+        "kind": "ResourceQuota", "metadata": { "name": "team" },
+        "status": { "hard": { "limits.memory": "2Gi" }, "used": { "limits.memory": "1536Mi" } },
+    }));
+    let effects =
+        preview::observed_cluster(Some(&live), &env.object(), Some(&children), (env.ctx.now)());
+    let kinds = Vec::from_iter(effects.iter().map(|effect| effect.kind));
+    assert_eq!(
+        kinds,
+        [EffectKind::Refused, EffectKind::Refused, EffectKind::Info]
+    );
+    assert!(effects[0].message.contains("ResourceQuota team"));
+}
+
 fn selector() -> Value {
     json!({ "matchLabels": { "flowerdb.dev/cluster": "orders" } })
 }

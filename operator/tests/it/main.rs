@@ -1,5 +1,6 @@
 //! Integration tests of the operator. They share one binary, which is compiled and linked once.
 
+mod app_growth;
 mod app_rollout;
 mod backup;
 mod bundles;
@@ -13,6 +14,8 @@ mod cordons;
 mod crd;
 mod damage;
 mod docs;
+mod drains;
+mod edits;
 mod encryption;
 mod expose;
 mod files;

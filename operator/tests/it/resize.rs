@@ -57,6 +57,21 @@ async fn only_supported_changes_are_made_in_place() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_limit_with_a_fraction_of_a_byte_is_applied_once_it_is_rounded_up() {
+    let mut env = TestEnv::sizable(json!({ "replicas": 1 })).await;
+    env.resizes_stall = true;
+    limit(&env, json!({ "memory": "1.2Gi" }));
+    env.run(2).await;
+    env.change(&pod(0), |pod| {
+        let memory = json!({ "memory": "1288490189" });
+        pod["status"]["containerStatuses"][0]["resources"] =
+            json!({ "limits": memory, "requests": memory });
+    });
+    env.reconcile().await;
+    assert!(env.published("PodResized"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn refused_infeasible_and_long_deferred_resizes_restart_the_pod() {
     let mut env = TestEnv::sizable(json!({})).await;
     let before = env.uids("pods");

@@ -192,6 +192,28 @@ async fn the_memory_limit_follows_the_recommendation_once_per_cooldown() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_edit_that_raises_the_limit_overrules_autoscaling_up_to_its_maximum() {
+    let autoscaling = json!({ "memory": { "min": "256Mi", "max": "2Gi" } });
+    let mut env = TestEnv::sizable(json!({ "autoscaling": autoscaling })).await;
+    env.node(1, |node| node.capacity.recommended_memory_bytes = Some(GIB));
+    env.settle().await;
+    for (limit, max, chosen, is_limited) in [
+        ("768Mi", "2Gi", "1Gi", false),
+        ("1536Mi", "2Gi", "1536Mi", false),
+        ("3Gi", "2Gi", "2Gi", true),
+        ("3Gi", "4Gi", "3Gi", false),
+    ] {
+        env.edit(|spec| {
+            spec["resources"]["limits"]["memory"] = json!(limit);
+            spec["autoscaling"]["memory"]["max"] = json!(max);
+        });
+        env.settle().await;
+        assert_eq!(env.status().scaling.memory.unwrap(), chosen);
+        assert_eq!(env.is("ScalingLimited"), is_limited, "{limit}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_recommendation_falls_only_when_every_member_has_seen_enough() {
     let env = TestEnv::sizable(json!({})).await;
     // A member without days is an older node.

@@ -23,7 +23,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let load = start(&flower, storage(false)).await?;
     batches(&flower, "fill", 200).await?;
     batches(&flower, "thin", 200).await?;
-    let before = flower.wait_leader().await?.1.footprint.state_file_bytes / MIB;
+    let before = flower.wait_leader().await?.1.disk_bytes()[0] / MIB;
     let steady = Steady::start(&flower).await?;
     flower.change(storage(true)).await?;
     let compacted = members(&flower, "every member has compacted", 3, |report| {
@@ -38,7 +38,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let calls = steady.finish().await?;
     let after: Vec<u64> = compacted
         .iter()
-        .map(|report| report.footprint.state_file_bytes / MIB)
+        .map(|report| report.disk_bytes()[0] / MIB)
         .collect();
     ensure!(
         after.iter().all(|after| after * 3 < before),

@@ -36,7 +36,7 @@ pub fn disruption_budget(cluster: &ValidatedCluster) -> Manifest {
     )
 }
 
-/// Lets drains evict unready pods. A standby has no others, so it never meets its budget.
+/// Lets drains evict unready pods, in a group that cannot meet its budget.
 pub(crate) fn allow_unready_evictions(budget: &mut Manifest) {
     budget.object["spec"]["unhealthyPodEvictionPolicy"] = json!("AlwaysAllow");
     budget.object = sealed(budget.object.take());

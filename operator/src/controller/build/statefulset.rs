@@ -132,6 +132,12 @@ pub(crate) fn keep_template(manifest: &mut Manifest, live: &Value) {
     manifest.object = sealed(manifest.object.take());
 }
 
+/// Records the additions of others to the template that stay. All later ones are undone.
+pub(crate) fn note_kept_edits(manifest: &mut Manifest, paths: &[&String]) {
+    manifest.object["metadata"]["annotations"][labels::KEPT_EDITS] =
+        json!(json!(paths).to_string());
+}
+
 /// The pod template of the first release.
 fn first_template(cluster: &ValidatedCluster) -> Value {
     let mut template = bare_template(cluster);

@@ -24,7 +24,7 @@ use crate::{
     conditions::Reason,
     context::{Ctx, PARTITIONS_REJECTED},
     controller::{
-        observe::{self, admission, observed::Observed, raft_view::RaftView},
+        observe::{self, observed::Observed, raft_view::RaftView},
         plan::{Hold, Plan, Step},
         validate::ValidatedCluster,
     },
@@ -94,15 +94,8 @@ impl Stage<'_> {
 /// # Errors
 /// If a Kubernetes API request fails, or a node sends an invalid response.
 pub async fn act(stage: &Stage<'_>, plan: &Plan) -> Result<StepOutcome, Error> {
-    // Never give up a working member for a pod that cannot be created.
-    if let Some((ordinal, verb)) = plan.step.gives_up(stage.observed)
-        && let Some(why) =
-            admission::rejection(stage.ctx, stage.cluster, stage.observed, ordinal).await?
-    {
-        let name = stage.cluster.name.pod(stage.cluster.group, ordinal);
-        let message =
-            format!("pod {name} is not {verb} because its replacement would be rejected: {why}");
-        return Ok(StepOutcome::Held(Hold::new(Reason::PodRejected, message)));
+    if let Some(hold) = Box::pin(super::successor::obstacle(stage, &plan.step)).await? {
+        return Ok(StepOutcome::Held(hold));
     }
     let acted = match &plan.step {
         Step::None => return Ok(StepOutcome::Nothing),

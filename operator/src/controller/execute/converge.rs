@@ -2,7 +2,9 @@
 
 use super::{
     act::{self, Stage, StepOutcome},
-    apply, maintain, metadata,
+    apply,
+    edits::{self, Cleaned},
+    maintain, metadata,
 };
 use crate::{
     conditions::Reason,
@@ -10,10 +12,8 @@ use crate::{
     controller::{
         build,
         observe::{
-            self,
             groups::Group,
             observed::{AppView, Observed},
-            raft_view::RaftView,
         },
         plan::{Hold, Plan, Step, cluster::GroupPlan},
         validate::ValidatedCluster,
@@ -73,7 +73,7 @@ async fn attempt(
     let Written {
         unapplied,
         objection,
-    } = write_objects(ctx, stage.cluster, stage.observed, stage.view, planned).await?;
+    } = write_objects(&stage, planned).await?;
     let plan = &mut planned.plan;
     if let Some((error, hold)) = unapplied {
         // The step may depend on the object that was rejected.
@@ -126,6 +126,7 @@ fn manifests(
     cluster: &ValidatedCluster,
     observed: &Observed,
     planned: &GroupPlan,
+    set: Option<&Cleaned>,
 ) -> Vec<build::Manifest> {
     let mut cluster = cluster.clone();
     if let Some((size, class)) = observed.claim_template() {
@@ -140,15 +141,21 @@ fn manifests(
         observed.pod_monitors,
     );
     all.retain(|one| one.kind != build::Kind::StatefulSet || !observed.statefulset_terminating());
-    if let Some(set) = all
+    if let Some(manifest) = all
         .iter_mut()
         .find(|one| one.kind == build::Kind::StatefulSet)
-        && let Some(live) = observe::live(observed, set)
     {
-        match planned.limits.defers_template {
-            true => build::statefulset::keep_template(set, live),
-            false => build::statefulset::keep_first_template(set, &cluster, live),
+        match set {
+            Some(Cleaned { live, .. }) if planned.limits.defers_template => {
+                build::statefulset::keep_template(manifest, live);
+            }
+            Some(Cleaned { live, .. }) => {
+                build::statefulset::keep_first_template(manifest, &cluster, live);
+            }
+            None => {}
         }
+        let kept = Vec::from_iter(set.iter().flat_map(|set| &set.kept));
+        build::statefulset::note_kept_edits(manifest, &kept);
     }
     if planned.is_drainable {
         let budgets = all
@@ -160,13 +167,8 @@ fn manifests(
 }
 
 /// Applies the objects that differ, if the plan allows it.
-async fn write_objects(
-    ctx: &Ctx,
-    cluster: &ValidatedCluster,
-    observed: &Observed,
-    view: Option<&RaftView>,
-    planned: &GroupPlan,
-) -> Result<Written, Error> {
+async fn write_objects(stage: &Stage<'_>, planned: &GroupPlan) -> Result<Written, Error> {
+    let (ctx, cluster, observed, view) = (stage.ctx, stage.cluster, stage.observed, stage.view);
     let mut written = Written::default();
     if !planned.plan.apply {
         written.objection = objection(apply::release_claims(ctx, cluster, observed).await)?;
@@ -177,8 +179,13 @@ async fn write_objects(
     if let Some(view) = view {
         written.objection = objection(apply::roles(ctx, cluster, observed, view).await)?;
     }
-    let manifests = manifests(cluster, observed, planned);
-    let applied = apply::apply(ctx, cluster, observed, &manifests).await;
+    let set = edits::undo(stage).await;
+    let cleaned = set.as_ref().ok().and_then(Option::as_ref);
+    let manifests = manifests(cluster, observed, planned, cleaned);
+    let applied = match set {
+        Ok(_) => apply::apply(ctx, cluster, observed, &manifests).await,
+        Err(error) => Err(error),
+    };
     // Runs even if an object was rejected, because volume retention must not depend on that.
     let owned = apply::claim_owners(ctx, cluster, observed).await;
     if let Err(error) = applied {

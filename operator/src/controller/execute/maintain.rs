@@ -204,13 +204,12 @@ impl Runner<'_> {
             template_hash,
         } = self.facts;
         let attempt = |state: &str| json!({ labels::RESIZE: format!("{template_hash} {state}") });
-        if self
-            .facts
-            .annotation(ordinal, labels::RESIZE)
-            .is_none_or(|text| !text.starts_with(template_hash))
-        {
-            self.annotate(ordinal, attempt(&observed.now.to_string()))
-                .await?;
+        let (before, begun) = (
+            resize::attempt(self.facts, ordinal),
+            observed.now.to_string(),
+        );
+        if before.is_none() {
+            self.annotate(ordinal, attempt(&begun)).await?;
         }
         // The node gives up the memory before the kernel takes it.
         if let Some(limit_bytes) = resize::lower_memory(self.facts, ordinal) {
@@ -248,25 +247,26 @@ impl Runner<'_> {
         }));
         let name = self.facts.pod(ordinal);
         let pods: Api<Pod> = Api::namespaced(self.stage.ctx.client.clone(), &cluster.namespace);
-        match pods
-            .patch_subresource(
-                "resize",
-                &name,
-                &PatchParams::apply(labels::MANAGER),
-                &patch,
-            )
+        let params = PatchParams::apply(labels::MANAGER);
+        let refusal = match pods
+            .patch_subresource("resize", &name, &params, &patch)
             .await
         {
-            Ok(_) => Ok(()),
-            // Kubernetes before 1.33 responds with 404.
-            Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403..=405 | 422) => {
-                let note = format!("pod {name} cannot be resized in place: {}", status.message);
-                self.warn(Reason::ResizeRefused, note).await;
-                self.annotate(ordinal, attempt(labels::RESIZE_REFUSED))
-                    .await
+            Ok(_) if before == Some(labels::RESIZE_OVER_QUOTA) => {
+                return self.annotate(ordinal, attempt(&begun)).await;
             }
-            Err(error) => Err(Error::kube("resizing", format!("Pod {name}"))(error)),
+            Ok(_) => return Ok(()),
+            // Kubernetes before 1.33 responds with 404.
+            Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403..=405 | 422) => status,
+            Err(error) => return Err(Error::kube("resizing", format!("Pod {name}"))(error)),
+        };
+        let state = refused_resize(&refusal);
+        if before == Some(state) {
+            return Ok(());
         }
+        let note = format!("pod {name} cannot be resized in place: {}", refusal.message);
+        self.warn(Reason::ResizeRefused, note).await;
+        self.annotate(ordinal, attempt(state)).await
     }
 
     async fn finish_resize(&self, ordinal: Ordinal) -> Result<(), Error> {
@@ -434,5 +434,16 @@ impl Runner<'_> {
             .events
             .warning(self.stage.object, reason, &note)
             .await;
+    }
+}
+
+/// The state to record for a resize that the API server refused.
+fn refused_resize(refusal: &kube::core::Status) -> &'static str {
+    let mut causes = refusal.details.iter().flat_map(|details| &details.causes);
+    match refusal.message.contains("exceeded quota") {
+        true => labels::RESIZE_OVER_QUOTA,
+        // From Kubernetes 1.36, the API server makes this check in place of the kubelet.
+        false if causes.any(|cause| cause.reason == "NodeCapacity") => labels::RESIZE_TOO_LARGE,
+        false => labels::RESIZE_REFUSED,
     }
 }

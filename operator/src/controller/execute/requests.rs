@@ -3,7 +3,7 @@
 use flower_api::{
     admin::AdminError,
     backup::{Job, TakeBackup},
-    internal::{moved::MarkMoved, requests},
+    internal::{growth::PredictGrowth, moved::MarkMoved, requests},
     partitions::{CanaryList, InspectCanaries, Shrink, StartCanaries},
 };
 use futures::future::join_all;
@@ -74,6 +74,11 @@ pub(in crate::controller) async fn send(
         ClusterRequest::StopCanaries => {
             let stopped = leader.post(requests::StopCanaries, ()).await;
             responses.stop = Some(stopped.map(drop));
+        }
+        ClusterRequest::PredictGrowth => {
+            let source = first.observed.bundle.clone().unwrap_or_default();
+            let predicted = leader.post(requests::PredictGrowth, PredictGrowth { source });
+            responses.growth = Some(predicted.await);
         }
         ClusterRequest::BackUp(name) => {
             let request = |group| back_up(ctx, group, name.clone());

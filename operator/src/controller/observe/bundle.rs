@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use crate::{conditions::Reason, crd::ConfigMapKey};
 
 /// The text under `data`, or the decompressed gzip file under `binaryData`.
-pub(super) fn source(
+pub(in crate::controller) fn source(
     map: Option<ConfigMap>,
     ConfigMapKey { name, key }: &ConfigMapKey,
 ) -> Result<String, (Reason, String)> {

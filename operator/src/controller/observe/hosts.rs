@@ -2,16 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod, PodSpec};
 use kube::{Api, ResourceExt, api::ListParams};
 
 use super::{
     PAGE_SIZE,
     groups::Group,
+    observed::Observed,
     pinned,
     scheduling::{self, Neighbor, Successor},
 };
-use crate::{context::Ctx, error::Error, labels, names::Ordinal};
+use crate::{
+    context::Ctx,
+    controller::{build::statefulset, validate::ValidatedCluster},
+    error::Error,
+    labels,
+    names::Ordinal,
+};
 
 /// The Kubernetes node of a pod.
 #[derive(Debug, Clone)]
@@ -97,6 +104,7 @@ async fn obstacle(
         predecessor: pod,
         home: &home,
         neighbors: Vec::new(),
+        volume: None,
     };
     for group in groups {
         for other in group.observed.pod_objects.values() {
@@ -115,10 +123,94 @@ async fn obstacle(
         return Ok(None);
     };
     Ok((!fits_any_node(ctx, &successor).await?).then(|| {
-        format!(
-            "node {host} {why}, and no other node can take the pod; uncordon or add a node, or relax the placement in spec.pod"
-        )
+        no_other_node(host, why) + "; uncordon or add a node, or relax the placement in spec.pod"
     }))
+}
+
+/// The spec of a pod of the wanted template.
+pub(in crate::controller) fn wanted_pod(cluster: &ValidatedCluster) -> Result<PodSpec, Error> {
+    Ok(serde_json::from_value(
+        statefulset::template(cluster)["spec"].take(),
+    )?)
+}
+
+/// The successor's size is left out, because a node may be added for it.
+fn without_resources(template: &PodSpec) -> PodSpec {
+    let mut template = template.clone();
+    (template.containers.iter_mut()).for_each(|container| container.resources = None);
+    template
+}
+
+/// Why no node would take a pod's successor from the wanted template. Without permission to read
+/// nodes, every successor counts as schedulable.
+pub(in crate::controller) async fn placement_obstacle(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+    ordinal: Ordinal,
+    keeps_volume: bool,
+) -> Result<Option<String>, Error> {
+    let pod = observed.pod_objects.get(&ordinal);
+    let Some((pod, host)) = pod.zip(pod.and_then(host_name)) else {
+        return Ok(None);
+    };
+    let Some(home) = if_allowed(node(ctx, host).await, "nodes")? else {
+        return Ok(None);
+    };
+    let template = without_resources(&wanted_pod(cluster)?);
+    let mut successor = Successor {
+        template: &template,
+        predecessor: pod,
+        home: &home,
+        neighbors: Vec::new(),
+        volume: None,
+    };
+    let Some(why) = successor.obstacle(&home) else {
+        return Ok(None);
+    };
+    let claim = observed.claims.get(&ordinal);
+    let claim = claim.filter(|claim| keeps_volume && !claim.terminating);
+    let volumes: Api<PersistentVolume> = Api::all(ctx.client.clone());
+    let volume = match claim.and_then(|claim| claim.volume.as_ref()) {
+        Some(volume) => if_allowed(volumes.get_opt(volume).await, "a PersistentVolume")?,
+        None => None,
+    };
+    successor.volume = volume.as_ref();
+    let fits = if_allowed(fits_any_node(ctx, &successor).await.map(Some), "nodes")?;
+    Ok((fits == Some(false)).then(|| no_other_node(host, why)))
+}
+
+/// Like [`placement_obstacle`], given all nodes. Pure.
+pub(in crate::controller) fn placement_obstacle_among(
+    observed: &Observed,
+    ordinal: Ordinal,
+    template: &PodSpec,
+    volume: Option<&PersistentVolume>,
+    nodes: &[Node],
+) -> Option<String> {
+    let pod = observed.pod_objects.get(&ordinal)?;
+    let host = host_name(pod)?;
+    let successor = Successor {
+        template: &without_resources(template),
+        predecessor: pod,
+        home: nodes.iter().find(|node| node.name_any() == host)?,
+        neighbors: Vec::new(),
+        volume,
+    };
+    let why = successor.obstacle(successor.home)?;
+    let fits = nodes.iter().any(|node| successor.obstacle(node).is_none());
+    (!fits).then(|| no_other_node(host, why))
+}
+
+fn no_other_node(host: &str, why: &str) -> String {
+    format!("node {host} {why}, and no other node can take the pod")
+}
+
+/// The message for a pod that stays because of a placement obstacle.
+pub(in crate::controller) fn kept_pod(namespace: &str, pod: &str, verb: &str, why: &str) -> String {
+    format!(
+        "pod {pod} is not {verb}, because {why}. Correct the placement in spec.pod, or uncordon or add a node. If an autoscaler adds nodes only for Pending pods, run `kubectl -n {namespace} delete pod {pod}`"
+    )
 }
 
 async fn fits_any_node(ctx: &Ctx, successor: &Successor<'_>) -> kube::Result<bool> {
@@ -142,7 +234,7 @@ fn host_name(pod: &Pod) -> Option<&str> {
 }
 
 /// The operator may list nodes, but not get them.
-async fn node(ctx: &Ctx, name: &str) -> kube::Result<Option<Node>> {
+pub(super) async fn node(ctx: &Ctx, name: &str) -> kube::Result<Option<Node>> {
     let nodes: Api<Node> = Api::all(ctx.client.clone());
     let params = ListParams::default().fields(&format!("metadata.name={name}"));
     Ok(nodes.list(&params).await?.items.pop())

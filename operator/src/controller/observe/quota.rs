@@ -25,6 +25,34 @@ pub(in crate::controller) fn fits_without(message: &str, current: &PodSpec) -> b
     fits().unwrap_or(false)
 }
 
+/// How much more of a quota resource a pod of `template` takes than `current`, in thousandths.
+/// Only the containers of the template count, because admission may add others.
+pub(in crate::controller) fn growth(current: &PodSpec, template: &PodSpec, resource: &str) -> u128 {
+    let [mut current, mut template] = [current, template].map(PodSpec::clone);
+    let is_wanted = |one: &Container| {
+        template
+            .containers
+            .iter()
+            .any(|other| other.name == one.name)
+    };
+    current.containers.retain(is_wanted);
+    for resources in template
+        .containers
+        .iter_mut()
+        .flat_map(|one| &mut one.resources)
+    {
+        let requests = resources.requests.get_or_insert_default();
+        for (name, limit) in resources.limits.iter().flatten() {
+            requests
+                .entry(name.clone())
+                .or_insert_with(|| limit.clone());
+        }
+    }
+    (current.init_containers, template.init_containers) = (None, None);
+    template.overhead.clone_from(&current.overhead);
+    usage(&template, resource).saturating_sub(usage(&current, resource))
+}
+
 /// A value from a list such as `limits.memory=1Gi,pods=3`, in thousandths.
 fn lookup(list: &str, resource: &str) -> Option<u128> {
     list.split(',')

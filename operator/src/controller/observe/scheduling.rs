@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::{
     api::core::v1::{
-        Node, NodeSelectorRequirement, NodeSelectorTerm, Pod, PodAffinityTerm, PodSpec, Taint,
-        TopologySpreadConstraint,
+        Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume, Pod, PodAffinityTerm,
+        PodSpec, Taint, TopologySpreadConstraint,
     },
     apimachinery::pkg::apis::meta::v1::LabelSelector,
 };
@@ -17,13 +17,15 @@ use kube::{
 
 use crate::amount::milli;
 
-/// A pod that is yet to be created, with a new volume.
+/// A pod that is yet to be created.
 pub(super) struct Successor<'a> {
     pub template: &'a PodSpec,
     pub predecessor: &'a Pod,
     /// The predecessor's node.
     pub home: &'a Node,
     pub neighbors: Vec<Neighbor<'a>>,
+    /// The volume that it keeps, if any.
+    pub volume: Option<&'a PersistentVolume>,
 }
 
 /// Another pod of the cluster.
@@ -61,6 +63,8 @@ impl Successor<'_> {
             Some("has a taint that the pod does not tolerate")
         } else if !self.selects_node(node) {
             Some("does not match the pod's node selector or affinity")
+        } else if !self.reaches_volume(node) {
+            Some("cannot mount the pod's volume")
         } else if self.exceeds(node) {
             Some("is smaller than the pod's requests")
         } else if self.is_repelled(node) || self.is_skewed(node) {
@@ -109,6 +113,15 @@ impl Successor<'_> {
                 let mut terms = selector.node_selector_terms.iter();
                 terms.any(|term| matches_term(node, term))
             })
+    }
+
+    fn reaches_volume(&self, node: &Node) -> bool {
+        let spec = self.volume.and_then(|volume| volume.spec.as_ref());
+        let required = spec.and_then(|spec| spec.node_affinity.as_ref()?.required.as_ref());
+        required.is_none_or(|selector| {
+            let mut terms = selector.node_selector_terms.iter();
+            terms.any(|term| matches_term(node, term))
+        })
     }
 
     fn exceeds(&self, node: &Node) -> bool {

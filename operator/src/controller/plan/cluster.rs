@@ -10,13 +10,13 @@ use flower_api::{
         Job,
         standby::{FollowerStatus, PromotionKind},
     },
-    internal::moved::MarkMoved,
+    internal::{growth::Growth, moved::MarkMoved},
     partitions::{CanaryInfo, CanaryList, Shrunk},
 };
 use k8s_openapi::jiff::Timestamp;
 
 use super::{
-    Facts, Hold, Plan, Requeue, Step, app_rollout, groups, hibernation,
+    Facts, Hold, Plan, Requeue, Step, app_growth, app_rollout, drain, groups, hibernation,
     image_rollout::{self, Assignment},
     limits::Limits,
     maintenance, memory_scaling, refusals, removal, resize, restore, schedules, specs, spread,
@@ -83,6 +83,8 @@ pub(in crate::controller) enum ClusterRequest {
     InspectCanaries(Vec<String>),
     StartCanaries(Vec<String>),
     StopCanaries,
+    /// Ask what the wanted bundle would add to the stored data.
+    PredictGrowth,
     /// Start or poll a snapshot of this name in every group.
     BackUp(String),
     /// List the stores of a standby.
@@ -102,6 +104,7 @@ pub(in crate::controller) struct Responses {
     pub inspection: Option<Inspection>,
     pub start: Option<Result<CanaryList, AdminError>>,
     pub stop: Option<Result<(), AdminError>>,
+    pub growth: Option<Result<Growth, AdminError>>,
     pub stores: Option<StandbyStores>,
     /// Whether [`ClusterRequest::MarkMoved`] was sent, whatever its outcome.
     pub has_marked: bool,
@@ -124,6 +127,7 @@ pub(in crate::controller) struct ClusterPlan {
     pub status: FlowerClusterStatus,
     /// The events that announce its changes.
     pub events: Vec<(Reason, String)>,
+    pub warnings: Vec<(Reason, String)>,
     /// The status has changed the groups or their memory limit, so they must be observed again.
     /// The rest of the plan is empty.
     pub is_partial: bool,
@@ -206,6 +210,7 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
         return plan;
     }
     app_rollout::advance(state, &mut plan);
+    app_growth::advance(state, &mut plan);
     let wanted = specs::wanted(state, &mut plan);
     let (staged, postponed) = specs::staged(state, &wanted);
     let permission = maintenance::permission(state, &wanted[0]);
@@ -297,7 +302,7 @@ fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> Grou
         .ordinals()
         .filter(|ordinal| spread::is_cordoned(facts, *ordinal, &checks.cordoned))
         .collect();
-    let is_drainable = standby::is_drainable(facts);
+    let is_drainable = drain::allows_unready_evictions(facts);
     let mut plan = super::plan_within(facts, &limits);
     let mut tasks = tasks::due(facts, group.view.as_ref(), &plan, &checks.failed_expansions);
     tasks.retain(|task| limits.allows_replacement() || !matches!(task, Task::Compact { .. }));

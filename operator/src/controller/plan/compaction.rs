@@ -25,18 +25,19 @@ fn bloated(facts: Facts<'_>, ordinal: Ordinal) -> Option<bool> {
     let policy = facts.cluster.capacity.compaction?;
     let capacity = facts.capacity(ordinal)?;
     let report = facts.observed.report(ordinal)?;
-    let (used, file) = (&report.footprint, report.footprint.state_file_bytes as f64);
+    let (used, [file_bytes, _]) = (&report.footprint, report.disk_bytes());
+    let file = file_bytes as f64;
     let encoded = report
         .resources
         .and_then(|resources| resources.encoded_bytes);
     Some(
-        used.state_file_bytes >= policy.min_file_bytes
+        file_bytes >= policy.min_file_bytes
             && file > policy.ratio * encoded.unwrap_or(used.stored_bytes) as f64
             && capacity
                 .compaction
                 .last
                 .as_ref()
-                .is_none_or(|last| worth_repeating(facts, last, used))
+                .is_none_or(|last| worth_repeating(facts, last, used, file))
             && (has_space(facts, ordinal)
                 || file > REPLACEMENT_GAIN * capacity.compaction_needs_bytes as f64),
     )
@@ -57,7 +58,7 @@ fn unconverted(facts: Facts<'_>, ordinal: Ordinal) -> Option<bool> {
 }
 
 /// Whether the last result suggests that another compaction would at least halve the file.
-fn worth_repeating(facts: Facts<'_>, last: &CompactionResult, used: &Footprint) -> bool {
+fn worth_repeating(facts: Facts<'_>, last: &CompactionResult, used: &Footprint, file: f64) -> bool {
     let age = facts.observed.now.as_second() - (last.at_ms / 1_000) as i64;
     if last.error.is_some() {
         return age >= RETRY_SECONDS;
@@ -66,7 +67,7 @@ fn worth_repeating(facts: Facts<'_>, last: &CompactionResult, used: &Footprint) 
     // A nearly empty file is mostly fixed overhead, which does not scale with the data.
     let ceiling = last.after_bytes + 2 * used.stored_bytes;
     let expected = (last.after_bytes as f64 * scale).min(ceiling as f64);
-    used.state_file_bytes as f64 > 2.0 * expected && (age >= COOLDOWN_SECONDS || scale <= 0.5)
+    file > 2.0 * expected && (age >= COOLDOWN_SECONDS || scale <= 0.5)
 }
 
 /// The member to compact now. Nothing starts until the previous one is back.

@@ -7,7 +7,7 @@ use flower_api::{
 };
 
 use super::{
-    Facts, expansion,
+    Facts, app_growth, expansion,
     space::{self, SnapshotSpace},
 };
 use crate::{controller::observe::observed::ClaimView, names::Ordinal};
@@ -25,7 +25,8 @@ pub(super) fn next_size(facts: Facts<'_>, ordinal: Ordinal, claim: &ClaimView) -
     let for_own_need = || {
         let needed = for_writes(facts, ordinal, disk, size)
             .max(for_snapshot(facts, ordinal, size, max))
-            .max(for_download(facts, ordinal, disk, size))?;
+            .max(for_download(facts, ordinal, disk, size))
+            .max(app_growth::claim_size(facts, ordinal, size, max))?;
         Some(needed.max(size + size / 2))
     };
     let next = for_peers(facts, ordinal, size).or_else(for_own_need)?;

@@ -15,7 +15,8 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) {
         status.scaling.groups = None;
     }
     let Some(policy) = object.memory_scaling() else {
-        (status.scaling.memory, status.scaling.memory_since) = (None, None);
+        let scaling = &mut status.scaling;
+        (scaling.memory, scaling.memory_since, scaling.spec_memory) = (None, None, None);
         return;
     };
     if state.is_frozen() {
@@ -35,7 +36,20 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) {
     let advice: Vec<_> = reports.filter(|_| is_due).collect();
     let current = state.groups[0].cluster.memory.limit_bytes;
     let bounds = [&policy.min, &policy.max].map(|bound| bound.bytes().unwrap_or(current));
-    let Some((bytes, why)) = decide(current, bounds, &advice) else {
+    // A limit above the maximum counts as raised again when the maximum follows it.
+    let in_spec = object.spec.resources.limits.get("memory");
+    let allowed = in_spec
+        .and_then(Amount::bytes)
+        .map(|bytes| bytes.min(bounds[1]));
+    let before = std::mem::replace(
+        &mut status.scaling.spec_memory,
+        allowed.map(|bytes| Amount::of_bytes(bytes).0),
+    );
+    let edit = before
+        .and_then(|before| Amount(before).bytes())
+        .zip(allowed);
+    let raised = edit.and_then(|(before, after)| raise(current, bounds, [before, after]));
+    let Some((bytes, why)) = raised.or_else(|| decide(current, bounds, &advice)) else {
         return;
     };
     // Each change of the limit would void the approval of the restarts that are waiting.
@@ -49,6 +63,12 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) {
     status.scaling.memory_since = Some(Time(state.now));
     plan.events.push((Reason::Autoscaled, note));
     plan.is_partial = true;
+}
+
+/// The new limit, if an edit has raised the one in the spec above the chosen one.
+fn raise(current: u64, [min, max]: [u64; 2], [before, after]: [u64; 2]) -> Option<(u64, String)> {
+    let why = "spec.resources.limits.memory was raised".to_owned();
+    (after > before && after.clamp(min, max) > current).then(|| (after.clamp(min, max), why))
 }
 
 /// The new limit and its reason. `advice` has each member's recommendation, if it makes one. One

@@ -49,8 +49,11 @@ struct Sizes {
 
 impl Sizes {
     fn of(resources: &ResourceRequirements) -> Self {
-        let parse =
-            |(name, size): (&String, &Quantity)| Some((name.clone(), amount::milli(&size.0)?));
+        // The kubelet reports `1.2Gi` in whole bytes, rounded up. Only CPUs come in thousandths.
+        let parse = |(name, size): (&String, &Quantity)| {
+            let unit = if name == "cpu" { 1 } else { 1_000 };
+            Some((name.clone(), amount::milli(&size.0)?.next_multiple_of(unit)))
+        };
         let limits = || resources.limits.iter().flatten();
         Self {
             requests: limits()
@@ -188,15 +191,17 @@ fn in_place(facts: Facts<'_>, ordinal: Ordinal) -> Option<State> {
     if sent && running == wanted {
         return Some(State::Applied);
     }
-    let attempt = facts
-        .annotation(ordinal, labels::RESIZE)
-        .and_then(|text| text.strip_prefix(facts.template_hash));
-    let Some(attempt) = attempt.map(str::trim) else {
-        return Some(State::Due);
+    let attempt = match attempt(facts, ordinal) {
+        // A new pod would need as much of the quota.
+        None | Some(labels::RESIZE_OVER_QUOTA) => return Some(State::Due),
+        Some(labels::RESIZE_REFUSED) => {
+            return Some(State::Restart("its in-place resize was refused"));
+        }
+        Some(labels::RESIZE_TOO_LARGE) => {
+            return Some(State::Restart("its in-place resize is infeasible"));
+        }
+        Some(started) => started,
     };
-    if attempt == labels::RESIZE_REFUSED {
-        return Some(State::Restart("its in-place resize was refused"));
-    }
     let waited = facts.seconds_since(attempt.parse().ok()?);
     let pending = pending_condition(pod);
     Some(match pending.and_then(|one| one.reason.as_deref()) {
@@ -208,6 +213,12 @@ fn in_place(facts: Facts<'_>, ordinal: Ordinal) -> Option<State> {
         }
         _ => State::Waiting,
     })
+}
+
+/// The start time of a pod's resize to the wanted template, or why the API server has rejected it.
+pub(crate) fn attempt(facts: Facts<'_>, ordinal: Ordinal) -> Option<&str> {
+    let text = facts.annotation(ordinal, labels::RESIZE)?;
+    Some(text.strip_prefix(facts.template_hash)?.trim())
 }
 
 /// The kubelet's reason for not applying a resize.
@@ -299,6 +310,14 @@ pub(super) fn progress(facts: Facts<'_>, oversized: &BTreeMap<Ordinal, String>) 
     let mut kept = oversized.iter();
     if let Some((_, why)) = kept.find(|(ordinal, _)| rollout::stale(facts, **ordinal).is_some()) {
         return Verdict::Wait(Hold::new(Reason::ResizeBlocked, why));
+    }
+    let over_quota = |at: &Ordinal| attempt(facts, *at) == Some(labels::RESIZE_OVER_QUOTA);
+    if let Some(ordinal) = facts.ordinals().find(over_quota) {
+        let message = format!(
+            "pod {} keeps its old resources until the namespace's ResourceQuota has room; raise the quota or lower spec.resources",
+            facts.pod(ordinal)
+        );
+        return Verdict::Wait(Hold::new(Reason::ResizeBlocked, message));
     }
     let resizing = facts.ordinals().find(|at| is_pending(facts, *at));
     resizing.map_or(Verdict::Pass, |ordinal| {

@@ -64,6 +64,7 @@ pub(super) fn mount(spec: &mut ValidatedCluster, sources: Vec<EnvSource>) {
         },
         allow_partial: false,
         refuse_expiry: false,
+        ignore_disk_space: false,
         env_from: Vec::new(),
         egress: None,
     });

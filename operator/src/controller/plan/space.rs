@@ -21,8 +21,7 @@ fn seeded_bytes(facts: Facts<'_>) -> Option<u64> {
         .reports()
         .filter(|(_, report)| report.configuration.is_some());
     members
-        .map(|(_, report)| &report.footprint)
-        .map(|used| used.state_file_bytes.min(SEEDED_RATIO * used.stored_bytes))
+        .map(|(_, report)| report.disk_bytes()[0].min(SEEDED_RATIO * report.footprint.stored_bytes))
         .max()
 }
 
@@ -100,9 +99,7 @@ impl SnapshotSpace {
             Some(lag.member) == report.identity.member
                 && lag.image.is_some_and(|image| image.sent_bytes > 0)
         });
-        let beside_state = disk
-            .capacity_bytes
-            .saturating_sub(report.footprint.state_file_bytes);
+        let beside_state = disk.capacity_bytes.saturating_sub(report.disk_bytes()[0]);
         Some(Self {
             needed_bytes: estimate.max(refusal.map(|refusal| refusal.needed_bytes))?,
             free_bytes: match is_receiving {

@@ -55,15 +55,13 @@ fn measure(
     let all: Vec<_> = observed
         .iter()
         .flat_map(|group| group.reports())
-        .map(|(_, report)| &report.footprint)
+        .map(|(_, report)| report)
         .collect();
     // Use the largest replica, because others may still be catching up.
-    let fullest = all.iter().max_by_key(|one| one.stored_bytes)?;
-    let resident: Option<u64> = all.iter().map(|one| one.resident_bytes).sum();
-    let files = all
-        .iter()
-        .map(|one| one.state_file_bytes + one.log_file_bytes)
-        .sum();
+    let fullest = all.iter().max_by_key(|one| one.footprint.stored_bytes)?;
+    let (fullest, fullest_files) = (&fullest.footprint, fullest.disk_bytes().iter().sum());
+    let resident: Option<u64> = all.iter().map(|one| one.footprint.resident_bytes).sum();
+    let files = all.iter().flat_map(|one| one.disk_bytes()).sum();
     let percent = |bytes: u64| {
         (fullest.stored_bytes > 0).then(|| {
             let wide = u128::from(bytes) * 100 / u128::from(fullest.stored_bytes);
@@ -81,7 +79,7 @@ fn measure(
     let stored_bytes = keep(stored, old.map(|old| old.stored_bytes), 0);
     // The same threshold, as a percentage of the stored bytes.
     let noise = NOISE_BYTES.saturating_mul(100 * observed.len() as i64) / stored_bytes.max(1);
-    let file_percent = percent(fullest.state_file_bytes + fullest.log_file_bytes)
+    let file_percent = percent(fullest_files)
         .map(|now| about(old.and_then(|old| old.file_percent_of_stored), now, noise));
     let resident_percent = fullest.resident_bytes.and_then(percent).map(|now| {
         let before = old.and_then(|old| old.resident_percent_of_stored);

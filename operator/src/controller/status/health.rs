@@ -222,6 +222,7 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> ConditionState {
             if matches!(
                 hold.reason,
                 Reason::PodRejected
+                    | Reason::PodUnschedulable
                     | Reason::ReferenceMissing
                     | Reason::Restoring
                     | Reason::SourceUnknown

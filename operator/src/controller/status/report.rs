@@ -12,7 +12,8 @@ use crate::{
 };
 
 /// Reasons that cause a warning event when a condition first has them.
-const RISKS: [Reason; 21] = [
+const RISKS: [Reason; 22] = [
+    Reason::LimitAboveMax,
     Reason::NoRoomForSnapshot,
     Reason::ServiceAccountMissing,
     Reason::BackupsUnencrypted,
@@ -60,6 +61,7 @@ pub(in crate::controller) async fn summarize(
     let old = &object.status.clone().unwrap_or_default();
     let mut status = status::compute_all(old, &all, app_hold);
     status::setup::update(&mut status, groups, now);
+    status::setup::scaling_limit(&mut status, object, now);
     status::restore::update(&mut status, groups);
     let (restored, warnings) = status::restore::event_notes(old, &status);
     for note in restored {
@@ -142,6 +144,9 @@ impl<'a> DeployProblem<'a> {
             Reason::Deploying,
             Reason::Building,
             Reason::CheckingApp,
+            // These have the event of their hold.
+            Reason::GrowingVolumes,
+            Reason::NoRoomForApp,
         ];
         (!expected.contains(&reason)).then(|| Self {
             reason,

@@ -17,13 +17,36 @@ use crate::{
         },
         plan::{expansion, schedules, standby::readiness::backup_risk},
     },
-    crd::{FlowerClusterStatus, security::TlsMode},
+    crd::{FlowerCluster, FlowerClusterStatus, security::TlsMode},
     names::Ordinal,
     pki::verify,
 };
 
 /// A condition's status, reason and message; `None` if it does not apply.
 type Finding = Option<(bool, Reason, String)>;
+
+/// Says so if autoscaling keeps the memory limit below the one in the spec.
+pub(in crate::controller) fn scaling_limit(
+    status: &mut FlowerClusterStatus,
+    object: &FlowerCluster,
+    now: Timestamp,
+) {
+    let limit = object.spec.resources.limits.get("memory");
+    let limits = limit.zip(object.memory_scaling().map(|policy| &policy.max));
+    let Some((limit, max)) = limits.filter(|(limit, max)| limit.bytes() > max.bytes()) else {
+        return conditions::unset(&mut status.conditions, Type::ScalingLimited);
+    };
+    let wanted = DesiredCondition {
+        type_: Type::ScalingLimited,
+        status: true,
+        reason: Reason::LimitAboveMax,
+        message: format!(
+            "spec.resources.limits.memory is {limit}, but autoscaling allows at most {max}; raise spec.autoscaling.memory.max"
+        ),
+    };
+    let generation = object.metadata.generation.unwrap_or_default();
+    conditions::set(&mut status.conditions, wanted, generation, now);
+}
 
 /// Under a refused spec only an expiry is noticed, and the other conditions stay as they were.
 pub(in crate::controller) fn update(

@@ -355,6 +355,7 @@ impl Group {
             footprint: node.footprint(self.data_bytes),
             disk: node.disk(self.data_bytes),
             catch_up: self.catch_up(node, leads),
+            storage: None,
         })
     }
 

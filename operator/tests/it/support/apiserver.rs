@@ -52,6 +52,8 @@ pub struct State {
     pub failures: VecDeque<(String, String, u16)>,
     /// Admission error returned for dry runs.
     pub rejection: Option<String>,
+    /// The message and the cause with which every resize of a pod is refused.
+    pub resize_refusal: Option<(&'static str, &'static str)>,
     /// The namespace is being deleted.
     pub terminating: bool,
     /// The most objects that one list has returned.
@@ -261,6 +263,11 @@ impl State {
         let Some(mut pod) = self.objects.get(key).cloned() else {
             return failure(404, "NotFound", key);
         };
+        if let Some((message, cause)) = self.resize_refusal {
+            let mut status = failure_status(403, "Forbidden", message);
+            status["details"] = json!({ "causes": [{ "reason": cause }] });
+            return (403, status.to_string());
+        }
         merge(
             &mut pod["spec"]["containers"][0],
             &sent["spec"]["containers"][0],
@@ -432,7 +439,7 @@ impl State {
         let templates = "/spec/volumeClaimTemplates";
         if object
             .pointer(templates)
-            .is_some_and(|old| Some(old) != sent.pointer(templates))
+            .is_some_and(|old| apply && Some(old) != sent.pointer(templates))
         {
             return failure(422, "Invalid", "volumeClaimTemplates is immutable");
         }

@@ -166,6 +166,7 @@ impl Case {
             variables: None,
             files: None,
             catch_up: None,
+            storage: None,
             backup: None,
             tls: None,
             capacity: None,

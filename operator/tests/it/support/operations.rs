@@ -5,8 +5,11 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::{
     admin::AdminError,
-    internal::expiry::{self, ExpiredRows},
-    partitions::{code, path},
+    internal::{
+        expiry::{self, ExpiredRows},
+        growth,
+    },
+    partitions::{CopySize, code, path},
     wire,
 };
 use flower_operator::controller::reconciliation;
@@ -30,6 +33,8 @@ thread_local! {
 pub struct Operations {
     /// The rows that any bundle would let expire.
     pub expired: ExpiredRows,
+    /// What any bundle would add to group 0.
+    pub growth: CopySize,
     /// The bundle of each canary, and the cluster's when it began.
     pub canaries: BTreeMap<String, (String, Option<String>)>,
     /// The phase of each restore, by id. Every request advances it.
@@ -70,12 +75,16 @@ impl Catalog {
         route: &str,
         call: &Value,
     ) -> Option<Result<Value, AdminError>> {
-        let is_ours = ["/shrink", "/canaries/", "/restore", "/expiry"]
+        let is_ours = ["/shrink", "/canaries/", "/restore", "/expiry", "/growth"]
             .iter()
             .any(|part| route.contains(part));
         is_ours.then(|| match route {
             _ if self.released => Err(refuse(wire::code::NOT_FOUND, "no such path")),
             expiry::PATH => Ok(json!(self.operations.expired)),
+            growth::PATH => Ok(json!({ "groups": [{
+                "group": 0, "added": [], "rebuilt": [], "sampledRows": 0, "volume": {},
+                "size": self.operations.growth,
+            }] })),
             path::SHRINK => {
                 Ok(self.shrink(nodes, call["groups"].as_u64().expect("a number") as usize))
             }

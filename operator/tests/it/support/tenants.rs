@@ -218,20 +218,30 @@ impl Fleet {
         Self::start(env).await
     }
 
-    pub async fn start(mut env: TestEnv) -> Self {
-        let catalog = Arc::<Mutex<Catalog>>::default();
-        let nodes = Nodes {
-            members: env.nodes.clone(),
-            catalog: Arc::clone(&catalog),
-        };
-        Arc::get_mut(&mut env.ctx).expect("the one owner").connect = Arc::new(nodes);
+    pub async fn start(env: TestEnv) -> Self {
         let mut fleet = Self {
             env,
-            catalog,
+            catalog: Arc::default(),
             controller: None,
         };
-        fleet.restart().await;
+        fleet.connect().await;
         fleet
+    }
+
+    async fn connect(&mut self) {
+        let nodes = Nodes {
+            members: self.env.nodes.clone(),
+            catalog: Arc::clone(&self.catalog),
+        };
+        let ctx = Arc::get_mut(&mut self.env.ctx).expect("the one owner");
+        ctx.connect = Arc::new(nodes);
+        self.restart().await;
+    }
+
+    /// Starts an operator that remembers nothing.
+    pub async fn restart_operator(&mut self) {
+        self.env.restart_operator();
+        self.connect().await;
     }
 
     /// Kills the controller wherever it is.

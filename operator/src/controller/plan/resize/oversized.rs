@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
 
-use super::{Sizes, pending_condition};
+use super::{Sizes, attempt, pending_condition};
 use crate::{
     amount::Amount,
     controller::{
@@ -12,6 +12,7 @@ use crate::{
         plan::Facts,
     },
     internal::size_text,
+    labels,
     names::Ordinal,
 };
 
@@ -67,6 +68,9 @@ pub(in crate::controller) fn shortage(
             };
             return Some(format!("node {node} has only {amount} of {name}"));
         }
+    }
+    if attempt(facts, ordinal) == Some(labels::RESIZE_TOO_LARGE) {
+        return Some(format!("node {node} is too small for the new requests"));
     }
     let pod = facts.observed.pod_objects.get(&ordinal)?;
     (kubelet_lacks_room(pod) && !Sizes::specified(pod)?.requests_more_than(&wanted))

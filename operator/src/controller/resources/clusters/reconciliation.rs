@@ -202,6 +202,9 @@ async fn decide(
         for (reason, note) in &plan.events {
             ctx.events.normal(&state.object, *reason, note).await;
         }
+        for (reason, note) in &plan.warnings {
+            ctx.events.warning(&state.object, *reason, note).await;
+        }
         match plan.request.take() {
             _ if plan.is_partial => return Ok(None),
             Some(_) if mode == Mode::Check => return Ok(None),

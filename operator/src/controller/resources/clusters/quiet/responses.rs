@@ -124,7 +124,7 @@ impl Responses {
                 query.contains("labelSelector=")
             }
             (StatusCode::OK | StatusCode::FORBIDDEN, ["", "api", "v1", "nodes"]) => {
-                query.contains("unschedulable")
+                query.contains("fieldSelector=")
             }
             // If the spec wants one of these, the reconciliation is about to create it.
             (StatusCode::NOT_FOUND, [.., "networkpolicies" | "podmonitors", _]) => true,

@@ -1,0 +1,92 @@
+//! The part of `plan` that concerns a new bundle, whose growth the cluster's nodes predict.
+
+use anyhow::Result;
+use flower_api::internal::{
+    growth::{Growth, PredictGrowth},
+    request::Request,
+    requests,
+};
+use flower_operator::{
+    controller::preview::{Effect, EffectKind, deployment},
+    crd::FlowerCluster,
+};
+use serde_json::{Value, from_value};
+
+use crate::{
+    cluster::Cluster,
+    kubectl::{Kubectl, items, name, text},
+    tunnel::Admin,
+};
+
+fn namespace(object: &Value) -> &str {
+    text(&object["metadata"]["namespace"])
+}
+
+/// Whether the cluster takes its bundle from this object.
+pub fn uses(cluster: &Value, map: &Value) -> bool {
+    map["kind"] == "ConfigMap"
+        && namespace(map) == namespace(cluster)
+        && cluster["spec"]["app"]["bundle"]["configMapKeyRef"]["name"] == name(map)
+}
+
+/// The live clusters that are not in the file, but take their bundle from it.
+pub async fn affected_clusters(kubectl: &Kubectl, wanted: &[Value]) -> Vec<Value> {
+    let mut clusters: Vec<Value> = Vec::new();
+    for map in wanted.iter().filter(|one| one["kind"] == "ConfigMap") {
+        let mut kubectl = kubectl.clone();
+        kubectl.namespace = Some(namespace(map).to_owned());
+        let live = kubectl.get(&["flowerclusters.flowerdb.dev"]).await;
+        let is_new = |cluster: &&Value| {
+            !wanted
+                .iter()
+                .any(|one| super::title(one) == super::title(cluster))
+        };
+        let live = live.unwrap_or_default();
+        let users = items(&live["items"]).iter().filter(|one| uses(one, map));
+        clusters.extend(users.filter(is_new).cloned());
+    }
+    clusters
+}
+
+/// The effects of a cluster's bundle, from the file or else from its live ConfigMap.
+pub async fn effects(kubectl: &Kubectl, object: &Value, wanted: &[Value]) -> Result<Vec<Effect>> {
+    let cluster: FlowerCluster = from_value(object.clone())?;
+    let Some(app) = &cluster.spec.app else {
+        return Ok(Vec::new());
+    };
+    let mut kubectl = kubectl.clone();
+    kubectl.namespace = Some(namespace(object).to_owned());
+    let map = match wanted.iter().find(|map| uses(object, map)) {
+        Some(map) => map.clone(),
+        None => match kubectl
+            .get(&["configmap", &app.bundle.config_map_key_ref.name])
+            .await
+        {
+            Ok(map) => map,
+            Err(_) => return Ok(Vec::new()),
+        },
+    };
+    let source = match deployment::new_bundle(&cluster, &map) {
+        Ok(Some(source)) => source,
+        Ok(None) => return Ok(Vec::new()),
+        Err(message) => {
+            let kind = EffectKind::Refused;
+            return Ok(vec![Effect { kind, message }]);
+        }
+    };
+    let predicted = predict(&kubectl, name(object), source).await;
+    let growth = predicted.unwrap_or_else(|error| Growth {
+        groups: Vec::new(),
+        unpredicted: vec![format!("the growth of the stored data, because {error:#}")],
+    });
+    Ok(deployment::growth(&cluster, &growth))
+}
+
+async fn predict(kubectl: &Kubectl, name: &str, source: String) -> Result<Growth> {
+    let cluster = Cluster::find(kubectl, name).await?;
+    let (admin, _) = Admin::leader(&cluster, &cluster.tokens().await?, 0).await?;
+    let call = PredictGrowth { source };
+    Ok(requests::PredictGrowth
+        .send(&admin, &admin.endpoint, &call)
+        .await?)
+}
