@@ -184,6 +184,7 @@ impl Consensus {
             receiving: Arc::default(),
             snapshot_refusals: Arc::default(),
             logged_refusals: Arc::default(),
+            large_entries: Arc::default(),
         };
         env.tasks.spawn("peer port", server.clone().run(listener));
         let local = Arc::new(LocalRaft {

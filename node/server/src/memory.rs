@@ -18,6 +18,9 @@ pub(crate) use ledger::{Balance, Limits};
 use ledger::{Denial, Holder, Ledger, Ticket};
 pub(crate) use owner::{ByOwner, Owner};
 
+/// A large write is in memory itself, once for the followers and up to three times for the log file.
+/// The allocator's free space adds about as much again as one of those.
+pub(crate) const WRITE_COPIES: u64 = 6;
 /// The monitor measures early once reservations have grown by the budget divided by this.
 const REMEASURE_PART: u64 = 32;
 

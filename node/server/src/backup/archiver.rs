@@ -4,6 +4,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use anyhow::Result;
 use flower_api::limits::MIB;
+use flower_engine::internal::ORDINARY_WRITE_BYTES;
 use flower_engine::key::meta;
 use flower_store::{
     LogReader, Payload,
@@ -29,9 +30,12 @@ use super::{
 use crate::{
     consensus::storage::unarchived::ArchiveAttempt,
     env::{Mono, ThreadId},
+    memory::{Owner, Reservation},
     partition::write::prepare,
 };
 
+/// An entry is in memory as a page of the log, decoded, encoded and compressed.
+const ENTRY_COPIES: u64 = 4;
 /// How long a refusal stands before the archive is examined again.
 const REFUSAL_TTL: Duration = Duration::from_secs(60);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -278,9 +282,7 @@ impl Archiver {
     ) -> Result<()> {
         let archive = &self.archive;
         while let Some(after) = cursor.uploaded.filter(|uploaded| *uploaded < index) {
-            let log = archive.consensus.retention().log();
-            let read = move || segment(&log, after + 1, index);
-            let Some(segment) = archive.env.run_on(ThreadId::Archive, read).await?? else {
+            let Some((segment, _memory)) = self.read_segment(after + 1, index).await? else {
                 warn!(
                     after,
                     "log entries were purged before they could be archived; the recoverable \
@@ -324,6 +326,29 @@ impl Archiver {
             self.inventory.set_head(head);
         }
         Ok(())
+    }
+
+    /// The next segment, with the memory for a large entry in it; `None` if `first` was purged.
+    async fn read_segment(
+        &self,
+        first: u64,
+        last: u64,
+    ) -> Result<Option<(Segment, Option<Reservation>)>> {
+        let env = &self.archive.env;
+        let mut max_bytes = ORDINARY_WRITE_BYTES;
+        let mut memory = None;
+        loop {
+            let log = self.archive.consensus.retention().log();
+            let read = move || segment(&log, first, last, max_bytes);
+            match env.run_on(ThreadId::Archive, read).await?? {
+                Next::Segment(segment) => return Ok(Some((segment, memory))),
+                Next::Purged => return Ok(None),
+                Next::Large(bytes) => {
+                    max_bytes = bytes;
+                    memory = Some(env.claim_memory(Owner::Backups, ENTRY_COPIES * bytes).await);
+                }
+            }
+        }
     }
 
     async fn advance(&self, cursor: &mut Cursor, attempt: &ArchiveAttempt<'_>) -> Result<()> {
@@ -440,13 +465,26 @@ struct Segment {
     setback: Option<Setback>,
 }
 
-/// Compresses one chunk of the entries from `first` to `last`; `None` if `first` was purged.
-fn segment(log: &LogReader, first: u64, last: u64) -> Result<Option<Segment>> {
+enum Next {
+    Segment(Segment),
+    Purged,
+    /// The first entry has this size, for which no memory is reserved yet.
+    Large(u64),
+}
+
+/// Compresses one chunk of the entries from `first` to `last`. It ends before any above `max_bytes`.
+fn segment(log: &LogReader, first: u64, last: u64, max_bytes: u64) -> Result<Next> {
     let (mut chunk, mut next, mut setback) = (ChunkWriter::new()?, first, None);
     while !chunk.is_full() {
         let records = log.get(next..last + 1, MIB)?;
         if records.first().map(|record| record.position.index) != Some(next) {
             break;
+        }
+        // An entry above the size of a read comes alone.
+        match records[0].size() {
+            bytes if bytes <= max_bytes => {}
+            bytes if next == first => return Ok(Next::Large(bytes)),
+            _ => break,
         }
         for record in records {
             if let Payload::Entry(entry) = &record.payload
@@ -458,9 +496,11 @@ fn segment(log: &LogReader, first: u64, last: u64) -> Result<Option<Segment>> {
             next += 1;
         }
     }
-    Ok(chunk.finish()?.map(|chunk| Segment {
-        range: Pair(first, next - 1),
-        chunk,
-        setback,
+    Ok(chunk.finish()?.map_or(Next::Purged, |chunk| {
+        Next::Segment(Segment {
+            range: Pair(first, next - 1),
+            chunk,
+            setback,
+        })
     }))
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod addresses;
 pub(super) mod handshake;
+pub(super) mod large;
 pub(super) mod links;
 pub(super) mod message;
 pub(super) mod peers;

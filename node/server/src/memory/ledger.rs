@@ -64,6 +64,14 @@ impl Balance {
         self.used().saturating_sub(budget) > (maximum - budget) / 4
     }
 
+    /// Whether the large writes that have reserved memory can proceed. They also do if other work
+    /// holds so little that waiting for it would not help.
+    pub fn has_room_for_writes(&self) -> bool {
+        let reserved = &self.reserved;
+        let others = reserved.total() - reserved[Owner::Heaps] - reserved[Owner::LargeWrites];
+        self.excess() == 0 || others <= 2 * self.limits.allowance
+    }
+
     /// The usage above the maximum.
     pub fn excess(&self) -> u64 {
         self.used().saturating_sub(self.limits.maximum)
@@ -112,7 +120,11 @@ impl Ledger {
     /// Reservations are estimates, so whatever else was measured counts too.
     pub fn record(&mut self, limits: Limits, measured: u64, least_unreserved: u64) {
         let unreserved = measured.saturating_sub(self.balance.reserved.total());
-        self.balance.unreserved = unreserved.max(least_unreserved);
+        // Large writes reserve for a peak that may lie ahead, so they must not hide other memory.
+        let hidden = self.balance.reserved[Owner::LargeWrites];
+        let at_most = (measured + hidden).saturating_sub(self.balance.reserved.total());
+        let earlier = self.balance.unreserved.min(at_most);
+        self.balance.unreserved = unreserved.max(earlier).max(least_unreserved);
         self.balance.limits = limits;
     }
 

@@ -164,3 +164,28 @@ proptest! {
         prop_assert!(state.ledger.is_empty() && state.waiters.is_empty());
     }
 }
+
+#[test]
+fn a_large_write_waits_only_for_memory_that_other_work_will_free() {
+    let limits = Limits {
+        budget: 170,
+        maximum: 200,
+        allowance: 4,
+    };
+    for (heaps, requests, expected) in [(30, 70, true), (30, 71, false), (150, 8, true)] {
+        let account = Account::default();
+        let _heaps = account.charge(Owner::Heaps, heaps);
+        let _requests = account.charge(Owner::LargeRequests, requests);
+        let measured = heaps + requests + 20;
+        account.record(limits, measured, 0);
+        let _write = account.charge(Owner::LargeWrites, 80);
+        // Neither before nor at its peak does it change what the caches are taken to hold.
+        for copies in [0, 80] {
+            account.record(limits, measured + copies, 0);
+            assert_eq!(account.balance().unreserved, 20);
+            assert_eq!(account.balance().has_room_for_writes(), expected);
+        }
+        account.record(limits, measured - 15, 0);
+        assert_eq!(account.balance().unreserved, 5);
+    }
+}

@@ -4,10 +4,8 @@ use flower_api::limits::MIB;
 use flower_engine::internal::WriteMemory;
 use parking_lot::Mutex;
 
-use crate::memory::{Account, Owner, Reservation};
+use crate::memory::{Account, Owner, Reservation, WRITE_COPIES};
 
-/// A write is in memory itself, once for the followers, and up to three times for the log file.
-pub(crate) const WRITE_COPIES: u64 = 5;
 /// The writes that one step of a reservation covers.
 const STEP_BYTES: u64 = MIB / 2;
 

@@ -32,6 +32,7 @@ use tokio::{
 
 use super::{
     handshake::{self, HandshakeError, Hello, PROBE, Refusal, Welcome, level_of},
+    large::LargeEntries,
     links::{CONNECT_LIMIT, Links, Stream, transit},
     wire::{
         Append, AppendOutcome, PeerRequest, PeerResponse, Purpose, TransferRefusal, read_frame,
@@ -84,6 +85,7 @@ pub(crate) struct Server {
     pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
     pub(crate) snapshot_refusals: Arc<Mutex<Refusals>>,
     pub(crate) logged_refusals: Arc<LoggedRefusals>,
+    pub(crate) large_entries: Arc<LargeEntries>,
 }
 
 /// When each recent refusal was logged, by peer address and reason.
@@ -346,6 +348,10 @@ impl Server {
             .is_some_and(|last| Some(last.position) < committed);
         if is_replay && !self.keeps_pace().await {
             let why = "it has little free space, and is still applying earlier entries";
+            return Ok(PeerResponse::Failed(why.into()));
+        }
+        if !(self.large_entries.admit(&self.env, &self.state, &records)).await {
+            let why = "it is making room in its memory for a large entry";
             return Ok(PeerResponse::Failed(why.into()));
         }
         let mut part = None;

@@ -13,8 +13,7 @@ use super::{Writer, WriterParts};
 use crate::{
     consensus::{Leadership, ProposeError},
     env::Fatal,
-    memory::{Owner, Reservation},
-    workers::WRITE_COPIES,
+    memory::{Owner, Reservation, WRITE_COPIES},
 };
 
 /// How long a batch may wait to enter the log while a new leader waits for a quorum.

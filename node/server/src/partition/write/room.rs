@@ -10,18 +10,10 @@ use tokio::sync::Mutex;
 
 use crate::{
     env::{Env, Mono},
-    memory::{Balance, Owner, Reservation},
+    memory::{Owner, Reservation},
 };
 
 const POLL: Duration = Duration::from_millis(50);
-
-/// Whether the large writes that have reserved memory can proceed. They also do if other work holds
-/// so little that waiting for it would not help.
-pub(super) fn has_room(balance: &Balance) -> bool {
-    let reserved = &balance.reserved;
-    let others = reserved.total() - reserved[Owner::Heaps] - reserved[Owner::LargeWrites];
-    balance.excess() == 0 || others <= 2 * balance.limits.allowance
-}
 
 /// The writes that wait, in the order of their arrival.
 #[derive(Default)]
@@ -43,37 +35,12 @@ impl Line {
                 env.sleep(POLL).await;
             }
             let memory = account.charge(Owner::LargeWrites, bytes);
-            while !has_room(&account.balance()) {
+            while !account.balance().has_room_for_writes() {
                 env.sleep(POLL).await;
             }
             memory
         };
         let memory = env.until(deadline, wait).await;
         memory.ok_or_else(|| account.refuse(Owner::LargeWrites, None, bytes))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::memory::Limits;
-
-    #[test]
-    fn a_write_waits_only_for_memory_that_other_work_will_free() {
-        for (heaps, requests, expected) in [(50, 70, true), (50, 71, false), (150, 8, true)] {
-            let limits = Limits {
-                budget: 170,
-                maximum: 200,
-                allowance: 4,
-            };
-            let mut balance = Balance {
-                limits,
-                ..Balance::default()
-            };
-            balance.reserved[Owner::LargeWrites] = 80;
-            balance.reserved[Owner::Heaps] = heaps;
-            balance.reserved[Owner::LargeRequests] = requests;
-            assert_eq!(has_room(&balance), expected, "{heaps} {requests}");
-        }
     }
 }
