@@ -47,6 +47,7 @@ use crate::{
     env::Fut,
     group::variables,
     metrics::Metrics,
+    net::turns::Turns,
     partition::write::prepare::no_application,
     service::Components,
     users::User,
@@ -137,6 +138,7 @@ pub(crate) struct Actions {
     bundles: Mutex<Vec<Weak<Deployment>>>,
     random: Mutex<StdRng>,
     retry_mismatches: IntCounter,
+    call_turns: Turns,
 }
 
 impl Actions {
@@ -159,6 +161,7 @@ impl Actions {
             fetcher: fetch::Fetcher::new(&group.options.app, group.external.clone()),
             bundles: Mutex::default(),
             random: Mutex::new(group.env.seeds.child("actions").rng()),
+            call_turns: Turns::new(node.group.env.clock.clone(), calls::CONCURRENT_CALLS),
             retry_mismatches: metrics.functions.retry_mismatches.clone(),
         });
         if !group.options.write.hold_jobs {

@@ -8,3 +8,4 @@ pub(crate) mod otlp;
 pub mod permit;
 pub(crate) mod problem;
 pub(crate) mod scoped;
+pub(crate) mod turns;

@@ -13,7 +13,7 @@ use flower_api::{
     actions::DIFFERENT_ARGUMENTS,
     wire::{Outcome, Problem, code, header},
 };
-use flower_engine::{LogScope, js::action::Failed, partition::Partition};
+use flower_engine::{LogScope, fair::Account, js::action::Failed, partition::Partition};
 use http::Method;
 use rand::Rng;
 use serde::Deserialize;
@@ -27,6 +27,8 @@ use crate::net::{otlp, problem::malformed};
 const PATIENCE: Duration = Duration::from_secs(15);
 /// The number of times that a mutation runs under one key if it keeps ending in a declared fault.
 const MAX_FAULTS: usize = 100;
+/// The calls in progress from all of a node's actions to one partition. Further ones take turns.
+pub(super) const CONCURRENT_CALLS: usize = 256;
 const MAX_CLAIMS_BYTES: usize = 8 << 10;
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -320,6 +322,15 @@ impl<'a> Sender<'a> {
     ) -> Result<String> {
         let group = &self.actions.node.group;
         let scope = self.context.map(|context| &context.call.scope);
+        // The node's own calls renew leases, and must not wait for those of the jobs.
+        let _turn = match self.context {
+            Some(Context { call, .. }) => {
+                let account = Account::new(call.partition.name(), &call.caller);
+                let partition = path.split('/').nth(3).unwrap_or_default();
+                Some(self.actions.call_turns.take(partition, account).await)
+            }
+            None => None,
+        };
         let (deadline, mut pause) = (group.now() + PATIENCE, FIRST_PAUSE);
         loop {
             self.context.map_or(Ok(()), Context::check_partition)?;

@@ -1,9 +1,10 @@
 //! Forwards calls to the leader's client port over pooled HTTP/2 connections. Distinguishes calls
 //! that were never sent from those that may have run, and never retries.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use bytes::Bytes;
+use flower_engine::fair::Account;
 use http::Request;
 use http_body::Body as _;
 use http_body_util::{BodyExt, Full, Limited};
@@ -12,9 +13,10 @@ use hyper_util::{
     rt::{TokioExecutor, TokioTimer},
 };
 
-use tokio::sync::Semaphore;
-
-use super::dial::{BufferedResponse, Dialer};
+use super::{
+    dial::{BufferedResponse, Dialer},
+    turns::Turns,
+};
 
 use crate::env::{Env, Mono};
 
@@ -24,6 +26,8 @@ const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// The leader reads bodies up to this size without queueing them behind large ones.
 pub(crate) const SMALL_BYTES: u64 = 64 * 1024;
 
+/// Concurrent small calls to one node, which is as many streams as it allows.
+const SMALL_CALLS: usize = 256;
 /// Concurrent large calls. Each may occupy a 16th of the connection's flow control window.
 const LARGE_CALLS: usize = 8;
 
@@ -44,8 +48,9 @@ pub struct Forwarder {
     /// A separate pool for large bodies. The leader leaves them unread while they queue, which
     /// would block the other calls on their connection.
     large: Client<Dialer, Full<Bytes>>,
+    small_turns: Turns,
     /// Limits concurrent large calls, so that those queued at the leader do not block the rest.
-    turns: Arc<Semaphore>,
+    large_turns: Turns,
     response_bytes: usize,
 }
 
@@ -68,12 +73,14 @@ impl Forwarder {
             env: env.clone(),
             small: client(),
             large: client(),
-            turns: Arc::new(Semaphore::new(LARGE_CALLS)),
+            small_turns: Turns::new(env.clock.clone(), SMALL_CALLS),
+            large_turns: Turns::new(env.clock.clone(), LARGE_CALLS),
             response_bytes,
         }
     }
 
-    /// Sends one request, whose URI names the leader.
+    /// Sends one request, whose URI names the leader. Requests take turns by the [`Account`] among
+    /// their extensions.
     ///
     /// # Errors
     /// See [`NoAnswer`]; `Broken` when the deadline comes after it was sent.
@@ -83,13 +90,14 @@ impl Forwarder {
         deadline: Mono,
     ) -> Result<BufferedResponse, NoAnswer> {
         let bytes = request.body().size_hint().lower();
-        let (client, _turn) = match bytes <= SMALL_BYTES {
-            true => (&self.small, None),
-            false => {
-                let turn = self.env.until(deadline, self.turns.acquire()).await;
-                (&self.large, Some(turn.ok_or(NoAnswer::NotSent)?))
-            }
+        let (client, turns) = match bytes <= SMALL_BYTES {
+            true => (&self.small, &self.small_turns),
+            false => (&self.large, &self.large_turns),
         };
+        let account: Account = request.extensions().get().copied().unwrap_or_default();
+        let node = request.uri().authority().map_or("", |node| node.as_str());
+        let turn = self.env.until(deadline, turns.take(node, account)).await;
+        let _turn = turn.ok_or(NoAnswer::NotSent)?;
         let reply = async {
             let response = client.request(request).await.map_err(|error| {
                 debug!(%error, "cannot forward a request");
@@ -115,7 +123,7 @@ impl Forwarder {
 
 #[cfg(test)]
 mod tests {
-    use std::{convert::Infallible, future::pending};
+    use std::{convert::Infallible, future::pending, sync::Arc};
 
     use flower_store::SimDisk;
     use http::Response;

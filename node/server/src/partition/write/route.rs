@@ -13,6 +13,7 @@ use flower_api::{
 };
 use flower_engine::{
     LogScope,
+    fair::Account,
     sequencer::{Command, Mutation, Refusal, Reply},
 };
 use flower_store::sabotage::{Fix, is_reverted};
@@ -380,6 +381,8 @@ fn forwarded_mutation(
     let body = Bytes::copy_from_slice(call.args.as_bytes());
     let address = &leader.client_address;
     let mut request = onward(&Method::POST, &path, origin, address, left, body);
+    let account = Account::new(&call.scope.partition, &call.caller);
+    request.extensions_mut().insert(account);
     let headers = request.headers_mut();
     if let Ok(key) = HeaderValue::from_str(call.key.as_str()) {
         headers.insert(HeaderName::from_static(header::IDEMPOTENCY_KEY), key);
