@@ -538,6 +538,38 @@ tests:
               summary: A restore drill of shop/orders failed
               description: The backup may not be restorable.
               runbook_url: RUNBOOKS/FlowerBackupUnverified.md
+  - name: MemberUnhealthy, and not for a lost quorum or a short lag
+    interval: 1m
+    input_series:
+      - series: flower_is_leader{namespace="shop", flower_cluster="orders", flower_group="0", pod="orders-g0-0"}
+        values: 1x40
+      - series: flower_health_fault{namespace="shop", flower_cluster="orders", flower_group="0", pod="orders-g0-0", reason="no-quorum"}
+        values: 0x40
+      - series: flower_health_fault{namespace="shop", flower_cluster="orders", flower_group="0", pod="orders-g0-1", reason="no-quorum"}
+        values: 1x10 0x30
+      - series: flower_health_fault{namespace="shop", flower_cluster="orders", flower_group="0", pod="orders-g0-2", reason="lagging"}
+        values: 1x40
+      - series: flower_is_leader{namespace="shop", flower_cluster="orders", flower_group="1", pod="orders-g1-0"}
+        values: 0x40
+      - series: flower_health_fault{namespace="shop", flower_cluster="orders", flower_group="1", pod="orders-g1-0", reason="no-quorum"}
+        values: 1x40
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: FlowerMemberUnhealthy
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, flower_group: "0", pod: orders-g0-1, reason: no-quorum }
+            exp_annotations:
+              summary: "shop/orders-g0-1 cannot serve: no-quorum"
+              description: It leaves its clients and its leadership to a healthier member, if there is one.
+              runbook_url: RUNBOOKS/FlowerMemberUnhealthy.md
+      - eval_time: 35m
+        alertname: FlowerMemberUnhealthy
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, flower_group: "0", pod: orders-g0-2, reason: lagging }
+            exp_annotations:
+              summary: "shop/orders-g0-2 cannot serve: lagging"
+              description: It has been behind in applying commits for 30 minutes.
+              runbook_url: RUNBOOKS/FlowerMemberUnhealthy.md
   - name: ClockSkewed
     interval: 1m
     input_series:

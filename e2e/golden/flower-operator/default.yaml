@@ -572,6 +572,28 @@ spec:
             summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
             description: Only a bare majority of the voters is healthy. One more failure stops mutations.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerQuorumAtRisk.md
+        - alert: FlowerMemberUnhealthy
+          # FlowerNoLeader covers a group in which no member has a quorum.
+          expr: |
+            flower_health_fault{reason!="lagging"} == 1
+            unless on (cluster, namespace, flower_cluster, flower_group)
+            max by (cluster, namespace, flower_cluster, flower_group) (flower_is_leader) == 0
+          for: 1m
+          labels:
+            severity: warning
+          annotations:
+            summary: '{{ $labels.namespace }}/{{ $labels.pod }} cannot serve: {{ $labels.reason }}'
+            description: It leaves its clients and its leadership to a healthier member, if there is one.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerMemberUnhealthy.md
+        - alert: FlowerMemberUnhealthy
+          expr: flower_health_fault{reason="lagging"} == 1
+          for: 30m
+          labels:
+            severity: warning
+          annotations:
+            summary: '{{ $labels.namespace }}/{{ $labels.pod }} cannot serve: {{ $labels.reason }}'
+            description: It has been behind in applying commits for 30 minutes.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerMemberUnhealthy.md
         - alert: FlowerDiskFillingUp
           expr: flower_disk_until_full_seconds < 4 * 86400
           for: 1h

@@ -5,6 +5,7 @@ pub mod ending;
 pub mod expiry;
 pub mod files;
 pub mod growth;
+pub mod health;
 pub mod human;
 pub mod memory;
 pub mod moved;

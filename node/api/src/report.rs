@@ -412,6 +412,9 @@ pub struct Report {
     /// What fills the disk; absent before version 0.6.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<crate::internal::parts::StorageUse>,
+    /// The result of its health check; absent from version 0.5.0 and earlier ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<crate::internal::health::Health>,
 }
 
 /// The names of the variables and secrets that a group's active and backfilling bundles require.
@@ -434,6 +437,12 @@ pub struct FeatureLevels {
 }
 
 impl Report {
+    /// What keeps the node from serving, if it reports that.
+    #[doc(hidden)]
+    pub fn fault(&self) -> Option<&crate::internal::health::Fault> {
+        self.health.as_ref()?.fault.as_ref()
+    }
+
     /// The report of a node whose data is unusable, which contains only its identity.
     pub fn bare(identity: Identity, not_ready: String) -> Self {
         Self {
@@ -468,6 +477,7 @@ impl Report {
             files: None,
             catch_up: None,
             storage: None,
+            health: None,
         }
     }
 

@@ -153,18 +153,34 @@ fn state(
                 .map_or_else(|| "no member".to_owned(), |m| m.to_string());
             format!("replaced by {now}")
         }
-        Some(Ok(report)) if report.role == Role::Leader && !report.quorum_lease => {
+        Some(Ok(report))
+            if report.role == Role::Leader && !report.quorum_lease && !has_stall(report) =>
+        {
             "no quorum: writes are unavailable".to_owned()
+        }
+        Some(Ok(report))
+            if report.ready
+                && let Some(fault) = report.fault() =>
+        {
+            fault.to_string()
         }
         Some(Ok(report)) if report.ready && report.damage().is_some() => {
             "serving from a damaged state file".to_owned()
         }
         Some(Ok(report)) if report.ready => "ready".to_owned(),
         Some(Ok(report)) => report
-            .not_ready
-            .clone()
+            .fault()
+            .filter(|_| has_stall(report))
+            .map(|fault| format!("not ready: {fault}"))
+            .or_else(|| report.not_ready.clone())
             .unwrap_or_else(|| "not ready".to_owned()),
     }
+}
+
+fn has_stall(report: &Report) -> bool {
+    report
+        .fault()
+        .is_some_and(|fault| !fault.kind.is_isolation())
 }
 
 async fn fetch_reports(client: &AdminClient, queried: &Report, at: &Endpoint) -> Responses {

@@ -7,6 +7,7 @@ mod contact;
 mod damage;
 mod facade;
 mod failover;
+mod health;
 mod heartbeats;
 mod lag;
 mod leadership;
@@ -21,7 +22,6 @@ mod report;
 mod settings;
 mod snapshot;
 pub(crate) mod storage;
-mod stuck;
 mod transport;
 mod types;
 mod voters;
@@ -38,6 +38,7 @@ use tokio::sync::watch;
 
 pub(crate) use clock::MAX_SKEW_MS;
 pub use contact::Contact;
+pub use health::Lag;
 pub use leadership::Leadership;
 pub(crate) use members::copy::Copied;
 pub use members::identity::{LocalMember, Note, Persist};
@@ -56,6 +57,7 @@ pub(crate) use transport::relay::{Relay, RelayHandler, Relayed};
 use crate::env::{Env, Fatal, Listener, Mono};
 use clock::ClockMonitor;
 use damage::DamageMonitor;
+use health::HealthMonitor;
 use lag::CatchUps;
 use local::{LocalRaft, default_client_address};
 use members::membership::Members;
@@ -65,7 +67,6 @@ use read_index::ReadIndexBatcher;
 use recovery::recover::QuorumRecovery;
 use report::Reporter;
 use snapshot::{Snapshots, transfer::Outgoing};
-use storage::hang::HangDetector;
 use storage::log::{FlushedLog, LogStore};
 use storage::retained::RetainedLog;
 use storage::space::Space;
@@ -100,7 +101,7 @@ struct Inner {
     volume: LocalVolume,
     clocks: Arc<ClockMonitor>,
     damage: Arc<DamageMonitor>,
-    hang_detector: Arc<HangDetector>,
+    health: Arc<HealthMonitor>,
     reporter: Arc<Reporter>,
     leadership: watch::Receiver<Option<Leadership>>,
     listening: std::net::SocketAddr,
@@ -230,6 +231,7 @@ impl Consensus {
             counters: watched.counters,
             recovered: watched.recovered,
         });
+        let damage = DamageMonitor::new(&local, &members, server.integrity.clone());
         Self(Arc::new(Inner {
             proposer: Proposer::new(&local),
             pacer: Pacer::new(&local),
@@ -260,8 +262,8 @@ impl Consensus {
                 usual_log_bytes,
             },
             clocks: ClockMonitor::new(&local, &members, server.clock.clone()),
-            damage: DamageMonitor::new(&local, &members, server.integrity.clone()),
-            hang_detector: HangDetector::new(&local, &members),
+            health: HealthMonitor::new(&members, &reporter, &damage, settings.timing),
+            damage,
             local,
             members,
             reporter,
@@ -280,9 +282,7 @@ impl Consensus {
         let pacer = self.0.pacer.clone();
         tasks.spawn("pace", pacer.run(self.0.members.clone(), self.leadership()));
         tasks.spawn("damage", self.0.damage.clone().run());
-        tasks.spawn("volume", self.0.hang_detector.clone().run());
-        let stuck = stuck::run(self.0.local.clone(), self.0.members.clone());
-        tasks.spawn("request threads", stuck);
+        tasks.spawn("health", self.0.health.clone().run());
         tasks.spawn(
             "peer addresses",
             transport::addresses::refresh(local.clone()),
@@ -319,6 +319,10 @@ impl Consensus {
 
     pub(crate) fn damage(&self) -> &DamageMonitor {
         &self.0.damage
+    }
+
+    pub(crate) fn health(&self) -> &HealthMonitor {
+        &self.0.health
     }
 
     pub(crate) fn reporter(&self) -> &Reporter {

@@ -171,8 +171,7 @@ impl Group {
         read.map_err(|error| unreadable(&self.env.tasks, &error))
     }
 
-    /// Stuck threads cannot be killed. When there are too many, transfers leadership and exits, so
-    /// that the process is restarted.
+    /// Tells the health check when too many threads are stuck, so that the process is restarted.
     pub async fn watch_workers(self: Arc<Self>) -> Result<(), Fatal> {
         tokio::select! {
             () = self.env.tasks.stopping() => return Ok(()),
@@ -183,13 +182,9 @@ impl Group {
             stuck = self.workers.stuck() + self.action_workers.stuck(),
             "half of the workers are stuck"
         );
-        if let Err(problem) = self.consensus.hand_over().await {
-            warn!(%problem, "leadership transfer failed");
-        }
-        Err(Fatal::new(
-            "half of the workers are stuck in calls that cannot be interrupted, so the process \
-             must restart; the log identifies the bundle",
-        ))
+        self.consensus.health().note_lost_workers();
+        self.env.tasks.stopping().await;
+        Ok(())
     }
 
     /// Rejects calls on a node that is not in a group, where they would only time out.

@@ -3,6 +3,7 @@
 
 pub(crate) mod cache;
 pub(crate) mod call_reads;
+pub(crate) mod pending;
 pub(crate) mod readahead;
 pub(crate) mod reuse;
 mod writeback;
@@ -25,6 +26,7 @@ use redb::{StorageBackend, backends::FileBackend};
 
 use cache::{FileCache, KernelCache};
 use call_reads::CallReads;
+use pending::{Access, PendingIo};
 
 /// The files of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -197,6 +199,12 @@ pub trait Disk: Send + Sync {
     fn call_reads(&self) -> Option<&CallReads> {
         None
     }
+
+    /// The unfinished reads and writes, if this disk counts them.
+    #[doc(hidden)]
+    fn pending_io(&self) -> Option<&PendingIo> {
+        None
+    }
 }
 
 /// Whether the settings demand page checksums or their absence. A plain file is meant for every
@@ -218,6 +226,7 @@ pub struct RealDisk {
     suffix: &'static str,
     /// Only statistics, which a panic cannot make harmful.
     call_reads: AssertUnwindSafe<Arc<CallReads>>,
+    pending: Arc<PendingIo>,
 }
 
 /// An open file. It holds the directory lock, because its last owner may close it long after the
@@ -225,6 +234,8 @@ pub struct RealDisk {
 #[derive(Debug)]
 struct DataFile {
     file: FileBackend,
+    name: FileName,
+    pending: Arc<PendingIo>,
     /// Only the state file and its checksums have one.
     cache: Option<Arc<KernelCache>>,
     _lock: Arc<File>,
@@ -242,6 +253,7 @@ impl StorageBackend for DataFile {
         self.file.len()
     }
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let _pending = self.pending.begin(self.name, Access::Read);
         let Some(cache) = &self.cache else {
             return self.file.read(offset, out);
         };
@@ -253,13 +265,15 @@ impl StorageBackend for DataFile {
         }
     }
     fn set_len(&self, len: u64) -> io::Result<()> {
+        let _pending = self.pending.begin(self.name, Access::Write);
         self.file.set_len(len)
     }
     fn sync_data(&self) -> io::Result<()> {
         FSYNCS.fetch_add(1, Ordering::Relaxed);
         if let Some(cache) = &self.cache {
-            cache.writeback.run()?;
+            cache.write_out()?;
         }
+        let _pending = self.pending.begin(self.name, Access::Write);
         self.file.sync_data()
     }
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
@@ -269,6 +283,7 @@ impl StorageBackend for DataFile {
             cache.writeback.written(offset, data.len());
             reads.record_write(offset, data.len());
         }
+        let _pending = self.pending.begin(self.name, Access::Write);
         self.file.write(offset, data)
     }
     fn close(&self) -> io::Result<()> {
@@ -309,6 +324,7 @@ impl RealDisk {
             checksums: None,
             suffix: "",
             call_reads: AssertUnwindSafe::default(),
+            pending: Arc::default(),
         })
     }
 
@@ -352,10 +368,13 @@ impl Disk for RealDisk {
             .open(self.path(file))?;
         let call_reads = self.suffix.is_empty().then(|| self.call_reads.clone());
         let cache = (file == FileName::State)
-            .then(|| KernelCache::new(&opened, &self.path(file), call_reads).map(Arc::new))
-            .transpose()?;
+            .then(|| KernelCache::new(&opened, &self.path(file), call_reads, &self.pending))
+            .transpose()?
+            .map(Arc::new);
         let file = Box::new(DataFile {
             file: FileBackend::new(opened).map_err(io::Error::other)?,
+            name: file,
+            pending: self.pending.clone(),
             cache: cache.clone(),
             _lock: Arc::clone(&self.lock),
         });
@@ -429,12 +448,17 @@ impl Disk for RealDisk {
             lock: self.lock.clone(),
             suffix: ".checksums",
             call_reads: AssertUnwindSafe(self.call_reads.clone()),
+            pending: self.pending.clone(),
             ..*self
         }))
     }
 
     fn call_reads(&self) -> Option<&CallReads> {
         Some(&self.call_reads)
+    }
+
+    fn pending_io(&self) -> Option<&PendingIo> {
+        Some(&self.pending)
     }
 
     #[cfg(target_os = "linux")]

@@ -66,6 +66,7 @@ pub mod internal {
             CachedFile,
             cache::{Cached, FileCache},
             call_reads::{CallReads, CallScope},
+            pending::{Access, Activity, PendingIo},
             reuse::Distances,
         },
         misses::{PendingRead, Scheduled, Scheduler, deferrable},

@@ -84,7 +84,8 @@ struct FileSide {
 }
 
 struct Shared {
-    /// Locked for writing only while the file shrinks. Taken after `tail`.
+    /// Locked for writing only while the file shrinks. Taken before `tail`, so that appends do not
+    /// wait for that.
     open: RwLock<OpenFile>,
     tail: RwLock<Tail>,
 }
@@ -195,6 +196,23 @@ impl Log {
     /// # Panics
     /// If the truncation reaches into the purged records.
     pub fn truncate_after(&self, index: Option<u64>) -> Result<(), Fatal> {
+        self.truncate(index, |index| self.position_of(index))
+    }
+
+    /// Like [`Log::truncate_after`], but reads nothing, because the caller knows the new last record.
+    ///
+    /// # Errors
+    /// Never.
+    #[doc(hidden)]
+    pub fn truncate_to(&self, last: LogPosition) -> Result<(), Fatal> {
+        self.truncate(Some(last.index), |_| Ok(last))
+    }
+
+    fn truncate(
+        &self,
+        index: Option<u64>,
+        position_of: impl FnOnce(u64) -> Result<LogPosition, Fatal>,
+    ) -> Result<(), Fatal> {
         let _turn = self.turn.lock();
         let bounds = self.reader().bounds();
         if bounds.last.map(|last| last.index) <= index {
@@ -207,7 +225,7 @@ impl Log {
         );
         let last = match index {
             Some(index) if bounds.purged.map(|p| p.index) == Some(index) => bounds.purged,
-            Some(index) => Some(self.position_of(index)?),
+            Some(index) => Some(position_of(index)?),
             None => None,
         };
         let mut tail = self.shared.tail.write();

@@ -147,6 +147,16 @@ pub enum Fix {
     SetbackLogged,
     /// An ambiguous period ends only at a time that was read from the corrected clock.
     PeriodEndDated,
+    /// A member without contact with a quorum releases its clients.
+    IsolatedMemberReleases,
+    /// A leader whose state file stalls hands over.
+    StateFileWatched,
+    /// A follower tells its leader that it cannot connect to it.
+    UnreachableLeaderTold,
+    /// A call that waits for the disk is not blamed for it.
+    DiskWaitsExcused,
+    /// Old log is read on a dedicated thread.
+    LogReadOffRaftThread,
 }
 
 #[cfg(feature = "sim")]

@@ -5,6 +5,7 @@
 //! from the seed.
 
 pub(crate) mod latency;
+mod slow;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +20,10 @@ use parking_lot::Mutex;
 use redb::StorageBackend;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
-use crate::disk::{CachedFile, Disk, DiskSpace, FileName, cache};
+use crate::disk::{
+    CachedFile, Disk, DiskSpace, FileName, cache,
+    pending::{Access, PendingIo},
+};
 
 const SECTOR: u64 = 512;
 const BLOCK: u64 = 4096;
@@ -80,6 +84,7 @@ pub struct SimDisk {
     checksums: Option<bool>,
     /// Whether this is the result of [`Disk::checksum_files`].
     holds_checksums: bool,
+    pending: Arc<PendingIo>,
 }
 
 #[derive(Clone)]
@@ -104,6 +109,7 @@ struct Device {
     digest: u64,
     /// Without one, reads take no time.
     cache: Option<latency::Cache>,
+    slow: Option<slow::SlowFile>,
 }
 
 #[derive(Clone, Default)]
@@ -159,11 +165,13 @@ impl SimDisk {
                 lying: false,
                 digest: 0,
                 cache: None,
+                slow: None,
             })),
             bound: None,
             format: None,
             checksums: None,
             holds_checksums: false,
+            pending: Arc::default(),
         }
     }
 
@@ -201,6 +209,7 @@ impl SimDisk {
         Self {
             device: Arc::new(Mutex::new(self.device.lock().clone())),
             bound: None,
+            pending: Arc::default(),
             ..*self
         }
     }
@@ -524,6 +533,7 @@ impl Disk for SimDisk {
         };
         let handle = || SimFile {
             device: self.device.clone(),
+            name: file,
             id,
             epoch,
         };
@@ -621,6 +631,10 @@ impl Disk for SimDisk {
         }))
     }
 
+    fn pending_io(&self) -> Option<&PendingIo> {
+        Some(&self.pending)
+    }
+
     fn space(&self) -> io::Result<DiskSpace> {
         let device = self.device.lock();
         Ok(DiskSpace {
@@ -634,6 +648,7 @@ impl Disk for SimDisk {
 
 struct SimFile {
     device: Arc<Mutex<Device>>,
+    name: FileName,
     id: usize,
     epoch: u64,
 }
@@ -654,9 +669,7 @@ impl StorageBackend for SimFile {
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let mut device = self.device.lock();
         device.alive(self.epoch)?;
-        if let Some(cache) = &mut device.cache {
-            cache.read(self.id, &(offset..offset + out.len() as u64));
-        }
+        self.fetch(&mut device, &(offset..offset + out.len() as u64));
         let from = offset as usize;
         let source = device.files[self.id].current.get(from..from + out.len());
         out.copy_from_slice(source.ok_or(io::ErrorKind::UnexpectedEof)?);
@@ -677,6 +690,7 @@ impl StorageBackend for SimFile {
     fn sync_data(&self) -> io::Result<()> {
         let mut device = self.device.lock();
         device.operate(self.epoch, Operation::Sync(self.id))?;
+        device.count_if_slow(self.name, Access::Write);
         device.syncs += 1;
         if !device.lying {
             device.files[self.id].sync();
@@ -688,6 +702,7 @@ impl StorageBackend for SimFile {
         let mut device = self.device.lock();
         let (file, len) = (self.id, data.len());
         device.operate(self.epoch, Operation::Write { file, offset, len })?;
+        device.count_if_slow(self.name, Access::Write);
         device.write(file, offset, data)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    ending::{self, Ending}, expiry, files::VERIFY_PATH, growth, moved, parts,
+    ending::{self, Ending}, expiry, files::VERIFY_PATH, growth, health, moved, parts,
     request::{Allowed::*, Logged::*, Payload::*, Request, Route, Scope::*, post, status},
 };
 use crate::{
@@ -168,6 +168,15 @@ impl Request for LowerMemory {
     type Response = Done;
     const ROUTE: Route = post(path::LOWER_MEMORY, Admins).timeout(Change)
         .audit("member limitBytes", "");
+}
+
+/// The operator renews it every few seconds.
+pub struct Withdraw;
+impl Request for Withdraw {
+    type Body = health::Withdraw;
+    type Response = Done;
+    const ROUTE: Route = post(health::WITHDRAW_PATH, Admins).logged(IfNamed).timeout(Read)
+        .audit("member reason seconds", "");
 }
 
 pub struct PrepareStop;

@@ -53,6 +53,7 @@ fn report(member: u64, role: Role) -> Report {
         files: None,
         catch_up: None,
         storage: None,
+        health: None,
         backup: None,
         tls: None,
         capacity: None,

@@ -107,7 +107,7 @@ impl Consensus {
 
     /// Whether the disk hung while this node led other members, and is still hung.
     pub fn hangs(&self) -> bool {
-        self.0.hang_detector.hangs()
+        self.0.health.hangs()
     }
 
     /// Free space of the volume, as of the last second.

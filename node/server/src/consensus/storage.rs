@@ -2,7 +2,6 @@
 
 mod backlog;
 mod checkpoints;
-pub(super) mod hang;
 pub(super) mod log;
 mod measure;
 pub mod recent;

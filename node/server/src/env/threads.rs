@@ -90,6 +90,13 @@ pub trait Threads: Send + Sync {
     #[doc(hidden)]
     fn retire(&self, _thread: ThreadId) {}
 
+    /// Whether the current job has yet to wait for a read that it has made. Only a simulated thread,
+    /// which cannot block, waits after its job.
+    #[doc(hidden)]
+    fn owes_wait(&self) -> bool {
+        false
+    }
+
     /// Abandons a thread that is stuck in a job, and runs the queued jobs in order on a new one.
     /// The old thread exits when its job returns.
     fn replace(&self, stuck: ThreadId);

@@ -311,6 +311,13 @@ fn raft(scrape: &mut Scrape, report: &Report) {
     scrape.flag("flower_is_leader", leads);
     scrape.flag("flower_has_leader", report.leader.is_some());
     scrape.flag("flower_ready", report.ready);
+    if let Some(health) = &report.health {
+        let fault = health.fault.as_ref().map(|fault| fault.kind);
+        for (kind, label) in flower_api::internal::health::FaultKind::LABELS {
+            let has = f64::from(u8::from(fault == Some(kind)));
+            scrape.set("flower_health_fault", &[label], has);
+        }
+    }
     scrape.number("flower_term", report.term);
     let at = &report.positions;
     scrape.number("flower_log_last_index", at.last_log);

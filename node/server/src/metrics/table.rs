@@ -89,6 +89,11 @@ pub const METRICS: &[Metric] = &[
         "1 if this node knows the current leader.",
     ),
     gauge("flower_ready", &[], "1 if the node reports ready."),
+    gauge(
+        "flower_health_fault",
+        &["reason"],
+        "1 for the fault that keeps the member from serving, 0 for the others.",
+    ),
     gauge("flower_term", &[], "Raft term."),
     counter(
         "flower_leader_changes_total",

@@ -98,6 +98,7 @@ fn report() -> Report {
         files: None,
         catch_up: Some(catch_up()),
         storage: Some(storage()),
+        health: Some(Default::default()),
         capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {

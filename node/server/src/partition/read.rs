@@ -78,6 +78,7 @@ impl Reader {
         if !self.is_ready(class, deadline).await {
             return Err(Box::new(not_recovered()));
         }
+        let deadline = self.consensus.health().limit_wait(deadline);
         match class {
             ReadClass::Local => {}
             ReadClass::Session { min } => {

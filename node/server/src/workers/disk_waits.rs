@@ -5,7 +5,10 @@
 //! repeated afterwards. Long scans would be repeated too often, so they keep their worker instead,
 //! and take turns for the workers that the other calls can spare.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use flower_store::internal::{PendingRead, Scheduler};
 use parking_lot::MutexGuard;
@@ -24,6 +27,8 @@ const MAX_PARKS: u32 = 8;
 const SHORT_CALL: Duration = Duration::from_millis(2);
 /// A call that has waited this long on its worker needs one that the others can spare.
 const LONG_WAITS: Duration = Duration::from_millis(4);
+/// A single wait of this length is the disk's fault, whatever the call reads.
+const STALL: Duration = Duration::from_secs(1);
 /// The most calls that are parked at once. A log flush may queue behind their reads.
 const MAX_PARKED: u64 = 64;
 
@@ -87,6 +92,10 @@ impl DiskWaits {
     /// Whether its worker does nothing but wait, now or for long.
     pub fn blocks_worker(&self) -> bool {
         self.keeps_worker || self.since.is_some()
+    }
+
+    pub fn is_stalled(&self, now: Mono) -> bool {
+        self.since.is_some_and(|since| now - since >= STALL)
     }
 
     pub fn was_parked(&self) -> bool {
@@ -206,6 +215,11 @@ impl Scheduler for WorkerScheduler {
 
     fn add_wait(&self, time: Duration) {
         self.update(|waits, _| waits.waited += time);
+    }
+
+    fn set_reading(&self, is_reading: bool) {
+        let state = &self.workers.0.states[self.worker];
+        state.is_reading.store(is_reading, Ordering::Relaxed);
     }
 }
 

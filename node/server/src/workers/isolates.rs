@@ -56,6 +56,8 @@ pub(super) struct WorkerState {
     pub unload: Mutex<Option<Unload>>,
     /// Whether the worker is loading a bundle, and when that last changed.
     pub loading: Mutex<(bool, Mono)>,
+    /// Whether it is in a read that may be waiting, and does not count as a wait until it ends.
+    pub is_reading: AtomicBool,
 }
 
 impl WorkerState {

@@ -205,6 +205,9 @@ async fn a_stuck_thread_is_replaced_and_its_bundle_gets_one_worker() {
     assert_eq!(other.await.unwrap(), 1);
     drop(release);
     first.await.unwrap().unwrap();
+    clock.skip(LIMIT);
+    let _later = start_unresponsive(&workers, &env, Some("hostile")).await;
+    assert!(!workers.0.pool.lock().runs_penalised(), "the penalty ends");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -15,7 +15,13 @@ use std::{
     time::Instant,
 };
 
-use super::{call_reads::CallReads, readahead, writeback::Writeback};
+use super::{
+    FileName,
+    call_reads::CallReads,
+    pending::{Access, PendingIo},
+    readahead,
+    writeback::Writeback,
+};
 
 /// Linux reads no more than its readahead window for one request.
 const REQUEST_BYTES: u64 = 128 << 10;
@@ -75,16 +81,23 @@ pub(super) struct KernelCache {
     can_try: AtomicBool,
     pub writeback: Writeback,
     pub call_reads: Option<Arc<CallReads>>,
+    pending: Arc<PendingIo>,
 }
 
 impl KernelCache {
-    pub fn new(file: &File, path: &Path, call_reads: Option<Arc<CallReads>>) -> io::Result<Self> {
+    pub fn new(
+        file: &File,
+        path: &Path,
+        call_reads: Option<Arc<CallReads>>,
+        pending: &Arc<PendingIo>,
+    ) -> io::Result<Self> {
         Ok(Self {
             scans: file.try_clone()?,
             lookups: readahead::open_without(path)?,
             can_try: AtomicBool::new(true),
             writeback: Writeback::new(file.try_clone()?),
             call_reads,
+            pending: pending.clone(),
         })
     }
 
@@ -121,6 +134,8 @@ impl FileCache for KernelCache {
     }
 
     fn request(&self, bytes: Range<u64>) {
+        // It blocks while the device's queue is full.
+        let _pending = self.pending.begin(FileName::State, Access::Read);
         for start in bytes.clone().step_by(REQUEST_BYTES as usize) {
             will_need(&self.lookups, start..bytes.end.min(start + REQUEST_BYTES));
         }
@@ -128,6 +143,7 @@ impl FileCache for KernelCache {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let _pending = self.pending.begin(FileName::State, Access::Read);
         let started = Instant::now();
         let result = self.file().read_exact_at(out, offset);
         if let Some(reads) = &self.call_reads {
@@ -138,6 +154,7 @@ impl FileCache for KernelCache {
     }
 
     fn wait(&self, bytes: Range<u64>, requested: Instant) {
+        let _pending = self.pending.begin(FileName::State, Access::Read);
         let _ = self.lookups.read_at(&mut [0], bytes.end - 1);
         (self.call_reads.iter()).for_each(|reads| reads.add_wait(requested.elapsed()));
     }
@@ -147,7 +164,7 @@ impl FileCache for KernelCache {
     }
 
     fn write_out(&self) -> io::Result<()> {
-        self.writeback.run()
+        self.writeback.run(&self.pending)
     }
 
     fn wait_for_room(&self) {

@@ -14,6 +14,8 @@ use super::reuse::{self, Distances, PAGE_BYTES, Sampler};
 
 /// A faster read came from the kernel's cache. For a slower one, the kernel is asked.
 const FASTEST_DISK: Duration = Duration::from_micros(10);
+/// A read that takes this long has waited, even if the file system does not account for its blocks.
+const STALL: Duration = Duration::from_millis(500);
 
 thread_local! {
     static IS_CALL: Cell<bool> = const { Cell::new(false) };
@@ -78,7 +80,7 @@ impl CallReads {
         let started = Instant::now();
         let result = read();
         let took = started.elapsed();
-        if took >= FASTEST_DISK && has_read_from_disk() {
+        if took >= STALL || (took >= FASTEST_DISK && has_read_from_disk()) {
             crate::misses::after_slow_read(offset, took);
             self.add_pages(pages(offset, bytes));
             self.add_wait(took);

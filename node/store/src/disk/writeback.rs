@@ -5,6 +5,11 @@ use std::{collections::BTreeMap, fs::File, io, ops::Range};
 
 use parking_lot::{Condvar, Mutex};
 
+use super::{
+    FileName,
+    pending::{Access, PendingIo},
+};
+
 /// The granularity of tracking, and the amount of dirty data per piece.
 const PIECE_BYTES: u64 = 512 << 10;
 /// Larger checkpoints get larger pieces, so that bulk loads keep the device busy.
@@ -52,8 +57,11 @@ impl Writeback {
     }
 
     /// Writes out all but the last piece. Durability still takes a sync.
-    pub fn run(&self) -> io::Result<()> {
-        self.run_with(|range| write_out(&self.file, range))
+    pub fn run(&self, io: &PendingIo) -> io::Result<()> {
+        self.run_with(|range| {
+            let _pending = io.begin(FileName::State, Access::Write);
+            write_out(&self.file, range)
+        })
     }
 
     fn run_with(&self, mut write: impl FnMut(Range<u64>) -> io::Result<()>) -> io::Result<()> {

@@ -21,6 +21,11 @@ impl LogReader {
     /// # Errors
     /// When the disk fails or a record is damaged.
     pub fn get(&self, range: Range<u64>, max_bytes: u64) -> Result<Vec<LogRecord>, Fatal> {
+        if let Some(records) = self.get_in_memory(range.clone(), max_bytes) {
+            return Ok(records);
+        }
+        // The transaction is dropped before this lock, which it must not outlive.
+        let open = self.shared.open.read();
         let (disk, recent) = {
             let tail = self.shared.tail.read();
             let Range { start: from, end } = existing(&tail, range);
@@ -30,10 +35,9 @@ impl LogReader {
             let first = tail.first();
             // Start the read transaction under the lock, so that it matches the copied tail.
             let disk = if from < first {
-                let open = self.shared.open.read();
                 let txn = open.db.begin_read();
                 let txn = txn.map_err(|e| Fatal::with(FILE, "reading the log", e))?;
-                Some((from..end.min(first), open, txn))
+                Some((from..end.min(first), txn))
             } else {
                 None
             };
@@ -41,8 +45,7 @@ impl LogReader {
         };
         let mut records = Vec::new();
         let mut remaining = max_bytes;
-        // The transaction is dropped before the lock, which it must not outlive.
-        if let Some((range, _open, txn)) = disk {
+        if let Some((range, txn)) = disk {
             let wanted = range.end - range.start;
             records = read_records(&txn, range, &mut remaining)?;
             if (records.len() as u64) < wanted {

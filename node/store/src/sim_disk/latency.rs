@@ -10,8 +10,11 @@ use std::{
 
 use redb::StorageBackend;
 
-use super::{BLOCK, SimDisk, SimFile};
-use crate::disk::cache::{Cached, FileCache};
+use super::{BLOCK, Device, SimDisk, SimFile};
+use crate::disk::{
+    cache::{Cached, FileCache},
+    pending::Access,
+};
 
 /// A request reads at most this many adjacent blocks.
 const REQUEST_BLOCKS: usize = 64;
@@ -99,8 +102,10 @@ impl Cache {
         last
     }
 
-    pub fn read(&mut self, file: usize, bytes: &Range<u64>) {
-        self.stats.waited = self.request(file, bytes);
+    /// Returns whether the read has waited.
+    fn read(&mut self, file: usize, bytes: &Range<u64>) -> bool {
+        let arrival = self.request(file, bytes);
+        std::mem::replace(&mut self.stats.waited, arrival) < arrival
     }
 
     pub fn write(&mut self, file: usize, bytes: &Range<u64>) {
@@ -134,8 +139,20 @@ impl SimDisk {
     }
 }
 
+impl SimFile {
+    /// Waits for these bytes, unless they are cached.
+    pub(super) fn fetch(&self, device: &mut Device, bytes: &Range<u64>) {
+        if (device.cache.as_mut()).is_none_or(|cache| cache.read(self.id, bytes)) {
+            device.count_if_slow(self.name, Access::Read);
+        }
+    }
+}
+
 impl FileCache for SimFile {
     fn try_read(&self, offset: u64, out: &mut [u8]) -> Cached {
+        if self.device.lock().slow.is_some_and(|slow| slow.is_opaque) {
+            return Cached::Unknown;
+        }
         let bytes = offset..offset + out.len() as u64;
         let has_all = |cache: &Cache| {
             let has = |block| {
@@ -159,9 +176,7 @@ impl FileCache for SimFile {
     }
 
     fn wait(&self, bytes: Range<u64>, _: Instant) {
-        if let Some(cache) = &mut self.device.lock().cache {
-            cache.read(self.id, &bytes);
-        }
+        self.fetch(&mut self.device.lock(), &bytes);
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {

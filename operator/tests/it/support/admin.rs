@@ -356,6 +356,7 @@ impl Group {
             disk: node.disk(self.data_bytes),
             catch_up: self.catch_up(node, leads),
             storage: None,
+            health: None,
         })
     }
 

@@ -167,6 +167,7 @@ impl Case {
             files: None,
             catch_up: None,
             storage: None,
+            health: None,
             backup: None,
             tls: None,
             capacity: None,

@@ -183,28 +183,52 @@ impl Members {
     /// `not-caught-up` or `unsafe` if no voter took over.
     pub(crate) async fn hand_over(&self) -> Result<Option<MemberId>, Problem> {
         let _alone = self.lock().await;
-        self.hand_over_unlocked().await
-    }
-
-    /// Does not wait for a change of membership, whose request may be stuck.
-    pub(crate) async fn hand_over_unlocked(&self) -> Result<Option<MemberId>, Problem> {
-        let Ok(metrics) = self.local.leading() else {
+        let Some(best) = self.successor(|_| true) else {
             return Ok(None);
         };
+        self.caught_up(best).await?;
+        self.hand_to(best).await.map(|_| Some(best))
+    }
+
+    /// Gives up the leadership of a faulty member, for a voter that `is_fit`. It does not wait for a
+    /// change of membership, whose request may be stuck.
+    ///
+    /// The fault may keep that voter from catching up. The transfer then only ends the heartbeats,
+    /// and this member stays out of the election, which its longer log would win.
+    pub(crate) async fn resign(&self, is_fit: impl Fn(MemberId) -> bool) -> Result<(), Problem> {
+        let Some(best) = self.successor(is_fit) else {
+            return Ok(());
+        };
+        let _ = self.caught_up(best).await;
+        if self.local.leading().is_err() {
+            return Ok(());
+        }
+        let raft = &self.local.raft;
+        raft.runtime_config().elect(false);
+        let handed = self.hand_to(best).await;
+        raft.runtime_config().elect(true);
+        // Any message makes Raft look at its timer again.
+        let _ = raft.trigger().heartbeat().await;
+        match self.local.leader() {
+            Some(leader) if leader.member != self.local.me.member => Ok(()),
+            _ => handed.map(drop),
+        }
+    }
+
+    /// The most up-to-date voter that `is_fit`, if this node leads.
+    fn successor(&self, is_fit: impl Fn(MemberId) -> bool) -> Option<MemberId> {
+        let metrics = self.local.leading().ok()?;
         let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
         let mut followers = self.local.followers(&metrics);
         followers.retain(|f| voters.contains(&f.member.0) && f.contact_ms.is_some());
+        followers.retain(|f| is_fit(f.member));
         let best = followers.iter().max_by_key(|f| {
             let recent = f
                 .contact_ms
                 .is_some_and(|ms| u128::from(ms) < REACHABLE.as_millis());
             (recent, f.matched)
         });
-        let Some(best) = best.map(|f| f.member) else {
-            return Ok(None);
-        };
-        self.caught_up(best).await?;
-        self.hand_to(best).await.map(|_| Some(best))
+        best.map(|f| f.member)
     }
 
     /// Transfers leadership to a voter, once it has caught up.

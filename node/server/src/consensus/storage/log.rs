@@ -13,7 +13,7 @@ use std::{
 use flower_api::ids::MemberId;
 use flower_store::{
     Bounds, Flushed, Log, LogPosition, LogReader, LogRecord,
-    sabotage::{self, CoreBug, has_bug},
+    sabotage::{self, CoreBug, Fix, has_bug, is_reverted},
 };
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::{
@@ -345,10 +345,11 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        self.shared
-            .log
-            .truncate_after(last.map(|id| id.index))
-            .map_err(failed)?;
+        let truncated = match last {
+            Some(last) => self.shared.log.truncate_to(position(&last)),
+            None => self.shared.log.truncate_after(None),
+        };
+        truncated.map_err(failed)?;
         // Nothing waits for this flush, but truncated entries must not reappear after a crash.
         drop(self.shared.wait_for_flush());
         Ok(())
@@ -458,6 +459,9 @@ impl Reader {
     ) -> io::Result<Vec<LogRecord>> {
         if let Some(records) = self.log.get_in_memory(range.clone(), max_bytes) {
             return Ok(records);
+        }
+        if is_reverted(Fix::LogReadOffRaftThread) {
+            return self.log.get(range, max_bytes).map_err(failed);
         }
         let log = self.log.clone();
         let read = move || log.get(range, max_bytes);

@@ -28,7 +28,8 @@ use super::{
 };
 use crate::{
     consensus::{
-        contact::Contacts, members::identity::LocalMember, recovery::inquiry, types::WireVote,
+        contact::Contacts, health::Signals, members::identity::LocalMember, recovery::inquiry,
+        types::WireVote,
     },
     env::{ByteStream, Env, Fatal, Mono},
 };
@@ -83,6 +84,7 @@ pub(crate) struct Links {
     pub(crate) relay_handler: Mutex<std::sync::Weak<super::relay::RelayHandler>>,
     clients: Mutex<HashMap<MemberId, String>>,
     contacts: Contacts,
+    pub(in crate::consensus) health: Signals,
     /// Members whose last append response reported low disk space.
     low: Mutex<BTreeSet<MemberId>>,
     /// When a persistent problem with each member was last logged.
@@ -110,6 +112,7 @@ impl Links {
             me,
             secrets,
             contacts: Contacts::new(env),
+            health: Signals::default(),
             rng: Mutex::new(env.seeds.child("links").rng()),
             links: Mutex::default(),
             relay_handler: Mutex::default(),

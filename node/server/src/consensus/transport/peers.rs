@@ -31,6 +31,9 @@ use crate::consensus::{
 /// Timeout for an append, plus its transit time. It allows for a slow follower disk, because
 /// openraft discards a late response and resends the same entries.
 const APPEND_LIMIT: Duration = Duration::from_secs(3);
+/// Timeout for a heartbeat, in heartbeat intervals. A late response still renews the lease, so a
+/// leader keeps its role while its followers are short of CPU. Two such waits fit in a lease.
+const HEARTBEAT_INTERVALS: u32 = 5;
 /// The initial reconnection delays, in milliseconds.
 const BACKOFF: [u64; 4] = [50, 100, 200, 400];
 /// The delay for all later attempts, in milliseconds.
@@ -182,7 +185,7 @@ impl RaftNetworkV2<Types> for Client {
             word: self.links.contacts().freshness(self.member),
         });
         let limit = match self.append {
-            Purpose::Heartbeat => option.hard_ttl(),
+            Purpose::Heartbeat => option.hard_ttl() * HEARTBEAT_INTERVALS,
             _ => APPEND_LIMIT,
         };
         let previous = rpc.prev_log_id;

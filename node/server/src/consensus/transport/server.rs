@@ -13,7 +13,7 @@ use std::{
 use flower_api::{limits, tls::Mode};
 use flower_store::{
     LogRecord,
-    sabotage::{CoreBug, has_bug},
+    sabotage::{CoreBug, Fix, has_bug, is_reverted},
 };
 use openraft::{
     ReadPolicy,
@@ -35,8 +35,8 @@ use super::{
     large::LargeEntries,
     links::{CONNECT_LIMIT, Links, Stream, transit},
     wire::{
-        Append, AppendOutcome, PeerRequest, PeerResponse, Purpose, TransferRefusal, read_frame,
-        write_frame,
+        Append, AppendOutcome, COMPLAINT, PeerRequest, PeerResponse, Purpose, TransferRefusal,
+        read_frame, write_frame,
     },
 };
 use crate::{
@@ -167,7 +167,7 @@ impl Server {
         let served = match hello.purpose {
             Purpose::Image => self.take_snapshot(read, write).await,
             Purpose::Relay => super::relay::serve(&self.links, read, write).await,
-            purpose => self.respond_to_all(purpose, read, write).await,
+            _ => self.respond_to_all(&hello, read, write).await,
         };
         if let Err(error) = served {
             debug!(peer = %hello.sender, %from, purpose = ?hello.purpose, %error, "peer connection closed");
@@ -259,12 +259,12 @@ impl Server {
 
     async fn respond_to_all(
         &self,
-        purpose: Purpose,
+        hello: &Hello,
         read: ReadHalf<Stream>,
         mut write: WriteHalf<Stream>,
     ) -> io::Result<()> {
         let mut read = tokio::io::BufReader::new(read);
-        let max = purpose.max_frame();
+        let max = hello.purpose.max_frame();
         let limit = IDLE_LIMIT + transit(max);
         loop {
             let frame = self.env.within(limit, read_frame(&mut read, max)).await;
@@ -274,6 +274,13 @@ impl Server {
             let request: PeerRequest = decode(&body)?;
             drop(body);
             let response = self.respond(request).await?;
+            if matches!(response, PeerResponse::Append { .. })
+                && self.links.health.unreachable_since(hello.sender).is_some()
+                && !is_reverted(Fix::UnreachableLeaderTold)
+            {
+                let complaint = encode(&PeerResponse::Failed(String::new()));
+                write_frame(&mut write, COMPLAINT, &complaint).await?;
+            }
             write_frame(&mut write, number, &encode(&response)).await?;
         }
     }
@@ -320,6 +327,7 @@ impl Server {
             }
             PeerRequest::ReadIndex => return Ok(self.read_index().await),
             PeerRequest::Clock => return Ok(PeerResponse::Clock(self.clock.own_ms())),
+            PeerRequest::Trouble => Ok(PeerResponse::Trouble(*self.links.health.trouble.lock())),
             PeerRequest::Applied => Ok(PeerResponse::Applied(
                 self.state.view().applied().map(|at| at.index),
             )),

@@ -46,6 +46,10 @@ impl Purpose {
 /// Older releases send 0, and ignore the number.
 pub(crate) const ACCEPTS_BLOCKS: u64 = 1;
 
+/// The number of an extra frame with which a follower tells its leader that it cannot connect to it.
+/// It holds a `Failed` response, which older releases drop because no request has this number.
+pub(crate) const COMPLAINT: u64 = u64::MAX;
+
 /// The frame size limit for everything except entries and snapshots.
 pub(crate) const SMALL_FRAME: u64 = 64 << 10;
 
@@ -76,6 +80,8 @@ pub(crate) enum PeerRequest {
     Health { damaged_for: Duration },
     /// How far the member has applied its log. Older releases close the connection.
     Applied,
+    /// How badly the member would do in another's place. Older releases close the connection.
+    Trouble,
 }
 
 /// The health of a member's state file.
@@ -130,6 +136,8 @@ pub(crate) enum PeerResponse {
     Health(Health),
     /// To `Applied`: the index of the last applied entry.
     Applied(Option<u64>),
+    /// To `Trouble`: `None` before the member's first check.
+    Trouble(Option<crate::consensus::health::Trouble>),
 }
 
 /// The outcome of an append.

@@ -82,7 +82,7 @@ async fn tune(call: AdminCall, body: Tune) -> Result<Done> {
 }
 
 /// The service, if this node is the member that the request names.
-fn addressed(frontend: &Frontend, member: MemberId) -> Result<Arc<Components>> {
+pub(super) fn addressed(frontend: &Frontend, member: MemberId) -> Result<Arc<Components>> {
     let node = frontend.node()?;
     let me = node.group.consensus.me().member;
     if member != me {

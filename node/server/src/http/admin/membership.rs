@@ -1,15 +1,21 @@
 //! Admin routes that form a group, change its members, or recover it.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use flower_api::{
     admin::{Done, Fork, Preconditions, code},
-    internal::requests,
-    wire::Problem,
+    internal::{
+        health::{MAX_WITHDRAWAL_SECONDS, Withdraw},
+        requests,
+    },
+    wire::{self, Problem},
 };
 use flower_engine::sequencer::Mark;
 
-use super::call::{AdminCall, Result};
+use super::{
+    call::{AdminCall, Result},
+    capacity::addressed,
+};
 use crate::{
     consensus::Copied,
     group::Group,
@@ -58,6 +64,7 @@ pub(super) fn routes(table: &mut Table) {
         Ok(group.done())
     });
     table.add(requests::Fork, fork);
+    table.add(requests::Withdraw, withdraw);
     table.add(requests::PrepareStop, async |call, ()| {
         call.frontend.prepare_stop().await;
         Ok(call.node().map_or(NO_GROUP, |node| node.group.done()))
@@ -97,4 +104,18 @@ async fn fork(call: AdminCall, body: Fork) -> Result<Done> {
     let why = "this node's data is not a copy; copy the data directory and start a node on it at \
                another address first";
     Err(Problem::new(409, code::UNSAFE, "Fork refused", why).into())
+}
+
+async fn withdraw(call: AdminCall, body: Withdraw) -> Result<Done> {
+    let node = addressed(&call.frontend, body.member)?;
+    if body.seconds > MAX_WITHDRAWAL_SECONDS {
+        let why = format!(
+            "seconds must be at most {MAX_WITHDRAWAL_SECONDS}; repeat the request to renew it"
+        );
+        return Err(Problem::new(400, wire::code::INVALID_ARGS, "Invalid request", why).into());
+    }
+    let time = Duration::from_secs(body.seconds);
+    node.group.consensus.health().withdraw(body.reason, time);
+    call.frontend.update_readiness();
+    Ok(node.group.done())
 }

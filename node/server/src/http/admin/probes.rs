@@ -90,7 +90,6 @@ async fn metrics(State(frontend): State<Frontend>) -> Response {
             let mapped = node.status.meter.mapped_bytes().unwrap_or(0);
             frontend.0.metrics.mapped_bytes.set(mapped as i64);
             node.status.observe_memory(&frontend.0.metrics);
-            observed.apply_lag_seconds = *frontend.0.lag_seconds.lock();
             let mut response = text(StatusCode::OK, "");
             let exposition = frontend
                 .0

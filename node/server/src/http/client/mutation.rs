@@ -108,7 +108,8 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
         fingerprint,
         caller,
     };
-    let origin = call.unsigned_origin();
+    let mut origin = call.unsigned_origin();
+    origin.deadline = node.group.consensus.health().limit_wait(origin.deadline);
     let sign = || call.signed_credentials();
     let routed = pin!(
         node.group
@@ -217,7 +218,8 @@ async fn run_receipt(call: Call, _: Body) -> HandlerResult {
         subject: call.identity.subject().to_owned(),
     };
     let node = call.node()?;
-    let origin = call.origin();
+    let mut origin = call.origin();
+    origin.deadline = node.group.consensus.health().limit_wait(origin.deadline);
     let deadline = origin.deadline;
     let (leader, lookup_key) = (node.clone(), key.clone());
     let here = move || -> crate::env::Fut<'static, _> {

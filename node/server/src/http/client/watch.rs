@@ -92,6 +92,7 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
         .await?;
     node.group.queries.deployment_of(&call.partition, &view)?;
     drop(view);
+    node.watches.wait_for_quorum(call.deadline).await?;
     let (id, stream) = node.watches.open_in(
         (call.partition.clone(), caller),
         WatchRequest {

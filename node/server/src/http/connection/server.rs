@@ -3,6 +3,7 @@
 
 mod memory;
 mod port;
+mod release;
 mod serving;
 mod timed_stream;
 mod watches;
@@ -29,6 +30,7 @@ use crate::{
     users::tokens::Api,
 };
 use port::Port;
+use release::{Release, Tie};
 use serving::{Connection, Usage};
 
 type Serving = Fut<'static, Result<(), tower::BoxError>>;
@@ -51,6 +53,7 @@ pub(crate) struct Connections {
     /// Concurrent connections per port.
     connections: usize,
     pub(crate) exempts_watches: Arc<AtomicBool>,
+    pub(crate) release: Arc<Release>,
     unread: Arc<Unread>,
 }
 
@@ -61,6 +64,7 @@ impl Connections {
             idle_timeout: settings.http_idle_timeout,
             connections: settings.connections,
             exempts_watches: Arc::default(),
+            release: Arc::default(),
             unread: Unread::new(settings.unread_bytes, env.clock.clone(), env.memory()),
             closing: CancellationToken::new(),
             open: TaskTracker::new(),
@@ -91,6 +95,7 @@ impl Connections {
         let mut rng = env.seeds.child(role).rng();
         let unread = Arc::clone(&self.unread);
         let exempts_watches = self.exempts_watches.clone();
+        let release = (api == Api::Client).then(|| self.release.clone());
         env.tasks.spawn(role, async move {
             let env = &port.env;
             loop {
@@ -113,6 +118,7 @@ impl Connections {
                     idle_timeout,
                     expiry: max_age.map(|age| env.clock.mono() + lifetime::draw(age, &mut rng)),
                     expires_http2,
+                    tie: release.as_ref().map(|it| Tie::new(it, env.clock.mono())),
                     handler: handler.clone(),
                     reader: reader.clone(),
                     slot: slot.clone(),

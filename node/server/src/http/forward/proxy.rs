@@ -6,18 +6,19 @@ use axum::{body::Body, response::Response};
 use bytes::Bytes;
 use flower_api::{
     GroupId,
+    access::Caller,
     actions::MAX_TIMEOUT_MS,
     partitions::{GROUP_HEADER, code},
     wire::{self, Problem, header},
 };
-use flower_engine::partition::Partition;
-use futures::StreamExt;
+use flower_engine::{fair::Account, partition::Partition};
+use futures::{Stream, StreamExt};
 use http::{HeaderMap, HeaderName, Request, StatusCode, header as standard, request::Parts};
 use http_body_util::{BodyExt, Full, Limited};
 
 use crate::{
     cluster::groups::{Contact, unavailable},
-    env::Mono,
+    env::{Env, Mono},
     http::{
         Frontend, Readiness,
         wire::{
@@ -60,6 +61,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_millis(250);
 /// The other node's deadline is this much earlier, so that its error arrives in time.
 const MARGIN: Duration = Duration::from_millis(100);
+/// A watch sends a keepalive at least every 15 seconds.
+const SILENCE: Duration = Duration::from_secs(16);
 const PROBLEM_BYTES: usize = 1 << 20;
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
@@ -254,6 +257,7 @@ impl Proxy<'_> {
         let cluster = self.node.group.consensus.me().cluster().map(|id| id.0);
         let mut request = Request::builder()
             .method(&self.parts.method)
+            .extension(Account::new(self.partition.name(), &Caller::Service))
             .uri(format!("http://{address}{path}"))
             .header(header::REQUEST_ID, self.id)
             .header(names::DEADLINE_MS, left.as_millis() as u64)
@@ -302,14 +306,17 @@ impl Proxy<'_> {
             drop(sender.send(body));
         }
         let (watches, endless) = (watches.clone(), !self.is_action());
+        let stream = match endless && self.api == Api::Client {
+            true => until_silent(env.clone(), body.into_data_stream()).boxed(),
+            false => body.into_data_stream().boxed(),
+        };
         let closing = async move {
             match endless {
                 true => watches.closing().await,
                 false => std::future::pending().await,
             }
         };
-        let stream = body.into_data_stream().take_until(closing);
-        let mut response = Response::new(Body::from_stream(stream));
+        let mut response = Response::new(Body::from_stream(stream.take_until(closing)));
         *response.headers_mut() = head.headers;
         Ok(Ok(response))
     }
@@ -331,6 +338,14 @@ impl Proxy<'_> {
         set(headers, GROUP_HEADER, group);
         Attempt::Done(response)
     }
+}
+
+/// Ends a watch once the node that serves it has fallen silent, so that its client reconnects.
+fn until_silent<S: Stream + Unpin>(env: Env, stream: S) -> impl Stream<Item = S::Item> {
+    futures::stream::unfold((env, stream), async |(env, mut stream)| {
+        let item = env.within(SILENCE, stream.next()).await??;
+        Some((item, (env, stream)))
+    })
 }
 
 /// Converts the other group's response. That of an error carries its outcome, for the metrics.

@@ -13,6 +13,10 @@ pub(crate) use crate::net::problem::malformed;
 #[derive(Clone, Copy)]
 pub(crate) struct Overloaded;
 
+/// Marks the response to a call that another group did not serve.
+#[derive(Clone, Copy)]
+pub(crate) struct GroupUnavailable;
+
 /// The response for a problem.
 pub(crate) fn respond(mut problem: Problem, request_id: &str) -> Response {
     request_id.clone_into(&mut problem.request_id);
@@ -22,6 +26,8 @@ pub(crate) fn respond(mut problem: Problem, request_id: &str) -> Response {
     *response.status_mut() = status;
     if problem.code == code::OVERLOADED {
         response.extensions_mut().insert(Overloaded);
+    } else if problem.code == flower_api::partitions::code::GROUP_UNAVAILABLE {
+        response.extensions_mut().insert(GroupUnavailable);
     }
     let headers = response.headers_mut();
     headers.insert(

@@ -9,6 +9,7 @@ mod frame;
 mod outbox;
 mod patches;
 pub(crate) mod quotas;
+mod release;
 mod session;
 
 use std::{

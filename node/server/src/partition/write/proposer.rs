@@ -18,6 +18,9 @@ use crate::{
 
 /// How long a batch may wait to enter the log while a new leader waits for a quorum.
 const PROPOSE_LIMIT: Duration = Duration::from_secs(5);
+/// How long a former leader waits for its batches. If its disk has stalled, their callers learn the
+/// outcome sooner from its successor.
+const DEPOSED_WAIT: Duration = Duration::from_millis(500);
 
 pub(super) struct ToPropose {
     pub lead: Leadership,
@@ -67,7 +70,7 @@ pub(super) async fn proposer(
         };
         let why = match proposed {
             Ok(proposal) => {
-                follow_batch(&parts, &writer, batch, proposal, memory);
+                follow_batch(&parts, &writer, (next.lead, batch), proposal, memory);
                 continue;
             }
             Err(ProposeError::Fatal(fatal)) => return Err(fatal),
@@ -83,7 +86,7 @@ pub(super) async fn proposer(
 fn follow_batch(
     parts: &WriterParts,
     writer: &Writer,
-    batch: BatchId,
+    (lead, batch): (Leadership, BatchId),
     proposal: crate::consensus::Proposal,
     memory: Option<Reservation>,
 ) {
@@ -96,8 +99,18 @@ fn follow_batch(
         }
     });
     let events = writer.clone();
+    let (mut leadership, clock) = (parts.consensus.leadership(), parts.env.clock.clone());
+    let deposed = async move {
+        let _ = leadership.wait_for(|now| *now != Some(lead)).await;
+        clock.sleep_until(clock.mono() + DEPOSED_WAIT).await;
+    };
     parts.env.tasks.spawn_brief("applied", async move {
-        let event = match applied.wait().await {
+        let outcome = tokio::select! {
+            biased;
+            outcome = applied.wait() => outcome,
+            () = deposed => Err(ProposeError::Unknown),
+        };
+        let event = match outcome {
             Ok(_) => Event::Applied { batch },
             Err(ProposeError::Fatal(fatal)) => return tasks.fail(fatal),
             // The batch was appended, so another leader may have kept it.

@@ -20,8 +20,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Call, CallError, DIAL_PAUSE, IDLE_LIMIT, Links, STUCK_LIMIT, Stream, transit};
 use crate::{
     consensus::{
-        contact::Contacts,
-        transport::wire::{PeerResponse, Purpose, SMALL_FRAME, read_frame},
+        transport::wire::{COMPLAINT, PeerResponse, Purpose, SMALL_FRAME, read_frame},
         types::decode,
     },
     env::Mono,
@@ -175,7 +174,7 @@ async fn read_responses(
     let mut read = BufReader::new(read);
     let end = tokio::select! {
         () = waiting.ended.cancelled() => return,
-        end = take_responses(&mut read, &waiting, &links.contacts, member) => end,
+        end = take_responses(&mut read, &waiting, &links, member) => end,
     };
     if end.kind() == io::ErrorKind::InvalidData && links.should_log(member) {
         warn!(%member, error = %end, "invalid response from a peer; closing the connection");
@@ -187,7 +186,7 @@ async fn read_responses(
 async fn take_responses(
     read: &mut BufReader<ReadHalf<Stream>>,
     waiting: &Waiting,
-    contacts: &Contacts,
+    links: &Links,
     member: MemberId,
 ) -> io::Error {
     loop {
@@ -199,11 +198,12 @@ async fn take_responses(
             Err(error) => Err(error),
         };
         match response {
+            Ok((COMPLAINT, _)) => (links.health).record_complaint(member, links.env.clock.mono()),
             Ok((number, response)) => {
                 // Record the mark even if the caller has gone: a heartbeat times out long before a
                 // distant member responds.
                 if let PeerResponse::Append { mark, .. } = &response {
-                    contacts.record_response(member, *mark);
+                    links.contacts.record_response(member, *mark);
                 }
                 if let Some((_, reply)) = waiting.replies.lock().remove(&number) {
                     let _ = reply.send(Ok(response));

@@ -27,6 +27,7 @@ use super::{
     Handler, Serving,
     memory::ConnectionMemory,
     port::Port,
+    release::Tie,
     timed_stream::TimedStream,
     watches::{self, Permit, Shared},
 };
@@ -75,6 +76,8 @@ pub(super) struct Connection {
     pub expiry: Option<Mono>,
     /// Common clients fail the requests that cross a GOAWAY, so it is optional.
     pub expires_http2: bool,
+    /// The admin port has none.
+    pub tie: Option<Tie>,
     pub handler: Handler,
     pub reader: Arc<Reader>,
     pub slot: Arc<ConnectionSlot>,
@@ -137,6 +140,9 @@ impl Connection {
             // them only after they have been woken.
             let mut reasons = FuturesUnordered::<Fut<'_, bool>>::new();
             reasons.push(Box::pin(self.retirement().map(|()| false)));
+            if let Some(tie) = &self.tie {
+                reasons.push(Box::pin(self.release(tie).map(|()| false)));
+            }
             if let Some(plaintext) = &plaintext {
                 let outdated = || plaintext.outdated(&self.usage.is_http2);
                 reasons.push(Box::pin(outdated().map(|()| false)));
@@ -171,6 +177,14 @@ impl Connection {
         self.closing.run_until_cancelled(expired).await;
     }
 
+    /// Resolves when a client should try another node.
+    async fn release(&self, tie: &Tie) {
+        tie.cut(&self.port.env, &self.usage.is_http2).await;
+        if self.usage.is_from_node.load(Relaxed) {
+            pending::<()>().await;
+        }
+    }
+
     fn respond(self: Arc<Self>, request: Request<Incoming>) -> impl Future<Output = Response> {
         let is_http2 = request.version() == Version::HTTP_2;
         if is_http2 && !self.usage.is_http2.swap(true, Relaxed) {
@@ -203,8 +217,12 @@ impl Connection {
             }
             let mut response = self.reader.hold(response, &kind);
             let has_expired = |expiry| self.port.env.clock.mono() >= expiry;
+            let ends = |tie: &Tie| tie.ends_with(&self.port.env, &response, is_http2);
+            let is_released = self.tie.as_ref().is_some_and(ends);
             if !is_http2
-                && (self.port.reclaims_connection() || self.expiry.is_some_and(has_expired))
+                && (is_released
+                    || self.port.reclaims_connection()
+                    || self.expiry.is_some_and(has_expired))
             {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(header::CONNECTION, close);

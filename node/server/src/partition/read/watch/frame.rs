@@ -50,7 +50,7 @@ impl Frame {
         self.event(frame::SAME, Some(to), &Same { to })
     }
 
-    /// A keepalive for the time before the first update.
+    /// A keepalive that does not claim that the results are current.
     pub fn comment() -> Self {
         Self {
             text: ":\n\n".to_owned(),

@@ -48,6 +48,8 @@ enum End {
     Stalled(Duration, &'static str),
     /// The node is stopping or has left the group.
     Moved(&'static str),
+    /// The node is short of memory, or cannot keep it current.
+    Evicted,
     /// It has reached its age limit.
     Expired,
     /// It lacks these bytes for the read set of a query.
@@ -128,7 +130,7 @@ impl Session {
                 () = outbox.dropped() => End::Left,
                 () = closing.cancelled() => End::Moved("this node is shutting down"),
                 () = env.tasks.stopping() => End::Moved("this node is shutting down"),
-                () = outbox.evicted() => End::Moved("this node's memory limit was lowered"),
+                () = outbox.evicted() => End::Evicted,
                 () = expiry => End::Expired,
                 // Other watches need the memory that its update holds.
                 () = outbox.is_cut() => End::Stalled(STUCK, "FLOWER_LIMIT_WATCH_STEP"),
@@ -155,6 +157,13 @@ impl Session {
                 outbox.cut();
             }
             End::Moved(why) => outbox.put(Frame::moved(why, retry_ms), None),
+            End::Evicted => {
+                let why = self.watches.why_released();
+                let why = why
+                    .as_deref()
+                    .unwrap_or("this node's memory limit was lowered");
+                outbox.put(Frame::moved(why, retry_ms), None);
+            }
             End::Expired => outbox.put(
                 Frame::moved("watches reconnect to spread the load", 0),
                 None,
@@ -219,7 +228,7 @@ impl Session {
     async fn step_or_beat(&mut self, beat: &mut Mono, every: Duration) -> Result<(), End> {
         let (env, outbox) = (self.watches.0.env.clone(), self.outbox.clone());
         let (queries, number) = (self.watches.0.queries.clone(), self.id.number);
-        let allowed = self.allowed.clone();
+        let (allowed, watches) = (self.allowed.clone(), self.watches.clone());
         let step = self.step();
         tokio::pin!(step);
         loop {
@@ -235,6 +244,7 @@ impl Session {
                 () = env.clock.sleep_until(*beat) => {
                     allowed().map_err(End::Failed)?;
                     let same = queries.registry().hub.reached(number);
+                    let same = same.filter(|_| watches.0.consensus.health().is_current());
                     outbox.put_if_idle(same.map_or_else(Frame::comment, Frame::same));
                     *beat = env.clock.mono() + every;
                 }
@@ -267,7 +277,11 @@ impl Session {
         let same = self.watches.0.queries.registry().hub.same(self.id.number);
         self.check_owner()?;
         if let Some(to) = same {
-            self.outbox.put_if_idle(Frame::same(to));
+            self.outbox
+                .put_if_idle(match self.watches.0.consensus.health().is_current() {
+                    true => Frame::same(to),
+                    false => Frame::comment(),
+                });
         }
         Ok(())
     }
