@@ -6,6 +6,7 @@ use std::{cmp::Ordering, collections::BTreeMap, time::Duration};
 use flower_api::{
     ClusterId, GroupId,
     admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, OfMember, Preconditions},
+    internal::{request::Request, requests},
 };
 use flower_operator::{
     controller::{
@@ -15,6 +16,7 @@ use flower_operator::{
         validate::{ValidatedCluster, validate},
     },
     crd::status::GroupStatus,
+    internal::withdrawals,
     names::{ClusterName, Ordinal},
 };
 use flower_store::sabotage;
@@ -71,6 +73,10 @@ async fn reconcile(admin: &SimAdmin, kube: &Kube, audit: &Audit) {
     save_status(kube, view.as_ref());
     if planned.apply {
         scale(kube, planned.statefulset_replicas);
+    }
+    for (ordinal, request) in view.iter().flat_map(|view| withdrawals(facts, view)) {
+        // The next reconciliation repeats it.
+        let _ = (requests::Withdraw.send(admin, &endpoint(&host(ordinal)), &request)).await;
     }
     if planned.step != Step::None {
         let step_name = planned.step.to_string();

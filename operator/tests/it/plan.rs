@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use flower_api::{
     ids::{ClusterId, Revision},
+    internal::health::Health,
     report::{
         BuildInfo, ConfigVersion, DeploymentInfo, Lifecycle, Role, SnapshotProgress, StoredOwner,
     },
@@ -447,6 +448,16 @@ fn replacing() {
     ]);
 }
 
+/// A group of five that shrinks to three, whose last member can be withdrawn.
+fn withdrawn_for(withdrawn_seconds: Option<u64>) -> Case {
+    case(Case::healthy(3, 5), |c| {
+        c.node(4).health = Some(Health {
+            withdrawn_seconds,
+            ..Health::default()
+        });
+    })
+}
+
 #[test]
 fn shrinking() {
     check(vec![
@@ -463,6 +474,25 @@ fn shrinking() {
             }),
             "transfer 0",
         ),
+        (
+            "so does one that is not the first to go",
+            case(Case::healthy(3, 5), |c| {
+                c.node(0).role = Role::Follower;
+                c.node(0).quorum_lease = false;
+                for ordinal in 0..5 {
+                    c.node(ordinal).leader = Some(id(3));
+                }
+                c.lead(3);
+            }),
+            "transfer 0",
+        ),
+        (
+            "its clients have yet to be told",
+            withdrawn_for(None),
+            "Scaling",
+        ),
+        ("they are leaving", withdrawn_for(Some(9)), "Scaling"),
+        ("they have left", withdrawn_for(Some(10)), "remove 4"),
         (
             "too few would be left",
             case(Case::healthy(3, 5), |c| {

@@ -7,6 +7,7 @@ use flower_api::{
     backup::Schedules,
     capacity::{Compact, LowerMemory, Tune},
     ids::MemberId,
+    internal::{health::Withdraw, request::Request, requests},
     partitions::{GroupAddresses, SetGroups},
 };
 use k8s_openapi::api::{
@@ -70,6 +71,7 @@ pub(in crate::controller) async fn run(
                         | Task::RecordRevision(..)
                         | Task::SetSchedules(..)
                         | Task::Spread(_)
+                        | Task::Withdraw(..)
                 ) {
                     runner.warn(Reason::MaintenanceFailed, why).await;
                 } else {
@@ -147,7 +149,16 @@ impl Runner<'_> {
             Task::SetGroups(ref groups) => self.set_groups(groups).await,
             Task::SetSchedules(leader, ref change) => self.set_schedules(leader, change).await,
             Task::Spread(ordinal) => self.spread(ordinal).await,
+            Task::Withdraw(ordinal, ref request) => self.withdraw(ordinal, request).await,
         }
+    }
+
+    async fn withdraw(&self, ordinal: Ordinal, request: &Withdraw) -> Result<(), Error> {
+        let (_, at) = self.admin(ordinal)?;
+        let transport = observe::transport(self.stage.ctx, self.facts.cluster, self.facts.observed);
+        let transport = transport.ok_or(Error::Incomplete("an accepted admin token"))?;
+        let sent = requests::Withdraw.send(&*transport, &at, request).await;
+        sent.map(drop).map_err(self.failed("withdrawing", ordinal))
     }
 
     async fn set_schedules(&self, leader: Ordinal, change: &Schedules) -> Result<(), Error> {

@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{
     ids::{GroupId, MemberId, Revision},
-    internal::catch_up::{FollowerCatchUp, Method},
+    internal::{
+        catch_up::{FollowerCatchUp, Method},
+        health::FaultKind,
+    },
     limits::MIB,
     report::{
         BuildInfo, Configuration, DeploymentInfo, FailedBuildInfo, FollowerLag, Lifecycle,
@@ -283,7 +286,9 @@ fn alive(
         .filter(|lag| lag.contact_ms.is_some_and(|ms| ms <= CONTACT_MS))
         .map(|lag| lag.member);
     let by_report = observed.reports().filter_map(|(_, report)| {
-        let follows = report.leader == Some(leader) && report.term == term;
+        // A member that is cut off remembers its last leader.
+        let is_cut_off = (report.fault()).is_some_and(|fault| fault.kind == FaultKind::NoQuorum);
+        let follows = report.leader == Some(leader) && report.term == term && !is_cut_off;
         let whole = report.identity.lifecycle != Lifecycle::Broken;
         report.identity.member.filter(|_| follows && whole)
     });

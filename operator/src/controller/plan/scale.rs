@@ -3,7 +3,9 @@
 //! The desired size comes from the spec. Which pods may be removed follows from the Raft
 //! configuration, never from counting pods or members.
 
-use super::{Facts, Hold, Step, Verdict};
+use flower_api::ids::MemberId;
+
+use super::{Facts, Hold, Step, Verdict, withdrawal};
 use crate::{conditions::Reason, controller::observe::raft_view::RaftView, names::Ordinal};
 
 /// Replicas of the StatefulSet: enough for the spec and for every member still in the
@@ -40,46 +42,59 @@ pub fn replicas(facts: Facts<'_>, view: Option<&RaftView>) -> u32 {
         .unwrap_or(wanted)
 }
 
-/// Removes the voter of the highest ordinal that is no longer wanted.
+/// Removes the voter of the highest ordinal that is no longer wanted, once its clients have left.
 pub fn shrink(facts: Facts<'_>, view: &RaftView) -> Verdict {
-    let voters = view.voters();
+    match next_removal(facts, view) {
+        Err(verdict) => verdict,
+        Ok((ordinal, _)) if withdrawal::is_releasing(facts, view, ordinal) => {
+            let pod = facts.pod(ordinal);
+            let message = format!("pod {pod} is releasing its clients before it is removed");
+            Verdict::Block(Hold::new(Reason::Scaling, message))
+        }
+        Ok((ordinal, member)) => Verdict::Do(Step::Remove {
+            ordinal,
+            member,
+            why: "scaling down",
+        }),
+    }
+}
+
+/// The voter that can be removed next, or what must happen first. A removed member learns of no
+/// later leader, so leadership leaves all surplus pods before the first one goes.
+pub(super) fn next_removal(
+    facts: Facts<'_>,
+    view: &RaftView,
+) -> Result<(Ordinal, MemberId), Verdict> {
+    let (voters, replicas) = (view.voters(), facts.cluster.replicas);
     let surplus = voters
         .iter()
         .filter_map(|id| Some((*view.ordinals.get(id)?, *id)))
-        .filter(|(ordinal, _)| *ordinal >= facts.cluster.replicas)
+        .filter(|(ordinal, _)| *ordinal >= replicas)
         .max();
-    let Some((ordinal, member)) = surplus else {
-        return Verdict::Pass;
-    };
-    if voters.len() <= facts.cluster.replicas as usize {
-        return Verdict::Wait(Hold::new(
+    let (ordinal, member) = surplus.ok_or(Verdict::Pass)?;
+    if voters.len() <= replicas as usize {
+        return Err(Verdict::Wait(Hold::new(
             Reason::Scaling,
             format!(
-                "pod {} remains a voter until the first {} pods are all voters",
+                "pod {} remains a voter until the first {replicas} pods are all voters",
                 facts.pod(ordinal),
-                facts.cluster.replicas
             ),
-        ));
+        )));
     }
-    if member == view.leader {
-        return transfer(facts, view, "the leader's pod is being removed", |to| {
-            to < facts.cluster.replicas
-        });
+    if view.leader_ordinal >= replicas {
+        let why = "the leader's pod is being removed";
+        return Err(transfer(facts, view, why, |to| to < replicas));
     }
     if !view.carries_without(member) {
-        return Verdict::Block(Hold::new(
+        return Err(Verdict::Block(Hold::new(
             Reason::WouldLoseQuorum,
             format!(
                 "removing pod {} would lose the quorum; waiting for the other voters to catch up",
                 facts.pod(ordinal)
             ),
-        ));
+        )));
     }
-    Verdict::Do(Step::Remove {
-        ordinal,
-        member,
-        why: "scaling down",
-    })
+    Ok((ordinal, member))
 }
 
 /// Transfers leadership to the voter with the least lag among the ordinals that `may` accepts,

@@ -1,10 +1,13 @@
 //! Maintenance that interrupts no member. Tasks run alongside the plan's step, so a hold does not
 //! delay them and their failure does not delay a repair. Each is safe to repeat. Pure.
 
-use flower_api::{backup::Schedules, ids::MemberId, partitions::GroupAddresses};
+use flower_api::{
+    backup::Schedules, ids::MemberId, internal::health::Withdraw, partitions::GroupAddresses,
+};
 
 use super::{
     Facts, Plan, Step, catch_up, compaction, expansion, hibernation, resize, schedules, storage,
+    withdrawal,
 };
 use crate::{
     controller::observe::{expansions::Failures, raft_view::RaftView},
@@ -61,6 +64,8 @@ pub(crate) enum Task {
     SetSchedules(Ordinal, Schedules),
     /// Transfer leadership to a pod on another Kubernetes node.
     Spread(Ordinal),
+    /// Tell a pod to report that it is not ready, for a short time.
+    Withdraw(Ordinal, Withdraw),
 }
 
 /// The tasks that are due, apart from those that depend on other groups.
@@ -81,6 +86,8 @@ pub(crate) fn due(
         tasks.extend(resize::tasks(facts));
     }
     if let Some(view) = view {
+        let withdrawals = withdrawal::due(facts, view).into_iter();
+        tasks.extend(withdrawals.map(|(ordinal, request)| Task::Withdraw(ordinal, request)));
         tasks.extend(schedules::task(facts, view));
         tasks.extend(catch_up::task(facts, view));
         if plan.step == Step::None {

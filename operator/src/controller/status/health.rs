@@ -311,6 +311,9 @@ fn absent_member(inputs: &Inputs<'_>) -> ConditionState {
             Some(NodeView::Reported(_)) => {}
         }
     }
+    if let Some(message) = risks::unhealthy_member(inputs) {
+        return (true, Reason::MemberUnreachable, message);
+    }
     (
         false,
         Reason::AllMembersHealthy,

@@ -1,9 +1,9 @@
-//! Risks to a cluster whose members all respond: full volumes, unsound state and shared Kubernetes
-//! nodes. Pure.
+//! Risks to a cluster whose members all respond: full volumes, unsound state, unhealthy members
+//! and shared Kubernetes nodes. Pure.
 
 use std::collections::BTreeMap;
 
-use flower_api::integrity::divergence;
+use flower_api::{integrity::divergence, internal::health::FaultKind};
 
 use super::Inputs;
 use crate::{
@@ -137,4 +137,16 @@ pub(crate) fn unsound_state(inputs: &Inputs<'_>) -> Option<(Reason, String)> {
         let message = format!("the state file of pod {pod} is damaged: {why}");
         Some((Reason::StorageDamaged, message))
     })
+}
+
+/// A member that responds to the operator, but cannot serve. Catching up is no fault of the cluster.
+pub(super) fn unhealthy_member(inputs: &Inputs<'_>) -> Option<String> {
+    let faults = (inputs.observed.reports())
+        .filter_map(|(ordinal, report)| Some((ordinal, report.fault()?)))
+        .filter(|(_, fault)| fault.kind != FaultKind::Lagging);
+    let messages = Vec::from_iter(faults.map(|(ordinal, fault)| {
+        let pod = inputs.cluster.name.pod(inputs.cluster.group, ordinal);
+        format!("pod {pod} is unhealthy: {}", fault.detail)
+    }));
+    (!messages.is_empty()).then(|| messages.join("; "))
 }
