@@ -193,7 +193,13 @@ pub const ALL: &[Part] = &[
         checks: &[
             Check::function("fresh-seeds", |_| {
                 Box::pin(async {
-                    checks::simulate(&format!("--seed {} --budget 1200", fresh_seed())).await
+                    checks::simulate(&format!("--seed {} --budget 900", fresh_seed())).await
+                })
+            }),
+            Check::function("lasting-faults", |_| {
+                Box::pin(async {
+                    let seed = fresh_seed();
+                    checks::simulate(&format!("--liveness --seed {seed} --budget 300")).await
                 })
             }),
             Check::search(
@@ -302,6 +308,7 @@ pub const ALL: &[Part] = &[
         name: "control-plane",
         exclusive: &[
             t::on_call::TEST,
+            t::on_call::CUT_OFF,
             t::dns_outage::TEST,
             t::faults::OPERATORS,
             t::faults::API_GONE,

@@ -540,16 +540,76 @@ spec:
   groups:
     - name: flower
       rules:
+        # The operator's gauges without the labels of its pod. While no operator has led for a minute, as
+        # when it moves, each keeps its last value for up to five minutes, so that no alert starts over.
+        - record: flower:operator_settled
+          expr: group by (cluster) (flower_operator_is_leader == 1 and flower_operator_is_leader offset 1m == 1)
+        - record: flower:cluster_condition
+          expr: |
+            max by (cluster, namespace, flower_cluster, condition, reason) (flower_operator_cluster_condition)
+            or on (cluster, namespace, flower_cluster) (
+              flower:cluster_condition unless on (cluster) flower:operator_settled
+              and on (cluster, namespace, flower_cluster) last_over_time(flower_operator_cluster_condition[5m])
+            )
+        - record: flower:group_quorum_margin
+          expr: |
+            min by (cluster, namespace, flower_cluster, flower_group) (flower_operator_group_quorum_margin)
+            or on (cluster, namespace, flower_cluster) (
+              flower:group_quorum_margin unless on (cluster) flower:operator_settled
+              and on (cluster, namespace, flower_cluster) last_over_time(flower_operator_group_quorum_margin[5m])
+            )
+        - record: flower:group_voters
+          expr: |
+            max by (cluster, namespace, flower_cluster, flower_group) (flower_operator_group_voters)
+            or on (cluster, namespace, flower_cluster) (
+              flower:group_voters unless on (cluster) flower:operator_settled
+              and on (cluster, namespace, flower_cluster) last_over_time(flower_operator_group_voters[5m])
+            )
+        - record: flower:group_planned_restart_timestamp_seconds
+          expr: |
+            max by (cluster, namespace, flower_cluster, flower_group) (flower_operator_group_planned_restart_timestamp_seconds)
+            or on (cluster, namespace, flower_cluster) (
+              flower:group_planned_restart_timestamp_seconds unless on (cluster) flower:operator_settled
+              and on (cluster, namespace, flower_cluster) last_over_time(flower_operator_group_planned_restart_timestamp_seconds[5m])
+            )
+        - record: flower:member_up
+          expr: |
+            max by (cluster, namespace, flower_cluster, pod) (flower_operator_member_up)
+            or on (cluster, namespace, flower_cluster) (
+              flower:member_up unless on (cluster) flower:operator_settled
+              and on (cluster, namespace, flower_cluster) last_over_time(flower_operator_member_up[5m])
+            )
+        - record: flower:cluster_monitored
+          expr: |
+            max by (cluster, namespace, flower_cluster) (flower_operator_cluster_monitored)
+            or on (cluster, namespace, flower_cluster) (
+              flower:cluster_monitored unless on (cluster) flower:operator_settled
+              and on (cluster, namespace, flower_cluster) last_over_time(flower_operator_cluster_monitored[5m])
+            )
+        - record: flower:object_unready_timestamp_seconds
+          expr: |
+            max by (cluster, namespace, flower_cluster, kind, name, state, reason) (flower_operator_object_unready_timestamp_seconds)
+            or on (cluster, namespace, flower_cluster) (
+              flower:object_unready_timestamp_seconds unless on (cluster) flower:operator_settled
+              and on (cluster, namespace, flower_cluster) last_over_time(flower_operator_object_unready_timestamp_seconds[5m])
+            )
+        - record: flower:objects_unprotected
+          expr: |
+            max by (cluster, namespace, flower_cluster, kind) (flower_operator_objects_unprotected)
+            or on (cluster, namespace, flower_cluster) (
+              flower:objects_unprotected unless on (cluster) flower:operator_settled
+              and on (cluster, namespace, flower_cluster) last_over_time(flower_operator_objects_unprotected[5m])
+            )
         - alert: FlowerNoLeader
           # The operator's gauge covers the case in which no member can be scraped. A standby has no leader.
           expr: |
             (
               max by (cluster, namespace, flower_cluster, flower_group) (flower_is_leader) == 0
               or
-              min by (cluster, namespace, flower_cluster, flower_group) (flower_operator_group_quorum_margin) < 0
+              min by (cluster, namespace, flower_cluster, flower_group) (flower:group_quorum_margin) < 0
             )
             unless on (cluster, namespace, flower_cluster)
-            (flower_operator_cluster_condition{condition="Following"} or flower_standby_lag_seconds)
+            (flower:cluster_condition{condition="Following"} or flower_standby_lag_seconds)
           for: 30s
           labels:
             severity: critical
@@ -560,11 +620,11 @@ spec:
         - alert: FlowerQuorumAtRisk
           # A rolling update keeps one pod down from its first restart to its last.
           expr: |
-            flower_operator_group_quorum_margin == 0
+            flower:group_quorum_margin == 0
             and on (cluster, namespace, flower_cluster, flower_group)
-            flower_operator_group_voters > 1
+            flower:group_voters > 1
             unless on (cluster, namespace, flower_cluster, flower_group)
-            time() - flower_operator_group_planned_restart_timestamp_seconds < 300
+            time() - flower:group_planned_restart_timestamp_seconds < 300
           for: 1m
           labels:
             severity: warning
@@ -700,7 +760,7 @@ spec:
               or
               increase(flower_operator_watch_errors_total[5m]) > 5
               or
-              (sum by (cluster) (rate(flower_operator_passes_total[5m])) == 0 and on (cluster) flower_operator_member_up == 1)
+              (sum by (cluster) (rate(flower_operator_passes_total[5m])) == 0 and on (cluster) flower:member_up == 1)
             )
           for: 10m
           labels:
@@ -712,10 +772,10 @@ spec:
         - alert: FlowerMetricsMissing
           expr: |
             count by (cluster, namespace, flower_cluster) (
-              flower_operator_member_up == 1
+              flower:member_up == 1
               unless on (cluster, namespace, pod) up{flower_cluster!=""} == 1
             )
-            and on (cluster, namespace, flower_cluster) flower_operator_cluster_monitored == 1
+            and on (cluster, namespace, flower_cluster) flower:cluster_monitored == 1
           for: 10m
           labels:
             severity: warning
@@ -777,7 +837,7 @@ spec:
         - alert: FlowerNoRoomForSnapshot
           expr: |
             max by (cluster, namespace, flower_cluster) (
-              flower_operator_cluster_condition{condition="StorageAtRisk", reason=~"NoRoomForSnapshot|SnapshotRefused"}
+              flower:cluster_condition{condition="StorageAtRisk", reason=~"NoRoomForSnapshot|SnapshotRefused"}
             ) == 1
           for: 15m
           labels:
@@ -852,8 +912,8 @@ spec:
             max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_failing == 1 or flower_backup_unarchived_seconds > 300)
             or on (cluster, namespace, flower_cluster)
             count by (cluster, namespace, flower_cluster) (
-              flower_operator_cluster_condition{condition="Archiving", reason="ArchivingFailed"}
-              and on (cluster, namespace, flower_cluster) flower_operator_member_up == 1
+              flower:cluster_condition{condition="Archiving", reason="ArchivingFailed"}
+              and on (cluster, namespace, flower_cluster) flower:member_up == 1
             )
           for: 2m
           labels:
@@ -875,8 +935,8 @@ spec:
             max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_keys_missing) > 0
             or on (cluster, namespace, flower_cluster)
             count by (cluster, namespace, flower_cluster) (
-              flower_operator_cluster_condition{condition="Archiving", reason="BackupKeyMissing"}
-              and on (cluster, namespace, flower_cluster) flower_operator_member_up == 1
+              flower:cluster_condition{condition="Archiving", reason="BackupKeyMissing"}
+              and on (cluster, namespace, flower_cluster) flower:member_up == 1
             )
           for: 2m
           labels:
@@ -890,8 +950,8 @@ spec:
             max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_drill_failed) == 1
             or on (cluster, namespace, flower_cluster)
             count by (cluster, namespace, flower_cluster) (
-              flower_operator_cluster_condition{condition="BackupVerified", reason="DrillFailed"}
-              and on (cluster, namespace, flower_cluster) flower_operator_member_up == 1
+              flower:cluster_condition{condition="BackupVerified", reason="DrillFailed"}
+              and on (cluster, namespace, flower_cluster) flower:member_up == 1
             )
           for: 5m
           labels:
@@ -905,8 +965,8 @@ spec:
             max by (cluster, namespace, flower_cluster) (flower_backup_keep_failing) == 1
             or on (cluster, namespace, flower_cluster)
             count by (cluster, namespace, flower_cluster) (
-              flower_operator_cluster_condition{condition="SnapshotsKept", reason="KeepFailed"}
-              and on (cluster, namespace, flower_cluster) flower_operator_member_up == 1
+              flower:cluster_condition{condition="SnapshotsKept", reason="KeepFailed"}
+              and on (cluster, namespace, flower_cluster) flower:member_up == 1
             )
           for: 15m
           labels:
@@ -920,8 +980,8 @@ spec:
             max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_copy_failing == 1 or flower_backup_copy_lag_seconds > 300)
             or on (cluster, namespace, flower_cluster)
             count by (cluster, namespace, flower_cluster) (
-              flower_operator_cluster_condition{condition="BackupCopied", reason="CopyFailed"}
-              and on (cluster, namespace, flower_cluster) flower_operator_member_up == 1
+              flower:cluster_condition{condition="BackupCopied", reason="CopyFailed"}
+              and on (cluster, namespace, flower_cluster) flower:member_up == 1
             )
           for: 10m
           labels:
@@ -954,7 +1014,7 @@ spec:
           # The other reasons are intended, or have an alert of their own.
           expr: |
             max by (cluster, namespace, flower_cluster) (
-              flower_operator_cluster_condition{condition="Available", reason!~"Following|Hibernated|Superseded|NoLeader|StorageFull"}
+              flower:cluster_condition{condition="Available", reason!~"Following|Hibernated|Superseded|NoLeader|StorageFull"}
             ) == 0
           for: 5m
           labels:
@@ -967,7 +1027,7 @@ spec:
           expr: |
             max by (cluster, namespace, flower_cluster) (flower_standby_lag_seconds) > 180
             or
-            max by (cluster, namespace, flower_cluster) (flower_operator_cluster_condition{condition="Following", reason!~"Hibernated|Paused"}) == 0
+            max by (cluster, namespace, flower_cluster) (flower:cluster_condition{condition="Following", reason!~"Hibernated|Paused"}) == 0
           for: 5m
           labels:
             severity: critical
@@ -1015,13 +1075,13 @@ spec:
         - alert: FlowerMisconfigured
           expr: |
             max by (cluster, namespace, flower_cluster, condition, reason) (
-              flower_operator_cluster_condition{condition=~"Accepted|ReferencesResolved|CertificateValid|VolumesExpandable|RouteAccepted|SidecarsHealthy"} == 0
+              flower:cluster_condition{condition=~"Accepted|ReferencesResolved|CertificateValid|VolumesExpandable|RouteAccepted|SidecarsHealthy"} == 0
               or
-              flower_operator_cluster_condition{condition="BackupsSuspended", reason="UpgradeRequired"} == 0
+              flower:cluster_condition{condition="BackupsSuspended", reason="UpgradeRequired"} == 0
               or
-              flower_operator_cluster_condition{condition="AppDeployed", reason=~"BundleRefused|BundleTooLarge|PartitionsRejected"} == 0
+              flower:cluster_condition{condition="AppDeployed", reason=~"BundleRefused|BundleTooLarge|PartitionsRejected"} == 0
               or
-              flower_operator_cluster_condition{condition=~"MemoryAtRisk|StaleSpec"} == 1
+              flower:cluster_condition{condition=~"MemoryAtRisk|StaleSpec"} == 1
             )
           for: 5m
           labels:
@@ -1031,7 +1091,7 @@ spec:
             description: The message of the condition {{ $labels.condition }} names the object to correct.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerMisconfigured.md
         - alert: FlowerNotReady
-          expr: max by (cluster, namespace, flower_cluster) (flower_operator_cluster_condition{condition="Ready", reason!="Hibernated"}) == 0
+          expr: max by (cluster, namespace, flower_cluster) (flower:cluster_condition{condition="Ready", reason!="Hibernated"}) == 0
           for: 30m
           labels:
             severity: warning
@@ -1042,9 +1102,9 @@ spec:
         - alert: FlowerRolledBack
           expr: |
             max by (cluster, namespace, flower_cluster, condition, reason) (
-              flower_operator_cluster_condition{condition="AppDeployed", reason="RolledBack"} == 0
+              flower:cluster_condition{condition="AppDeployed", reason="RolledBack"} == 0
               or on (cluster, namespace, flower_cluster, reason)
-              flower_operator_cluster_condition{condition="Stalled", reason=~"RolledBack|RollbackUnsafe"} == 1
+              flower:cluster_condition{condition="Stalled", reason=~"RolledBack|RollbackUnsafe"} == 1
             )
           for: 1m
           labels:
@@ -1054,7 +1114,7 @@ spec:
             description: The spec is not in effect. The message of the condition {{ $labels.condition }} says what failed.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerRolledBack.md
         - alert: FlowerTenantStalled
-          expr: max by (cluster, namespace, flower_cluster, name, reason) (flower_operator_object_unready_timestamp_seconds{kind="FlowerPartition", state="Stalled"})
+          expr: max by (cluster, namespace, flower_cluster, name, reason) (flower:object_unready_timestamp_seconds{kind="FlowerPartition", state="Stalled"})
           for: 5m
           labels:
             severity: warning
@@ -1063,7 +1123,7 @@ spec:
             description: Nothing in its spec is applied until someone corrects it.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerTenantStalled.md
         - alert: FlowerRestoreFailed
-          expr: time() - max by (cluster, namespace, flower_cluster, name) (flower_operator_object_unready_timestamp_seconds{kind="FlowerRestore", state="Stalled"}) < 86400
+          expr: time() - max by (cluster, namespace, flower_cluster, name) (flower:object_unready_timestamp_seconds{kind="FlowerRestore", state="Stalled"}) < 86400
           labels:
             severity: warning
           annotations:
@@ -1071,7 +1131,7 @@ spec:
             description: status.message says why.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerRestoreFailed.md
         - alert: FlowerRestoreFailed
-          expr: max by (cluster, namespace, flower_cluster, reason) (flower_operator_cluster_condition{condition="Stalled", reason="RestoreFailed"}) == 1
+          expr: max by (cluster, namespace, flower_cluster, reason) (flower:cluster_condition{condition="Stalled", reason="RestoreFailed"}) == 1
           for: 1m
           labels:
             severity: warning
@@ -1080,7 +1140,7 @@ spec:
             description: The cluster serves nothing until then. status.plan.message says why.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerRestoreFailed.md
         - alert: FlowerManualBackupFailed
-          expr: time() - max by (cluster, namespace, flower_cluster, name) (flower_operator_object_unready_timestamp_seconds{kind="FlowerBackup", state="Stalled"}) < 86400
+          expr: time() - max by (cluster, namespace, flower_cluster, name) (flower:object_unready_timestamp_seconds{kind="FlowerBackup", state="Stalled"}) < 86400
           labels:
             severity: warning
           annotations:
@@ -1090,10 +1150,10 @@ spec:
         - alert: FlowerObjectNotReady
           expr: |
             time() - min by (cluster, namespace, flower_cluster, kind, name, reason) (
-              flower_operator_object_unready_timestamp_seconds{state="Reconciling", reason!~"Hibernated|Paused"}
+              flower:object_unready_timestamp_seconds{state="Reconciling", reason!~"Hibernated|Paused"}
               unless (
-                flower_operator_object_unready_timestamp_seconds{kind="FlowerPartition"}
-                and on (cluster, namespace, flower_cluster) flower_operator_cluster_condition{condition="Following"}
+                flower:object_unready_timestamp_seconds{kind="FlowerPartition"}
+                and on (cluster, namespace, flower_cluster) flower:cluster_condition{condition="Following"}
               )
             ) > 3600
           for: 5m
@@ -1120,9 +1180,9 @@ spec:
         - alert: FlowerDeletionUnprotected
           expr: |
             count by (cluster, namespace, flower_cluster) (
-              flower_operator_cluster_condition{condition="DeletionProtected"} == 0
+              flower:cluster_condition{condition="DeletionProtected"} == 0
               or
-              flower_operator_objects_unprotected > 0
+              flower:objects_unprotected > 0
             )
           for: 5m
           labels:

@@ -4,6 +4,7 @@
 //! The chart's rule tests check those delays.
 
 mod calls;
+mod cut_off;
 mod screens;
 
 use std::time::Duration;
@@ -19,6 +20,7 @@ use crate::flower::{Flower, LEDGER};
 use crate::progress::{step, wait_for};
 use crate::s3::S3;
 use crate::workload::{Caller, Workload};
+pub use cut_off::CUT_OFF;
 use screens::Screens;
 
 /// The `on-call` test.

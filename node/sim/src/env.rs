@@ -18,7 +18,7 @@ use flower_server::config::{Options, ServeSettings};
 use flower_server::env::{
     ByteStream, Clock, Env, External, Fut, Listener, Mono, Net, NoProbe, SeedTree, Tasks, ThreadId,
 };
-use flower_store::SimDisk;
+use flower_store::{FileName, SimDisk, internal::Access};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::{TcpListener, TcpStream};
 
@@ -39,10 +39,34 @@ struct Settings {
     stalled_threads: Mutex<BTreeMap<ThreadId, Duration>>,
     /// Hosts that refuse connections from this one.
     refusing: Mutex<std::collections::BTreeSet<String>>,
+    /// Hosts to which this one's connections fail for good.
+    barriers: Mutex<BTreeMap<String, Barrier>>,
+    slow_file: OnceLock<SlowFile>,
+    inline_operations: AtomicU64,
     resets: AtomicU64,
     serve: Mutex<ServeSettings>,
     options: Mutex<Options>,
     external: OnceLock<Arc<dyn External>>,
+}
+
+/// What happens to the connections that one host opens to another. Those of the other host work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Barrier {
+    /// Whether they fail at once, or nothing arrives.
+    pub refuses: bool,
+    /// Whether open connections go on, as behind a firewall that tracks them.
+    pub spares_open: bool,
+}
+
+/// A file whose reads or writes each take `delay`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SlowFile {
+    /// The file.
+    pub file: FileName,
+    /// The direction.
+    pub access: Access,
+    /// The time of one operation.
+    pub delay: Duration,
 }
 
 #[derive(Clone, Copy)]
@@ -100,6 +124,38 @@ impl Controls {
         address
             .rsplit_once(':')
             .is_some_and(|(host, _)| hosts.contains(host))
+    }
+    /// Breaks this host's connections to `host` for good.
+    pub fn set_barrier(&self, host: &str, barrier: Barrier) {
+        let mut barriers = self
+            .0
+            .barriers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        barriers.insert(host.to_owned(), barrier);
+    }
+    fn barrier(&self, address: &str) -> Option<Barrier> {
+        let barriers = self
+            .0
+            .barriers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        barriers.get(address.rsplit_once(':')?.0).copied()
+    }
+    /// Makes a file of this host's `disk` slow for good.
+    pub fn set_slow_file(&self, disk: &SimDisk, slow: SlowFile) {
+        let slow = self.0.slow_file.get_or_init(|| slow);
+        disk.set_slow_file(slow.file, slow.access);
+    }
+    pub(crate) fn add_inline_operations(&self, count: u32) {
+        (self.0.inline_operations).fetch_add(count.into(), Ordering::Relaxed);
+    }
+    /// The operations on the slow file that no dedicated thread has made, since the last call.
+    pub(crate) fn take_inline_operations(&self, disk: &SimDisk) -> u32 {
+        self.0.inline_operations.swap(0, Ordering::Relaxed) as u32 + disk.take_slow_operations()
+    }
+    pub(crate) fn slow_file(&self) -> Option<SlowFile> {
+        self.0.slow_file.get().copied()
     }
     /// Fails the next read on each of this host's open connections.
     pub fn reset_connections(&self) {
@@ -187,7 +243,7 @@ pub fn env(seeds: SeedTree, name: &str, disk: &SimDisk, audit: &Audit, controls:
             audit: audit.clone(),
         }),
         disk: Arc::new(disk.for_program()),
-        lanes: Arc::new(SimThreads::new(&seeds, name, audit, controls)),
+        lanes: Arc::new(SimThreads::new(&seeds, name, audit, controls).with_disk(disk)),
         tasks: Tasks::new(),
         probe: Arc::new(NoProbe),
         seeds,
@@ -244,14 +300,18 @@ pub struct SimNet {
 impl SimNet {
     /// The sockets of the host `name`.
     pub fn new(name: &str, audit: &Audit) -> Self {
+        Self::with_controls(name, audit, &Controls::default())
+    }
+    pub(crate) fn with_controls(name: &str, audit: &Audit, controls: &Controls) -> Self {
         Self {
-            controls: Controls::default(),
+            controls: controls.clone(),
             name: name.into(),
             audit: audit.clone(),
         }
     }
-    fn audited(&self, stream: TcpStream) -> Box<dyn ByteStream> {
+    fn audited(&self, stream: TcpStream, dialed: Option<String>) -> Box<dyn ByteStream> {
         Box::new(Audited {
+            dialed,
             controls: self.controls.clone(),
             resets: self.controls.resets(),
             stream,
@@ -273,10 +333,14 @@ impl Net for SimNet {
     fn dial(&self, to: &str) -> Fut<'_, io::Result<Box<dyn ByteStream>>> {
         let to = to.to_owned();
         Box::pin(async move {
-            if self.controls.is_refused_by(&to) {
+            let barrier = self.controls.barrier(&to);
+            if self.controls.is_refused_by(&to) || barrier.is_some_and(|it| it.refuses) {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
-            Ok(self.audited(TcpStream::connect(to).await?))
+            if barrier.is_some() {
+                std::future::pending::<()>().await;
+            }
+            Ok(self.audited(TcpStream::connect(to.clone()).await?, Some(to)))
         })
     }
 
@@ -297,7 +361,7 @@ impl Listener for SimListener {
     fn accept(&mut self) -> Fut<'_, io::Result<(Box<dyn ByteStream>, SocketAddr)>> {
         Box::pin(async {
             let (stream, from) = self.listener.accept().await?;
-            Ok((self.net.audited(stream), from))
+            Ok((self.net.audited(stream, None), from))
         })
     }
 }
@@ -308,8 +372,21 @@ struct Audited {
     /// The number of resets before it was opened.
     resets: u64,
     stream: TcpStream,
+    /// The other end's address, if this end opened the connection.
+    dialed: Option<String>,
     name: Arc<str>,
     audit: Audit,
+}
+
+impl Audited {
+    /// The result of any operation behind a barrier.
+    fn barred<T>(&self) -> Option<Poll<io::Result<T>>> {
+        let barrier = self.controls.barrier(self.dialed.as_ref()?)?;
+        (!barrier.spares_open).then(|| match barrier.refuses {
+            true => Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
+            false => Poll::Pending,
+        })
+    }
 }
 
 impl AsyncRead for Audited {
@@ -321,6 +398,9 @@ impl AsyncRead for Audited {
         if self.resets != self.controls.resets() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
+        if let Some(barred) = self.barred() {
+            return barred;
+        }
         Pin::new(&mut self.stream).poll_read(cx, buf)
     }
 }
@@ -331,6 +411,12 @@ impl AsyncWrite for Audited {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
+        match self.barred() {
+            // The kernel takes the bytes, and they never arrive.
+            Some(Poll::Pending) => return Poll::Ready(Ok(buf.len())),
+            Some(refused) => return refused,
+            None => {}
+        }
         let written = Pin::new(&mut self.stream).poll_write(cx, buf);
         if let Poll::Ready(Ok(count)) = &written {
             self.audit.record("frame", &self.name, &buf[..*count]);

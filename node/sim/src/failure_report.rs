@@ -7,6 +7,11 @@ use crate::campaign::RunResult;
 
 /// The full report of a failed run.
 pub fn describe(verdict: &RunResult, seconds: u64) -> String {
+    describe_with(verdict, &format!("--seconds {seconds}"))
+}
+
+/// Like [`describe`], for a run with these arguments besides its seed.
+pub fn describe_with(verdict: &RunResult, arguments: &str) -> String {
     let mut lines = verdict.events.clone();
     lines.extend(verdict.plan.iter().cloned());
     lines.push(format!(
@@ -16,7 +21,7 @@ pub fn describe(verdict: &RunResult, seconds: u64) -> String {
         verdict.failure.as_deref().unwrap_or("no call succeeded"),
     ));
     lines.push(format!(
-        "to reproduce: e2e/simulate --seed {} --seconds {seconds}",
+        "to reproduce: e2e/simulate --seed {} {arguments}",
         verdict.seed
     ));
     lines.join("\n")

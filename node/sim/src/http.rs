@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use flower_cli::client::{Chunks, Stream};
-use flower_server::net::dial::Dialer;
+use flower_server::{env::Net, net::dial::Dialer};
 use http::{Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use hyper_util::{
@@ -33,7 +33,11 @@ pub struct Http {
 impl Http {
     /// A client on the host `name` that presents `token`, over HTTP/2 or HTTP/1.1.
     pub fn new(name: &str, audit: &Audit, token: &str, http2: bool) -> Self {
-        let net = Arc::new(SimNet::new(name, audit));
+        Self::through(Arc::new(SimNet::new(name, audit)), token, http2)
+    }
+
+    /// Like [`Self::new`], with connections from `net`.
+    pub(crate) fn through(net: Arc<dyn Net>, token: &str, http2: bool) -> Self {
         let clock = Arc::new(SimClock::new(&Controls::default()));
         let dialer = Dialer::new(net, clock);
         let client = Client::builder(TokioExecutor::new())

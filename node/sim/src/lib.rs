@@ -37,6 +37,7 @@ pub mod http;
 mod kept;
 pub mod kube;
 pub mod kubelet;
+pub mod liveness;
 #[cfg(test)]
 mod managed;
 pub mod network;

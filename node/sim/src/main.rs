@@ -18,7 +18,7 @@ use flower_sim::{
     directed,
     failure_report::{self, commit, git},
     figures::{BugResult, BugResults, Total, label},
-    process, seeds,
+    liveness, process, seeds,
 };
 use flower_store::sabotage::CoreBug;
 use serde::Serialize;
@@ -49,6 +49,12 @@ struct Args {
     /// Inject each bug in turn; each must be caught within --seeds.
     #[arg(long)]
     breaks: bool,
+    /// Keep a fault on a minority for good, and check that clients make progress all the same.
+    #[arg(long, conflicts_with_all = ["broken", "breaks", "twice", "trace", "seconds"])]
+    liveness: bool,
+    /// With --liveness, run without this fix.
+    #[arg(long, value_name = "NAME", requires = "liveness", value_parser = liveness::FIXES.map(|(name, _)| name))]
+    revert: Option<String>,
     /// Runs each seed twice; both must give the same hash.
     #[arg(long)]
     twice: bool,
@@ -108,13 +114,18 @@ fn main() -> ExitCode {
 /// Runs one simulation in this process.
 fn run_in_process(args: &Args, broken: Option<Bug>) -> ExitCode {
     let seed = first_seed(args);
-    let verdict = campaign::run_with(
-        Settings {
-            trace: args.trace.is_some(),
-            ..settings(args, seed, broken)
-        },
-        broken,
-    );
+    let settings = Settings {
+        trace: args.trace.is_some(),
+        ..settings(args, seed, broken)
+    };
+    let verdict = if args.liveness {
+        let reverted =
+            (liveness::FIXES.iter()).find(|(name, _)| args.revert.as_deref() == Some(name));
+        let plan = liveness::Plan::from_seed(seed);
+        liveness::run(&plan, reverted.map(|(_, fix)| *fix), args.log)
+    } else {
+        campaign::run_with(settings, broken)
+    };
     if let Some(path) = &args.trace {
         let steps = verdict.trace.iter();
         let lines: Vec<_> = steps
@@ -246,7 +257,7 @@ fn campaign(args: &Args) -> bool {
     for verdict in run_seeds(args, first) {
         total.add(&verdict);
     }
-    if total.worlds >= seeds::ENOUGH_TO_REACH_ALL {
+    if total.worlds >= seeds::ENOUGH_TO_REACH_ALL && !args.liveness {
         let reached = |state: &&&str| !total.reached.contains_key(**state);
         let missed = seeds::MUST_REACH.iter().filter(reached);
         total.missed = missed.map(|state| (*state).to_owned()).collect();
@@ -280,7 +291,7 @@ fn campaign(args: &Args) -> bool {
             if !total.missed.is_empty() {
                 println!("MISSED: {:?}", total.missed);
             }
-            if total.worlds < seeds::ENOUGH_TO_REACH_ALL {
+            if total.worlds < seeds::ENOUGH_TO_REACH_ALL && !args.liveness {
                 println!(
                     "state coverage is checked only with at least {} runs",
                     seeds::ENOUGH_TO_REACH_ALL
@@ -337,10 +348,21 @@ fn jobs(args: &Args) -> usize {
 fn run_seed(args: &Args, seed: u64, broken: Option<Bug>) -> io::Result<RunResult> {
     let settings = settings(args, seed, broken);
     let program = std::env::current_exe()?;
-    if args.twice && settings.broken.is_some() == broken.is_some() {
+    if args.liveness {
+        process::run_liveness(&program, &settings, &mode(args))
+    } else if args.twice && settings.broken.is_some() == broken.is_some() {
         process::run_twice(&program, &settings)
     } else {
         process::run_with(&program, &settings, broken)
+    }
+}
+
+/// The arguments that, with a seed, determine a run.
+fn mode(args: &Args) -> Vec<String> {
+    match (args.liveness, &args.revert) {
+        (false, _) => vec!["--seconds".into(), args.seconds.to_string()],
+        (true, None) => vec!["--liveness".into()],
+        (true, Some(fix)) => vec!["--liveness".into(), "--revert".into(), fix.clone()],
     }
 }
 
@@ -374,6 +396,9 @@ fn report(args: &Args, verdict: &RunResult, elapsed: Duration) {
     }
     // A child process leaves the failure report to its parent.
     if verdict.failure.is_some() && !(args.alone && args.output == Output::Json) {
-        eprintln!("{}", failure_report::describe(verdict, args.seconds));
+        eprintln!(
+            "{}",
+            failure_report::describe_with(verdict, &mode(args).join(" "))
+        );
     }
 }

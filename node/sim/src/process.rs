@@ -58,19 +58,37 @@ fn run_child(
     trace: Option<&Path>,
 ) -> io::Result<RunResult> {
     let mut command = Command::new(program);
-    command
-        .args(["--alone", "--output", "json"])
-        .args(["--seed", &settings.seed.to_string()])
-        .args(["--seconds", &settings.seconds.to_string()])
-        .stdin(Stdio::null());
+    command.args(["--seconds", &settings.seconds.to_string()]);
     if let Some(bug) = bug {
         command.args(["--break", bug.name()]);
     }
-    if settings.log {
-        command.arg("--log").stderr(Stdio::inherit());
-    }
     if let Some(trace) = trace {
         command.arg("--trace").arg(trace);
+    }
+    finish(command, settings)
+}
+
+/// Like [`run`], for the liveness mode that `arguments` select.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_liveness(
+    program: &Path,
+    settings: &Settings,
+    arguments: &[String],
+) -> io::Result<RunResult> {
+    let mut command = Command::new(program);
+    command.args(arguments);
+    finish(command, settings)
+}
+
+fn finish(mut command: Command, settings: &Settings) -> io::Result<RunResult> {
+    command
+        .args(["--alone", "--output", "json"])
+        .args(["--seed", &settings.seed.to_string()])
+        .stdin(Stdio::null());
+    if settings.log {
+        command.arg("--log").stderr(Stdio::inherit());
     }
     let ended = command.output()?;
     let last = ended.stdout.split(|byte| *byte == b'\n');

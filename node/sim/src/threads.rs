@@ -1,6 +1,6 @@
 //! Simulated dedicated threads. A job waits for a random latency in virtual time and then
 //! runs inline, so timeouts can fire during a flush or an install. Jobs of one thread keep their
-//! order.
+//! order. A job cannot block, so its thread waits afterwards for the job's operations on a slow file.
 
 use std::{
     cell::RefCell,
@@ -13,6 +13,7 @@ use std::{
 };
 
 use flower_server::env::{Job, SeedTree, ThreadGone, ThreadId, ThreadLocal, Threads};
+use flower_store::{Disk, SimDisk};
 use rand::{Rng, rngs::StdRng};
 use tokio::sync::mpsc;
 
@@ -34,6 +35,9 @@ pub struct SimThreads {
     name: Arc<str>,
     audit: Audit,
     controls: Controls,
+    disk: Option<SimDisk>,
+    /// The threads that wait for a slow file, and those among them that have been replaced.
+    waiting: Arc<Mutex<BTreeMap<ThreadId, bool>>>,
 }
 
 /// A job's latency: usually at most 4 ms, depending on the thread. 2% of jobs take up to 400 ms, as
@@ -62,7 +66,15 @@ impl SimThreads {
             name,
             audit: audit.clone(),
             controls: controls.clone(),
+            disk: None,
+            waiting: Arc::default(),
         }
+    }
+
+    /// Makes the threads wait for the slow file of this disk, once it has one.
+    pub(crate) fn with_disk(mut self, disk: &SimDisk) -> Self {
+        self.disk = Some(disk.clone());
+        self
     }
 
     fn start(&self, thread: ThreadId) -> mpsc::UnboundedSender<Job> {
@@ -70,6 +82,7 @@ impl SimThreads {
         let (process, rng) = (self.process, self.rng.clone());
         let (name, audit, controls) =
             (self.name.clone(), self.audit.clone(), self.controls.clone());
+        let (disk, waiting) = (self.disk.clone(), self.waiting.clone());
         tokio::spawn(async move {
             while let Some(job) = jobs.recv().await {
                 let mut ms = {
@@ -81,12 +94,20 @@ impl SimThreads {
                 if ms > 0 {
                     tokio::time::sleep(Duration::from_millis(ms)).await;
                 }
-                let mut local = LOCALS
-                    .with_borrow_mut(|all| all.remove(&(process, thread)))
-                    .unwrap_or_default();
-                job(&mut local);
-                LOCALS.with_borrow_mut(|all| all.insert((process, thread), local));
+                let slow = disk.as_ref().zip(controls.slow_file());
+                if let Some((disk, _)) = slow {
+                    // These were made outside any job, and so have held up the whole process.
+                    controls.add_inline_operations(disk.take_slow_operations());
+                }
+                run((process, thread), job);
                 audit.record("job", &name, thread.to_string().as_bytes());
+                let Some((disk, slow)) = slow else { continue };
+                for _ in 0..disk.take_slow_operations() {
+                    lock(&waiting).entry(thread).or_default();
+                    let _pending = disk.pending_io().map(|io| io.begin(slow.file, slow.access));
+                    tokio::time::sleep(slow.delay).await;
+                }
+                lock(&waiting).remove(&thread);
             }
         });
         send
@@ -100,14 +121,38 @@ impl Threads for SimThreads {
         send.send(job).map_err(|_| ThreadGone(thread))
     }
 
-    /// An inline job is never stuck, but the thread's state is dropped as in production.
+    fn owes_wait(&self) -> bool {
+        self.disk
+            .as_ref()
+            .is_some_and(|disk| disk.slow_operations() > 0)
+    }
+
+    /// The thread's state is dropped as in production. Its queued jobs go on waiting.
     fn replace(&self, stuck: ThreadId) {
         LOCALS.with_borrow_mut(|all| all.remove(&(self.process, stuck)));
+        lock(&self.waiting)
+            .entry(stuck)
+            .and_modify(|is_replaced| *is_replaced = true);
     }
 
     fn abandoned(&self) -> usize {
-        0
+        lock(&self.waiting)
+            .values()
+            .filter(|is_replaced| **is_replaced)
+            .count()
     }
+}
+
+fn run(thread: (u64, ThreadId), job: Job) {
+    let mut local = LOCALS
+        .with_borrow_mut(|all| all.remove(&thread))
+        .unwrap_or_default();
+    job(&mut local);
+    LOCALS.with_borrow_mut(|all| all.insert(thread, local));
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Drop for SimThreads {
