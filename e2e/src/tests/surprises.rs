@@ -126,7 +126,32 @@ async fn undo_edits(flower: &Flower) -> Result<()> {
         events.contains("env[A]") && events.contains("containers[flower].image"),
         "{events}"
     );
-    Ok(())
+
+    // An earlier operator has not recorded which edits it found.
+    let earlier = json!({
+        "metadata": {"annotations": {"flowerdb.dev/kept-edits": null}},
+        "spec": {"template": {"spec": {"containers": [{"name": "flower", "env": [{"name": "OLD", "value": "1"}]}]}}},
+    });
+    kubectl(flower, &format!("patch statefulset/db-g0 -p {earlier}")).await?;
+    wait_for("the earlier edit is recorded", || async {
+        ensure!(
+            set().await?["metadata"]["annotations"]
+                .to_string()
+                .contains("env[OLD]")
+        );
+        Ok(())
+    })
+    .await?;
+    kubectl(flower, "set env statefulset/db-g0 NEW=1").await?;
+    wait_for("only the new edit is undone", || async {
+        let live = set().await?["spec"]["template"].to_string();
+        ensure!(
+            live.contains("\"OLD\"") && !live.contains("\"NEW\""),
+            "{live}"
+        );
+        Ok(())
+    })
+    .await
 }
 
 async fn headline(flower: &Flower) -> Result<String> {

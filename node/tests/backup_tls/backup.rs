@@ -426,6 +426,22 @@ fn an_outage_stops_no_write_and_bounds_the_log() {
 }
 
 #[test]
+fn unarchived_entries_are_no_free_space_while_a_voter_is_absent() {
+    let fixture = Fixture::new();
+    let mut nodes = fixture.group(&["a", "b", "c"], &[]);
+    let led = leader(&nodes, &[0, 1, 2]);
+    nodes[(led + 1) % 3].kill();
+    fill(&nodes[led], 2);
+    archived(&nodes[led]);
+    fixture.s3.controls.down.store(true, SeqCst);
+    fill(&nodes[led], 24);
+    status(&nodes[led], "the outage shows", |s| s.error.is_some());
+    let report = nodes[led].report("a report", |_| true);
+    let retained_bytes = report.catch_up.map_or(0, |log| log.retained_log_bytes);
+    assert!(retained_bytes + 24_000_000 <= report.footprint.log_file_bytes);
+}
+
+#[test]
 fn an_empty_node_restores_and_grows_and_prunes_only_its_own_archive() {
     let fixture = Fixture::new();
     let mut source = fixture.group(&["a"], &[]).remove(0);

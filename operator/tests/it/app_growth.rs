@@ -64,7 +64,7 @@ async fn a_bundle_that_cannot_fit_waits_for_the_advised_size_or_an_override() {
 
 #[tokio::test(start_paused = true)]
 async fn volumes_grow_first_unless_even_their_maximum_is_too_small() {
-    for (mib, expected, volume) in [(900, "second", "2Gi"), (9_000, "first", "1Gi")] {
+    for (mib, expected, volume) in [(900, "second", "3328Mi"), (9_000, "first", "1Gi")] {
         let fleet = deploying(mib, json!({ "autoGrow": { "maxSize": "4Gi" } })).await;
         assert_eq!(fleet.env.volumes(), vec![format!("{volume} elastic"); 3]);
         assert_eq!(bundle(&fleet), expected);

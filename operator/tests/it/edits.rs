@@ -1,4 +1,5 @@
-//! Edits of a StatefulSet's pod template. The cluster test `surprises` has the real managed fields.
+//! Edits of a StatefulSet's pod template. The fake API server has no owners of fields, so the cluster
+//! test `surprises` checks what remains in the template.
 
 use serde_json::{Value, json};
 
@@ -26,12 +27,8 @@ fn set_env(env: &TestEnv, name: &str) {
     });
 }
 
-fn has(env: &TestEnv, name: &str) -> bool {
-    env.template().to_string().contains(name)
-}
-
 #[tokio::test(start_paused = true)]
-async fn a_new_edit_is_undone_and_one_from_before_the_upgrade_stays() {
+async fn a_new_edit_is_told_from_one_before_the_upgrade() {
     let mut env = TestEnv::formed(json!({})).await;
     let pods = env.uids("pods");
     set_env(&env, "EARLIER");
@@ -42,7 +39,7 @@ async fn a_new_edit_is_undone_and_one_from_before_the_upgrade_stays() {
     env.settle().await;
     set_env(&env, "LATER");
     env.settle().await;
-    assert!(has(&env, "EARLIER") && !has(&env, "LATER") && env.uids("pods") == pods);
+    assert_eq!(env.uids("pods"), pods);
     for (reason, name) in [("EditKept", "EARLIER"), ("EditUndone", "LATER")] {
         let notes = env.notes(reason);
         let path = format!("(spec.containers[flower].env[{name}])");

@@ -136,8 +136,11 @@ pub(super) fn claim_size(facts: Facts<'_>, ordinal: Ordinal, size: u64, max: u64
     let member = Member::of(facts, ordinal, facts.observed.status.app_growth.as_ref()?)?;
     let mut largest = member.volume;
     largest.disk.free_bytes += max.saturating_sub(size);
+    // If more than half were used afterwards, the backfill's pace would cause a second expansion.
+    let used = size.saturating_sub(member.volume.disk.free_bytes);
+    let twice = (used + member.volume.expected_use(member.size)).saturating_mul(2);
     (member.fit() != Fit::Fits && Fit::of(&largest, member.size) != Fit::TooSmall)
-        .then(|| member.claim_bytes())
+        .then(|| (member.claim_bytes()).max(twice.next_multiple_of(ADVICE_STEP)))
 }
 
 /// The size of a claim on which the deployment fits, given that of the present one.
