@@ -104,6 +104,13 @@ impl Store {
         let (scheme, rest) = self.url.split_once("://").ok_or(BAD_URL)?;
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         let prefix = prefix.trim_matches('/');
+        let is_invalid =
+            |part: &str| matches!(part, "" | "." | "..") || part.contains(char::is_control);
+        if !prefix.is_empty() && prefix.split('/').any(is_invalid) {
+            return Err(
+                "the path of the backup URL must not contain '//', '.', '..' or a control character",
+            );
+        }
         let provider = match scheme {
             "s3" => Provider::S3,
             "gs" => Provider::Gcs,

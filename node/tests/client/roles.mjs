@@ -290,8 +290,7 @@ async function audited(node, path, body, who = "root") {
   const { id, response } = await until(async () => {
     const reply = await send(who, `${node.adminUrl}/v1/admin/${path}`, { body });
     const response = await reply.json();
-    // An invalid store gives 502 for good.
-    return (reply.status === 502 || !response?.retryable) && { id: reply.headers.get("flower-request-id"), response };
+    return !response?.retryable && { id: reply.headers.get("flower-request-id"), response };
   });
   const line = await until(() => auditOf(id, [node])[0]);
   return { ...line, response, asked: JSON.parse(line.asked ?? "{}"), result: JSON.parse(line.result ?? "{}") };
@@ -311,7 +310,10 @@ test("the log says what an admin request asked and what it changed, on every nod
   }
   const { asked } = await audited(first, "partitions/declared", Array.from({ length: 500 }, (_, index) => `${index}`.padEnd(999, "x")));
   assert.deepEqual([asked.body[0].length, asked.body.slice(20)], [256, ["and 480 more"]]);
-  assert.deepEqual((await audited(first, "archives", { store: { url: "invalid://ann:private-password@store" } })).asked, { "store.url": "(withheld)" });
+  for (const url of ["invalid://ann:private-password@store", "file:///backups/../private-folder"]) {
+    const { asked: store, response } = await audited(first, "archives", { store: { url } });
+    assert.deepEqual([store, response.status], [{ "store.url": "(withheld)" }, 400]);
+  }
   assert.doesNotMatch(JSON.stringify(nodes.map(logOf)), /private-/);
 });
 

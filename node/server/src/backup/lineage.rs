@@ -4,7 +4,7 @@ use anyhow::Result;
 use flower_api::{
     ClusterId, GroupId,
     backup::{self, Archive, Archives, ListArchives, Source},
-    wire::Problem,
+    wire::{Problem, code},
 };
 use futures::{StreamExt, TryStreamExt, stream};
 
@@ -23,14 +23,16 @@ const CONCURRENT_CLUSTERS: usize = 4;
 
 /// Fails unless every request to the store succeeds.
 pub(crate) async fn archives(env: &Env, call: ListArchives) -> Result<Archives, Problem> {
+    (call.store.check())
+        .map_err(|why| Problem::new(400, code::INVALID_ARGS, "Invalid request", why))?;
     let list = async {
         let open = move || Folder::open(&call.store);
         let root = env.run_on(ThreadId::Backup, open).await??;
         read(&root, env.clock.wall_ms()).await
     };
     list.await.map_err(|error| {
-        let (code, why) = (backup::STORE_UNAVAILABLE, format!("{error:#}"));
-        Problem::new(502, code, "Backup store unavailable", why).retryable()
+        let title = "Backup store unavailable";
+        Problem::new(502, backup::STORE_UNAVAILABLE, title, format!("{error:#}")).retryable()
     })
 }
 
