@@ -3,6 +3,7 @@
 mod dataset;
 mod readers;
 mod tables;
+mod waiting;
 
 use std::{
     io::{BufRead, BufReader},

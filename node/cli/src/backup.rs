@@ -6,7 +6,7 @@ mod moved;
 mod period;
 mod prune;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use flower_api::{
@@ -24,11 +24,9 @@ use flower_server::backup::{
 };
 use serde::Serialize;
 
-use crate::{AdminTarget, Failure, Output, print, progress, restore::StoreArgs, status};
+use crate::{AdminTarget, Failure, Output, poll, print, progress, restore::StoreArgs, status};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long polling continues while the group changes its leader.
-const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -149,17 +147,10 @@ async fn complete<F: Future<Output = Result<Job, AdminError>>>(
     let mut job = request().await?;
     let was_complete = job.phase == Phase::Completed;
     let bar = progress::bytes(label, 0);
-    let mut last_response = Instant::now();
     while job.phase == Phase::Running {
         bar.set_length(job.total_bytes.max(1));
         bar.set_position(job.done_bytes);
-        tokio::time::sleep(POLL_INTERVAL).await;
-        match request().await {
-            Ok(polled) => (job, last_response) = (polled, Instant::now()),
-            Err(AdminError::Refused(_) | AdminError::Unreachable { .. })
-                if last_response.elapsed() < FAILOVER_TIMEOUT => {}
-            Err(error) => return Err(error.into()),
-        }
+        job = poll::again(POLL_INTERVAL, async || request().await).await?;
     }
     if let Some(why) = job.error {
         return Err(Failure::refused(why));

@@ -2,10 +2,7 @@
 
 mod staging;
 
-use std::{
-    path::PathBuf,
-    time::{Duration, Instant},
-};
+use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 use flower_api::{
@@ -22,14 +19,12 @@ use flower_engine::{
 use flower_server::config::CallLimits;
 
 use crate::{
-    AdminTarget, Failure, Output, admin_client::AdminClient, bundle, expiry::ExpiryGuard, print,
-    progress::with_spinner, status::admin_url,
+    AdminTarget, Failure, Output, admin_client::AdminClient, bundle, expiry::ExpiryGuard, poll,
+    print, progress::with_spinner, status::admin_url,
 };
 
 /// Polling interval for a backfill.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// How long to retry an unresponsive node, since a backfill can outlast a restart.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(super) struct DeployArgs {
@@ -86,7 +81,7 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
     };
     let deployed = match with_spinner(&what, sent).await {
         Ok(deployed) => deployed,
-        Err(error) => match begun(&error) {
+        Err(error) => match pending_deployment(&error) {
             None => {
                 // The bundle may be active in all but the partitions that rejected it.
                 if let Some(deployed) = in_error(&error) {
@@ -96,8 +91,7 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
             }
             Some(deployed) => {
                 warn(&deployed, shown.as_deref());
-                let ended = built(&client, &at, &deployed.hash, |b| print::error_line(b)).await?;
-                ended.map_err(Failure::here)?;
+                wait_for_backfill(&client, &at, &deployed.hash, |b| print::error_line(b)).await?;
                 rolled_out(&client, &at, call, &deployed.hash).await?;
                 deployed
             }
@@ -153,18 +147,19 @@ async fn rolled_out(
             .ok_or_else(|| Failure::here("superseded by another deployment"))?
             .revision,
     );
-    loop {
-        match post_at_leader(client, at, &requests::Deploy, &call).await {
-            Err(AdminError::Refused(problem)) if problem.code == code::BUILDING => {
-                print::error_line(problem.detail.split(';').next().unwrap_or_default());
-            }
-            result => return Ok(result.map(drop)?),
+    let is_done = async || match post_at_leader(client, at, &requests::Deploy, &call).await {
+        Err(AdminError::Refused(problem)) if problem.code == code::BUILDING => {
+            print::error_line(problem.detail.split(';').next().unwrap_or_default());
+            Ok(false)
         }
-    }
+        result => result.map(|_| true),
+    };
+    while !poll::again(Duration::ZERO, &is_done).await? {}
+    Ok(())
 }
 
 /// The pending deployment in a `building` error.
-pub(crate) fn begun(error: &AdminError) -> Option<Deployed> {
+pub(crate) fn pending_deployment(error: &AdminError) -> Option<Deployed> {
     in_error(error).filter(|_| error.code() == Some(code::BUILDING))
 }
 
@@ -176,49 +171,29 @@ fn in_error(error: &AdminError) -> Option<Deployed> {
     }
 }
 
-/// Shows the progress of this bundle's backfill until the bundle is active. The inner error is a
-/// human-readable reason why the backfill has ended without activating it.
-pub(crate) async fn built(
+/// Shows the progress of this bundle's backfill until the bundle is active.
+pub(crate) async fn wait_for_backfill(
     client: &AdminClient,
     at: &Endpoint,
     hash: &str,
     mut on_progress: impl FnMut(&BuildInfo),
-) -> Result<Result<(), String>, AdminError> {
-    let mut last_response = Instant::now();
+) -> Result<(), Failure> {
+    let mut pause = Duration::ZERO;
     loop {
-        let found = match client.deployment(at).await {
-            Ok(found) => found,
-            Err(error) if is_transient(&error) && last_response.elapsed() < RETRY_TIMEOUT => {
-                tokio::time::sleep(POLL_INTERVAL).await;
-                continue;
-            }
-            Err(error) => return Err(error),
-        };
-        last_response = Instant::now();
-        let Some(found) = found else {
-            return Ok(Err("no deployment is active".to_owned()));
-        };
+        let found = poll::again(pause, async || client.deployment(at).await).await?;
+        let found = found.ok_or_else(|| Failure::here("no deployment is active"))?;
         match (found.build, found.failed_build) {
             (Some(build), _) if build.hash == hash && build.stage.is_none() => on_progress(&build),
-            _ if found.hash == hash => return Ok(Ok(())),
+            _ if found.hash == hash => return Ok(()),
             (None, Some(failed)) if failed.hash == hash => {
-                return Ok(Err(format!(
+                return Err(Failure::here(format!(
                     "the build failed and the previous deployment remains active: {}",
                     failed.why
                 )));
             }
-            _ => return Ok(Err("superseded by another deployment".to_owned())),
+            _ => return Err(Failure::here("superseded by another deployment")),
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Whether a restarting node could explain the error.
-fn is_transient(error: &AdminError) -> bool {
-    match error {
-        AdminError::Unreachable { .. } => true,
-        AdminError::Refused(problem) => problem.retryable,
-        AdminError::Garbled { .. } => false,
+        pause = POLL_INTERVAL;
     }
 }
 
@@ -317,7 +292,7 @@ mod tests {
             open
         };
         let client = AdminClient::default();
-        let (built, _) = tokio::join!(built(&client, &at, "h", |_| {}), node);
-        assert_eq!(built.unwrap(), Ok(()));
+        let (result, _) = tokio::join!(wait_for_backfill(&client, &at, "h", |_| {}), node);
+        result.unwrap();
     }
 }

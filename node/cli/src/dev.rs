@@ -63,6 +63,9 @@ pub(crate) struct Options {
     /// advances it by that many milliseconds, and the node exits when the input ends.
     #[arg(long, conflicts_with_all = ["data", "replicas", "groups"])]
     test_clock: bool,
+    /// For tests: start that clock at this time, in milliseconds since 1970.
+    #[arg(long, value_name = "MS", requires = "test_clock", value_parser = clap::value_parser!(u64).range(1..=clock::MAX_WALL_MS))]
+    test_start: Option<u64>,
     /// For tests: send every fetch to this local port, with its URL in the Flower-Fetch-Url header.
     #[arg(long, value_name = "PORT", requires = "test_clock")]
     test_fetch: Option<u16>,
@@ -220,7 +223,7 @@ async fn session(
     parts.node.consensus.standalone = true;
     let clock = options
         .test_clock
-        .then(|| TestClock::install(&mut parts.env));
+        .then(|| TestClock::install(&mut parts.env, options.test_start));
     let tasks = parts.env.tasks.clone();
     let mut node_options = config::Options::of(given);
     let mock = |port| format!("http://127.0.0.1:{port}/").parse().ok();
@@ -342,15 +345,16 @@ impl Dev {
             Ok(deployed) => return Ok(deployed),
             Err(error) => error,
         };
-        let Some(deployed) = deploy::begun(&error) else {
+        let Some(deployed) = deploy::pending_deployment(&error) else {
             return Err(Refusal::Call(error));
         };
         let on_progress = |build: &BuildInfo| reporter.building(&self.app, build);
-        let ended = deploy::built(&self.client, &self.admin, &deployed.hash, on_progress).await;
-        ended.map_err(Refusal::Call)?.map_err(Refusal::Build)?;
+        let ended =
+            deploy::wait_for_backfill(&self.client, &self.admin, &deployed.hash, on_progress).await;
+        ended.map_err(|failure| Refusal::Build(failure.into_message()))?;
         // Named partitions switch after `_`. Repeating the request waits for them.
         while let Err(error) = post().await {
-            if deploy::begun(&error).is_none() {
+            if deploy::pending_deployment(&error).is_none() {
                 return Err(Refusal::Call(error));
             }
         }

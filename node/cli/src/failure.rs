@@ -103,6 +103,15 @@ impl Failure {
         self.problem.as_ref().is_some_and(|p| p.code == code)
     }
 
+    /// Whether a restart or an election could explain it.
+    pub(super) fn is_transient(&self) -> bool {
+        self.code == exit::UNREACHABLE || self.problem.as_ref().is_some_and(|p| p.retryable)
+    }
+
+    pub(super) fn into_message(self) -> String {
+        self.message
+    }
+
     /// Prints the failure and returns its exit code.
     pub(super) fn report(self, output: Output) -> ExitCode {
         match output {

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use flower_api::{
-    admin::{AdminError, Endpoint},
+    admin::Endpoint,
     files::{Maintain, Outcome, Task},
     internal::{request::Request, requests},
 };
 use flower_engine::partition::Partition;
 use indicatif::ProgressBar;
 
-use crate::{AdminTarget, Failure, Output, admin_client::AdminClient, print};
+use crate::{AdminTarget, Failure, Output, admin_client::AdminClient, poll, print};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -104,23 +104,22 @@ async fn run<R: Request<Body = Maintain, Response = Outcome>>(
     request: &R,
     task: Task,
     partition: Option<String>,
-) -> Result<Outcome, AdminError> {
+) -> Result<Outcome, Failure> {
     let call = Maintain {
         id: uuid::Uuid::now_v7().to_string(),
         task,
         partition,
     };
     let bar = ProgressBar::new_spinner();
-    loop {
-        let outcome = request.send(client, at, &call).await?;
-        if outcome.done {
-            return Ok(outcome);
-        }
+    let send = async || request.send(client, at, &call).await;
+    let mut outcome = send().await?;
+    while !outcome.done {
         let files = outcome.files + outcome.restorable;
         bar.set_message(format!("reading the file store: {files} files"));
         bar.tick();
-        tokio::time::sleep(POLL_INTERVAL).await;
+        outcome = poll::again(POLL_INTERVAL, &send).await?;
     }
+    Ok(outcome)
 }
 
 /// The error to report, if any.
@@ -164,7 +163,7 @@ pub(super) async fn after_import(
     .await
     {
         Ok(outcome) => complaint(&outcome, Task::Check)?,
-        Err(error) => error.to_string(),
+        Err(failure) => failure.into_message(),
     };
     Some(format!("an export holds only the rows of files, and {why}"))
 }

@@ -40,6 +40,7 @@ mod logs;
 mod migrations;
 mod openapi;
 mod partition;
+mod poll;
 mod print;
 mod progress;
 mod recover;

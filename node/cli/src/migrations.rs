@@ -13,7 +13,9 @@ use flower_api::{
 use flower_engine::partition::Partition;
 use serde::Serialize;
 
-use crate::{Failure, Output, PartitionTarget, admin_client::AdminClient, partition::each, print};
+use crate::{
+    Failure, Output, PartitionTarget, admin_client::AdminClient, partition::each, poll, print,
+};
 
 /// Partitions that the text output names for each migration.
 const SHOWN_PARTITIONS: usize = 5;
@@ -63,13 +65,16 @@ pub(super) async fn migrations(args: MigrationsArgs, output: Output) -> Result<(
         return dry_run::run((&client, &at), &partitions().await?, app, output).await;
     }
     let root = client.clone().in_partition(Some(Partition::ROOT));
-    let mut shown = String::new();
-    loop {
+    let read = async || {
         // A deployment's migrations appear only once its backfill has ended.
         let build = root.deployment(&at).await?.and_then(|active| active.build);
-        let build = build.filter(|build| build.stage.is_none());
         let declared = statuses(&root, &at).await?;
         let all = summarize(&client, &at, &partitions().await?, &declared).await?;
+        Ok::<_, Failure>((build.filter(|build| build.stage.is_none()), all))
+    };
+    let mut shown = String::new();
+    let (mut build, mut all) = read().await?;
+    loop {
         let failed = all.iter().any(|one| !one.failures.is_empty());
         let running = all.iter().find(|one| one.finished < one.partitions);
         let progress = running.map(Summary::progress);
@@ -93,7 +98,7 @@ pub(super) async fn migrations(args: MigrationsArgs, output: Output) -> Result<(
             eprintln!("{progress}");
             shown = progress;
         }
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        (build, all) = poll::again(Duration::from_millis(500), &read).await?;
     }
 }
 

@@ -19,7 +19,7 @@ use flower_api::{
 use flower_engine::partition::Partition;
 
 use crate::{
-    AdminTarget, Failure, Output, admin_client::AdminClient, print, progress::with_spinner,
+    AdminTarget, Failure, Output, admin_client::AdminClient, poll, print, progress::with_spinner,
 };
 
 /// How long to wait for another operation on the partition.
@@ -197,28 +197,37 @@ async fn change<R: Request>(
     at: &Endpoint,
     request: &R,
     call: &R::Body,
-) -> Result<PlacementReport, AdminError> {
-    let (started, mut moved) = (Instant::now(), false);
-    loop {
+) -> Result<PlacementReport, Failure> {
+    let started = Instant::now();
+    // `None` while a move continues.
+    let send = async || {
         let request = client.exchange(at, request.encode(at, call)?);
-        match with_spinner("waiting for the cluster", request)
-            .await?
-            .decoded::<PlacementReport>(at)
-        {
-            Ok(mut report) => {
-                report.placement.changed |= moved;
-                return Ok(report);
-            }
+        let response = with_spinner("waiting for the cluster", request).await?;
+        match response.decoded::<PlacementReport>(at) {
             Err(AdminError::Refused(problem))
                 if problem.code == code::MOVING && R::ROUTE.path == path::MOVE =>
             {
-                moved = true;
                 print::error_line(problem.detail);
+                Ok(None)
             }
-            Err(error) if error.code() == Some(code::BUSY) && started.elapsed() < BUSY_LIMIT => {}
-            Err(error) => return Err(error),
+            report => report.map(Some),
         }
-        tokio::time::sleep(RETRY).await;
+    };
+    let mut report = loop {
+        match send().await {
+            Err(error) if error.code() == Some(code::BUSY) && started.elapsed() < BUSY_LIMIT => {
+                tokio::time::sleep(RETRY).await;
+            }
+            report => break report?,
+        }
+    };
+    let has_moved = report.is_none();
+    loop {
+        if let Some(mut report) = report {
+            report.placement.changed |= has_moved;
+            return Ok(report);
+        }
+        report = poll::again(RETRY, &send).await?;
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use flower_api::{admin::AdminApi, integrity::Scrub};
 use indicatif::ProgressBar;
 
-use super::{AdminTarget, Failure, Output, print};
+use super::{AdminTarget, Failure, Output, poll, print};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -23,18 +23,17 @@ pub(super) async fn scrub(target: AdminTarget, output: Output) -> Result<(), Fai
     client.scrub(&at, &Scrub { member }).await?;
     let bar = ProgressBar::new(100);
     let integrity = loop {
-        let integrity = client
-            .report(&at)
-            .await?
-            .integrity
-            .ok_or_else(unsupported)?;
+        let report = poll::again(POLL_INTERVAL, async || client.report(&at).await).await?;
+        if let Some(why) = report.identity.broken {
+            return Err(Failure::here(format!("{name} is broken: {why}")));
+        }
+        let integrity = report.integrity.ok_or_else(unsupported)?;
         // A restart forgets the request, and starts a scrub of its own.
         let has_passed = !integrity.scrub_pending && integrity.scrub_passed_ms.is_some();
         if has_passed || integrity.damage.is_some() {
             break integrity;
         }
         bar.set_position(integrity.scrub_percent.unwrap_or(0).into());
-        tokio::time::sleep(POLL_INTERVAL).await;
     };
     bar.finish_and_clear();
     match (&integrity.damage, output) {

@@ -1,6 +1,6 @@
 //! `flower deploy --stage`, `--activate`, `--abort` and `--rollback`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Args;
 use flower_api::{
@@ -9,8 +9,8 @@ use flower_api::{
     staging::{Activate, Deployments, Stage, StageState},
 };
 
-use super::{DeployArgs, POLL_INTERVAL, RETRY_TIMEOUT, is_transient};
-use crate::{Failure, Output, admin_client::AdminClient, print, progress::with_spinner};
+use super::{DeployArgs, POLL_INTERVAL};
+use crate::{Failure, Output, admin_client::AdminClient, poll, print, progress::with_spinner};
 
 type Node = (AdminClient, Endpoint);
 
@@ -95,17 +95,10 @@ async fn deployments((client, at): &Node) -> Result<Deployments, AdminError> {
 
 /// Waits until the bundle is active, or staged and ready, in every partition.
 async fn wait(node: &Node, hash: &str) -> Result<(), Failure> {
-    let (mut last_response, mut pause) = (Instant::now(), Duration::from_millis(25));
+    let mut pause = Duration::from_millis(25);
     loop {
-        tokio::time::sleep(pause).await;
+        let state = poll::again(pause, async || deployments(node).await).await?;
         pause = POLL_INTERVAL.min(pause * 2);
-        let state = match deployments(node).await {
-            Err(error) if is_transient(&error) && last_response.elapsed() < RETRY_TIMEOUT => {
-                continue;
-            }
-            state => state?,
-        };
-        last_response = Instant::now();
         match progress(state, hash).map_err(Failure::refused)? {
             None => return Ok(()),
             Some(line) if pause == POLL_INTERVAL => print::error_line(line),

@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, watch};
 use super::reporter::Reporter;
 
 /// The end of the year 9999.
-const MAX_WALL_MS: u64 = 253_402_300_799_999;
+pub(super) const MAX_WALL_MS: u64 = 253_402_300_799_999;
 /// How long the timers of one instant may take.
 const SETTLE_LIMIT: Duration = Duration::from_secs(60);
 
@@ -48,11 +48,11 @@ impl Clock for TestClock {
 }
 
 impl TestClock {
-    /// Stops the wall clock of `env` at the current time.
-    pub fn install(env: &mut Env) -> Arc<Self> {
+    /// Stops the wall clock of `env` at `start_ms`, or at the current time.
+    pub fn install(env: &mut Env, start_ms: Option<u64>) -> Arc<Self> {
         let clock = Arc::new(Self {
             real: env.clock.clone(),
-            wall_ms: watch::Sender::new(env.clock.wall_ms()),
+            wall_ms: watch::Sender::new(start_ms.unwrap_or_else(|| env.clock.wall_ms())),
         });
         env.clock = clock.clone();
         clock

@@ -3,9 +3,9 @@
 use flower_api::{
     admin::{AdminError, Endpoint},
     internal::{request::Request, requests},
-    partitions::PartitionList,
+    partitions::{PartitionList, code::GROUP_UNAVAILABLE},
     transport::AdminTransport,
-    wire::code,
+    wire::{Problem, code},
 };
 use flower_engine::partition::Partition;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -24,9 +24,11 @@ pub(crate) async fn list(client: &AdminClient, at: &Endpoint) -> Result<Partitio
 /// Fails if the list lacks a group.
 pub(crate) fn check_complete(list: &PartitionList) -> Result<(), Failure> {
     if let Some(group) = list.unavailable.first() {
-        return Err(Failure::refused(format!(
+        let why = format!(
             "group {group} does not respond, so its partitions would be left out; check `flower status`"
-        )));
+        );
+        let problem = Problem::new(503, GROUP_UNAVAILABLE, "Group unavailable", why);
+        return Err(problem.retryable().into());
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! `flower partition restore`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use flower_api::{
@@ -15,8 +15,9 @@ use flower_api::{
 };
 use flower_server::backup::catalog::format_time;
 
-use super::BUSY_LIMIT;
-use crate::{Failure, Output, admin_client::AdminClient, print, progress, restore::parse_time};
+use crate::{
+    Failure, Output, admin_client::AdminClient, poll, print, progress, restore::parse_time,
+};
 
 const POLL: Duration = Duration::from_millis(250);
 
@@ -178,39 +179,33 @@ async fn wait<R: Request<Response = RestoreReport>>(
     at: &Endpoint,
     request: &R,
     call: &R::Body,
-) -> Result<PartitionRestore, AdminError> {
+) -> Result<PartitionRestore, Failure> {
     let bar = progress::bytes("Restoring", 0);
-    let (mut last_response, mut changed) = (Instant::now(), false);
-    let mut was_switching = false;
+    let send = async || request.send(client, at, call).await;
+    let mut report = match send().await {
+        Err(AdminError::Refused(why)) if why.retryable => poll::again(POLL, &send).await?,
+        report => report?,
+    };
+    let (mut changed, mut was_switching) = (false, false);
     loop {
-        match request.send(client, at, call).await {
-            Ok(RestoreReport {
-                restore: state,
-                switching,
-            }) => {
-                last_response = Instant::now();
-                changed |= state.changed;
-                match state.phase {
-                    RestorePhase::Preparing => {
-                        bar.set_length(state.total_bytes);
-                        bar.set_position(state.done_bytes);
-                    }
-                    RestorePhase::Swapping | RestorePhase::Undoing => changed = true,
-                    _ if switching => {
-                        if !std::mem::replace(&mut was_switching, true) {
-                            bar.finish_and_clear();
-                            print::error_line(
-                                "the partition serves, and is switching to the cluster's application",
-                            );
-                        }
-                    }
-                    _ => return Ok(PartitionRestore { changed, ..state }),
+        let state = report.restore;
+        changed |= state.changed;
+        match state.phase {
+            RestorePhase::Preparing => {
+                bar.set_length(state.total_bytes);
+                bar.set_position(state.done_bytes);
+            }
+            RestorePhase::Swapping | RestorePhase::Undoing => changed = true,
+            _ if report.switching => {
+                if !std::mem::replace(&mut was_switching, true) {
+                    bar.finish_and_clear();
+                    print::error_line(
+                        "the partition serves, and is switching to the cluster's application",
+                    );
                 }
             }
-            Err(AdminError::Refused(why))
-                if why.retryable && last_response.elapsed() < BUSY_LIMIT => {}
-            Err(error) => return Err(error),
+            _ => return Ok(PartitionRestore { changed, ..state }),
         }
-        tokio::time::sleep(POLL).await;
+        report = poll::again(POLL, &send).await?;
     }
 }

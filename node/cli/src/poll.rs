@@ -1,0 +1,36 @@
+//! Waiting for long work, which may outlast a restart of the node or an election.
+
+use std::time::{Duration, Instant};
+
+use crate::{Failure, print};
+
+/// How long a node or a group may fail to respond.
+const OUTAGE_LIMIT: Duration = Duration::from_secs(120);
+/// The least time between the attempts during an outage.
+const OUTAGE_PAUSE: Duration = Duration::from_millis(250);
+
+/// Pauses, and then repeats a request that has already succeeded once, until it does so again.
+pub(crate) async fn again<T, E: Into<Failure>>(
+    pause: Duration,
+    request: impl AsyncFn() -> Result<T, E>,
+) -> Result<T, Failure> {
+    tokio::time::sleep(pause).await;
+    let mut failing_since = None;
+    loop {
+        let failure = match request().await.map_err(Into::into) {
+            Err(failure) if failure.is_transient() => failure,
+            result => return result,
+        };
+        match failing_since {
+            Some(since) if Instant::now() >= since + OUTAGE_LIMIT => return Err(failure),
+            Some(_) => {}
+            None => {
+                failing_since = Some(Instant::now());
+                let message = failure.into_message();
+                let why = message.lines().next().unwrap_or_default();
+                print::error_line(format_args!("retrying: {why}"));
+            }
+        }
+        tokio::time::sleep(pause.max(OUTAGE_PAUSE)).await;
+    }
+}
