@@ -19,7 +19,7 @@ export interface Options {
   userToken?: UserToken | ((request: { refresh: boolean }) => UserToken | Promise<UserToken>);
   /** Replaces the global `fetch`. */
   fetch?: typeof fetch;
-  /** The partition of all calls, watches and workers; `_` if the option is omitted. */
+  /** The partition of all calls, watches and workers; `_` if the option is omitted. `undefined` throws, so that a missing tenant cannot select `_`. */
   partition?: string;
   /**
    * Returns the URL of a Raft group. Once a response has named the partition's group, requests go
@@ -272,7 +272,7 @@ export type Names<App, Kind> = {
 }[keyof App & string];
 export type Args<App, Kind, K extends keyof App> = Types<Kind, App[K]>["args"];
 export type Result<App, Kind, K extends keyof App> = Sent<Types<Kind, App[K]>["result"]>;
-/** JSON has no undefined. */
+/** JSON has no undefined. A `Date` keeps its type here but arrives as a string, so return its `getTime()`. */
 type Sent<T> = T extends undefined | void ? null : T;
 /** Arguments may be left out where none is required. */
 type Rest<A, Options> = {} extends A ? [args?: A, options?: Options] : [args: A, options?: Options];

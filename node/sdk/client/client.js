@@ -1435,6 +1435,16 @@ class Overlay {
     return view;
   }
 
+  /**
+   * Starts a view with the results that an equal one has received.
+   * @param {View} view
+   * @param {View} equal
+   */
+  join(view, { base, held }) {
+    Object.assign(view, { base, held: [...held] });
+    queueMicrotask(() => this.#views.has(view) && this.#report(view));
+  }
+
   /** @param {View} view */
   remove(view) {
     this.#views.delete(view);
@@ -1560,7 +1570,14 @@ class Overlay {
 /** All watches of a client, over one stream. */
 class Watcher {
   #client;
+  /** By id. Equal watches share a query, whose `watches` are their views and `onError` callbacks. */
   #queries = new Map();
+  /** The newest query of each name and arguments. */
+  #newest = new Map();
+  /** The node's limit on the queries of a stream, and its error, once that has been reached. */
+  #limit = { most: Infinity };
+  /** The ids of the queries beyond it, which wait for others to end. */
+  #excess = new Set();
   #last = 0;
   #running = false;
   /** Streams in a row that told nothing. */
@@ -1584,18 +1601,66 @@ class Watcher {
   }
 
   add({ name, args, onValue, onError }) {
-    const id = String(++this.#last);
-    const view = this.#client.overlay.open(name, args, onValue);
-    this.#queries.set(id, { name, args, view, onError, etag: undefined, told: {} });
-    this.#added.add(id);
-    this.#changed();
-    this.#wake();
+    const key = `${name}\n${args}`;
+    const watch = { view: this.#client.overlay.open(name, args, onValue), onError };
+    let query = this.#newest.get(key);
+    // Its result must not be older than what this client has seen.
+    if (query && !query.failure && Math.max(query.since, query.base ? this.#revision : 0) >= this.#client.revision()) {
+      this.#client.overlay.join(watch.view, query.watches.values().next().value.view);
+    } else {
+      query = { id: String(++this.#last), name, args, watches: new Set(), since: this.#client.revision(), told: {} };
+      this.#queries.set(query.id, query);
+      this.#newest.set(key, query);
+      this.#added.add(query.id);
+      this.#changed();
+      this.#wake();
+    }
+    query.watches.add(watch);
     return () => {
-      if (!this.#queries.delete(id)) return;
-      this.#client.overlay.remove(view);
-      if (!this.#added.delete(id)) this.#removed.add(id);
+      if (!query.watches.delete(watch)) return;
+      this.#client.overlay.remove(watch.view);
+      if (query.watches.size > 0) return;
+      this.#queries.delete(query.id);
+      if (this.#newest.get(key) === query) this.#newest.delete(key);
+      if (!this.#added.delete(query.id) && !this.#excess.delete(query.id)) this.#removed.add(query.id);
       this.#changed();
     };
+  }
+
+  /** Fails the newest queries beyond the node's limit, and adds those that fit again. */
+  #fit() {
+    if (this.#limit.most === Infinity) return;
+    for (const [at, id] of [...this.#queries.keys()].entries()) {
+      if (at < this.#limit.most) {
+        if (this.#excess.delete(id)) this.#added.add(id);
+      } else if (this.#queries.has(id) && !this.#excess.has(id)) {
+        this.#excess.add(id);
+        this.#added.delete(id);
+        this.#fail(this.#queries.get(id), this.#limit.error, this.#revision);
+      }
+    }
+  }
+
+  /** Learns the limit from a refusal; false if that has another cause. */
+  #isOverLimit(problem) {
+    const most = problem?.setting === "FLOWER_LIMIT_WATCH_QUERIES" && Number(/\d+/.exec(problem.detail));
+    if (!(most > 0 && most < this.#limit.most)) return false;
+    this.#limit = { most, error: fromProblem(problem) };
+    return true;
+  }
+
+  /** Reports an error to the watches of a query. */
+  #fail(query, error, revision, told = query.told, what = `watched query ${query.name} failed`) {
+    // The next stream resends the result, which tells the callback that the error is over.
+    query.etag = undefined;
+    query.failure = JSON.stringify([error.code, error.problem?.detail, error.problem?.data]);
+    // A copy, because callbacks may add and stop watches.
+    for (const watch of [...query.watches]) {
+      if (!query.watches.has(watch)) continue;
+      this.#client.overlay.fail(watch.view, error);
+      if (watch.onError) call(() => watch.onError(error, { revision }));
+      else complain(told, what, error);
+    }
   }
 
   /** Replaces an idle stream with one that starts at the client's revision. */
@@ -1664,13 +1729,8 @@ class Watcher {
   /** Reports a failure of the stream to its queries. */
   #failed(error, ids = [...this.#queries.keys()]) {
     // A copy, because callbacks may add queries.
-    for (const query of ids.map((id) => this.#queries.get(id))) {
-      const { onError } = query;
-      // The next stream resends the result, which tells the callback that the error is over.
-      query.etag = undefined;
-      this.#client.overlay.fail(query.view, error);
-      if (onError) call(() => onError(error, { revision: this.#revision }));
-      else complain(this.#told, "the watch stream failed", error);
+    for (const query of ids.filter((id) => !this.#excess.has(id)).map((id) => this.#queries.get(id))) {
+      this.#fail(query, error, this.#revision, this.#told, "the watch stream failed");
     }
   }
 
@@ -1686,6 +1746,7 @@ class Watcher {
     const problem = await problemOf(response);
     const error = problem ? fromProblem(problem) : foreignError(response);
     this.#client.reached(isServed(problem));
+    if (this.#isOverLimit(problem)) return 0;
     // A node rejects a stream that has no permitted query, and the page may add one.
     if (["unauthenticated", "forbidden"].includes(problem?.code)) {
       const asked = [...this.#queries.keys()].filter((id) => !this.#added.has(id));
@@ -1713,7 +1774,8 @@ class Watcher {
       this.#wakes = yielded;
       if (yielded) cut.abort();
     };
-    this.#open = { cut, id: undefined, telling: false, yield: giveUp };
+    this.#open = { cut, id: undefined, telling: false, yield: giveUp, failed: new WeakSet() };
+    this.#fit();
     this.#added.clear();
     this.#removed.clear();
     let silence;
@@ -1724,7 +1786,7 @@ class Watcher {
     alive();
     try {
       const last = Math.max(this.#revision, this.#client.revision());
-      const queries = [...this.#queries.keys()].map((id) => this.#wanted(id));
+      const queries = [...this.#queries.keys()].filter((id) => !this.#excess.has(id)).map((id) => this.#wanted(id));
       const response = await this.#client.send({
         method: "POST",
         path: "/watch?patches=true",
@@ -1806,7 +1868,8 @@ class Watcher {
           query.etag = etag;
           query.base = { etag, text: JSON.stringify(value) };
           query.told = {};
-          changes.set(query.view, query.base.text);
+          query.failure = undefined;
+          for (const { view } of query.watches) changes.set(view, query.base.text);
         }
         this.#client.overlay.advance(told.to, changes);
         return undefined;
@@ -1824,11 +1887,11 @@ class Watcher {
         }
         const query = this.#queries.get(told.q);
         if (query === undefined) return undefined;
-        query.etag = undefined;
-        const error = fromProblem(told.problem);
-        this.#client.overlay.fail(query.view, error);
-        if (query.onError) call(() => query.onError(error, { revision: told.to }));
-        else complain(query.told, `watched query ${query.name} failed`, error);
+        const { code, detail, data: faultData } = told.problem;
+        // A new stream begins with the error that the previous one has reported.
+        const isRepeated = !this.#open.failed.has(query) && query.failure === JSON.stringify([code, detail, faultData]);
+        this.#open.failed.add(query);
+        if (!isRepeated) this.#fail(query, fromProblem(told.problem), told.to);
         return undefined;
       }
       case "moved":
@@ -1852,13 +1915,21 @@ class Watcher {
     if (open?.id === undefined || open.telling || this.#turn?.polls) return;
     open.telling = true;
     try {
-      while (open === this.#open && this.#added.size + this.#removed.size > 0) {
-        const add = [...this.#added].map((query) => this.#wanted(query));
+      for (this.#fit(); open === this.#open && this.#added.size + this.#removed.size > 0; this.#fit()) {
+        const added = [...this.#added];
+        const add = added.map((query) => this.#wanted(query));
         const remove = [...this.#removed];
         this.#added.clear();
         this.#removed.clear();
         const body = `{"remove":${JSON.stringify(remove)},"add":[${add.join(",")}]}`;
+        const { most } = this.#limit;
         if (!(await this.#patch(open, body))) {
+          if (this.#limit.most < most && open === this.#open) {
+            // The node has applied none of it.
+            for (const id of added) if (!this.#removed.delete(id)) this.#added.add(id);
+            for (const id of remove) this.#removed.add(id);
+            continue;
+          }
           // A new stream is told everything.
           open.cut.abort();
           return;
@@ -1880,7 +1951,7 @@ class Watcher {
       const response = await this.#client.send(request);
       if (!response.ok) {
         const problem = await problemOf(response);
-        if (problem?.status === 413) this.#failed(fromProblem(problem));
+        if (problem?.status === 413 && !this.#isOverLimit(problem)) this.#failed(fromProblem(problem));
         return false;
       }
       // A body that nobody reads holds its connection.

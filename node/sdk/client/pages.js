@@ -3,7 +3,24 @@
 /** @import { Client, FlowerError, Seen } from "./client.js" */
 /** @import { List } from "./pages.js" */
 /** @typedef {{ rows: unknown[], cursor: string | null }} Result */
-/** @typedef {{ cursor?: string, result?: Result, error?: FlowerError, stop: () => void }} Page */
+/**
+ * @typedef {object} Page
+ * @property {string} [cursor]
+ * @property {string} [endCursor]
+ * @property {Result} [result]
+ * @property {FlowerError} [error]
+ * @property {number} most The weight at which it is split.
+ * @property {"running" | "failed"} [split] The state of an attempt to split it.
+ * @property {boolean} [isHalf] Whether it replaces a page that was up to date.
+ * @property {() => void} stop
+ */
+
+/** A page is split at this many rows, or at twice its first size. */
+const SPLIT_ROWS = 500;
+/** Large rows count once for each of this many characters. */
+const ROW_CHARACTERS = 2_000;
+/** The most pages of the query's own size that are read to find a place for a split. */
+const SPLIT_STEPS = 16;
 
 /**
  * Whether an error comes from an outage and says nothing about the data or the right to see it.
@@ -16,6 +33,38 @@ export const isTemporary = ({ code, problem }) => (problem ? problem.retryable :
  * @param {FlowerError} error
  */
 const isStaleCursor = ({ code, problem }) => code === "invalid-args" && Boolean(problem?.detail.includes("invalid cursor"));
+
+/** @param {Result | undefined} result */
+const weightOf = (result) => (result ? Math.max(result.rows.length, JSON.stringify(result.rows).length / ROW_CHARACTERS) : 0);
+
+/** @param {FlowerError | undefined} error */
+const isTooLarge = (error) => error?.code === "budget" || error?.code === "too-large";
+
+/**
+ * A cursor within a page, if one is found. Cursors are opaque, so it reads ordinary pages from the
+ * page's start, and then checks that it has not passed the end.
+ * @param {(cursor?: string, endCursor?: string) => Promise<Result>} read
+ * @param {Page} page
+ */
+async function findMiddle(read, { cursor, endCursor, result }) {
+  /** @type {(cursor?: string, endCursor?: string) => Promise<number>} */
+  const size = (from, to) => read(from, to).then(({ rows }) => rows.length, (error) => (isTooLarge(error) ? Infinity : Promise.reject(error)));
+  const cursors = [];
+  for (let left = (result?.rows.length ?? SPLIT_ROWS) / 2, from = cursor; left > 0 && cursors.length < SPLIT_STEPS; ) {
+    const next = await read(from);
+    if (!next.cursor || next.cursor === endCursor) break;
+    from = next.cursor;
+    left -= next.rows.length;
+    cursors.push(from);
+  }
+  for (let steps = cursors.length; steps > 0; steps >>= 1) {
+    const middle = cursors[steps - 1];
+    if ((await size(middle, endCursor)) > 0) return middle;
+    // A filter may leave the rest empty. A range that can be read is shorter than one that cannot.
+    if (!result && (await size(cursor, middle)) < Infinity && (await size(cursor, endCursor)) === Infinity) return middle;
+  }
+  return undefined;
+}
 
 /**
  * @param {Client} client
@@ -31,11 +80,13 @@ export function watchPages(client, name, args, onChange) {
   let edited = false;
   const pages = [open()];
 
-  /** @type {(cursor?: string, endCursor?: string) => Page} */
-  function open(cursor, endCursor) {
+  /** @type {(cursor?: string, endCursor?: string, most?: number) => Page} */
+  function open(cursor, endCursor, most = SPLIT_ROWS) {
     /** @type {(result?: Result, error?: FlowerError) => void} */
     const update = (result, error) => {
       Object.assign(page, { result, error });
+      if (page.split === "failed" && !isTooLarge(error)) page.split = undefined;
+      if (endCursor && !page.split && (error ? isTooLarge(error) : weightOf(result) >= page.most)) split(page);
       schedule();
     };
     /** @type {(result: Result, seen?: Seen) => void} */
@@ -48,8 +99,30 @@ export function watchPages(client, name, args, onChange) {
       onError: (error) => update(isTemporary(error) ? page.result : undefined, error),
     });
     /** @type {Page} */
-    const page = { cursor, stop };
+    const page = { cursor, endCursor, most, stop };
     return page;
+  }
+
+  /**
+   * Replaces a page that has grown with two, before it reaches the limits of a query.
+   * @param {Page} page
+   */
+  async function split(page) {
+    page.split = "running";
+    /** @type {(cursor?: string, endCursor?: string) => Promise<Result>} */
+    const read = (cursor, endCursor) =>
+      pages.includes(page) ? client.query(name, { ...args, cursor, endCursor }) : Promise.reject(new Error("the page has ended"));
+    const middle = await findMiddle(read, page).catch(() => undefined);
+    if (!pages.includes(page)) return;
+    if (middle) {
+      page.stop();
+      const halves = [open(page.cursor, middle, page.most), open(middle, page.endCursor, page.most)];
+      pages.splice(pages.indexOf(page), 1, ...halves.map((half) => Object.assign(half, { isHalf: Boolean(page.result) })));
+    } else {
+      page.split = "failed";
+      page.most = Math.max(page.most, 2 * weightOf(page.result));
+      schedule();
+    }
   }
 
   // The pages of one revision arrive in one task, and are published together.
@@ -64,11 +137,13 @@ export function watchPages(client, name, args, onChange) {
     if (pages.length > 1 && pages.some(({ error }) => error && isStaleCursor(error))) {
       for (const page of pages.splice(0, pages.length, open())) page.stop();
     }
-    const errors = pages.flatMap((page) => page.error ?? []);
+    // A filter or a search can end a page before its first row.
+    if (pages.at(-1)?.result?.rows.length === 0) loadMore();
+    const errors = pages.flatMap(({ error, split }) => (error && !(split === "running" && isTooLarge(error)) ? error : []));
     const failure = errors.find((error) => !isTemporary(error));
     const error = failure ?? errors[0];
     const complete = pages.every((page) => page.result);
-    const loading = !error && !complete;
+    const loading = !error && pages.some(({ result, isHalf }) => !result && !isHalf);
     if (failure) rows = [];
     else if (complete && (!error || edited)) rows = pages.flatMap((page) => page.result?.rows ?? []);
     edited = false;
@@ -80,7 +155,7 @@ export function watchPages(client, name, args, onChange) {
     const end = last?.result?.cursor;
     if (!end) return;
     last.stop();
-    pages.splice(-1, 1, open(last.cursor, end), open(end));
+    pages.splice(-1, 1, open(last.cursor, end, Math.max(SPLIT_ROWS, 2 * weightOf(last.result))), open(end));
     schedule();
   }
 

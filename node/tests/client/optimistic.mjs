@@ -76,18 +76,19 @@ test("the response arrives before the watch result", async (t) => {
 });
 
 test("the watch result arrives before the response", async (t) => {
-  const { hold, record, add } = fixture(t);
+  const { hold, list, record, add } = fixture(t);
   const [texts, count] = [record("texts"), record("count")];
   await Promise.all([texts.becomes(""), count.becomes("0")]);
   const release = hold("respond a");
   const call = add("a");
   await count.becomes("1");
-  const late = record("texts");
-  await record("count").becomes("1");
-  assert.deepEqual([texts.seen, late.seen], [["", "a?"], []]);
+  // Only an equal watch has a result from before the mutation.
+  const [equal, late] = [record("texts"), record("texts", { list, late: true })];
+  await record("count", { list, late: true }).becomes("1");
+  assert.deepEqual([texts.seen, equal.seen, late.seen], [["", "a?"], ["a?"], []]);
   release();
   await call;
-  assert.deepEqual([texts.seen, late.seen], [["", "a?", "a"], ["a"]]);
+  assert.deepEqual([texts.seen, equal.seen, late.seen], [["", "a?", "a"], ["a?", "a"], ["a"]]);
 });
 
 test("a failure or an abort rolls back only its own update", async (t) => {

@@ -10,13 +10,16 @@ export const add = mutation({ args: { list, text: t.text() }, errors: { bad: 422
   if (row.text !== "skipped") tx.todos.insert(row);
 });
 
-export const texts = query({ args: { list }, errors: { locked: 403 } }, (db, args) => {
+// Makes a watch differ from an earlier one.
+const late = t.bool().optional();
+
+export const texts = query({ args: { list, late }, errors: { locked: 403 } }, (db, { late: _, ...args }) => {
   const all = db.todos.byList.range(args).all().map(({ text }) => text);
   if (all.includes("lock")) throw fault("locked");
   return all;
 });
 
-export const count = query({ args: { list } }, (db, args) => db.todos.byList.range(args).all().length);
+export const count = query({ args: { list, late } }, (db, { late: _, ...args }) => db.todos.byList.range(args).all().length);
 
 export const paged = query({ args: { list, cursor, endCursor: cursor } }, (db, { list, ...page }) =>
   db.todos.byList.range({ list }).page({ ...page, size: 2 }),
