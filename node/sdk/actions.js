@@ -1,6 +1,8 @@
 // Declarations of actions, HTTP endpoints, secrets and variables. The public types are in
 // index.d.ts.
 
+import { argumentCleaner } from "./schema.js";
+
 const KIND = Symbol.for("flower.kind");
 const CALL = Symbol.for("flower.job");
 const ENV = Symbol.for("flower.env");
@@ -26,7 +28,7 @@ function mountPath(path) {
  * Creates the declaration functions from the helpers of index.js.
  * @param {object} sdk
  * @param {(options: Options, known: string[], where: string) => void} sdk.refuseUnknown
- * @param {(kind: string, definition: Options) => object} sdk.signatureOf
+ * @param {(kind: string, definition: Options) => { args?: import("./schema.js").Spec }} sdk.signatureOf
  * @param {(made: object, where: string) => void} sdk.register
  */
 export function actionDeclarations({ refuseUnknown, signatureOf, register }) {
@@ -68,7 +70,7 @@ export function actionDeclarations({ refuseUnknown, signatureOf, register }) {
       ...(options.maxBodyBytes !== undefined && { maxBodyBytes: integer("maxBodyBytes", 0, Number.MAX_SAFE_INTEGER) }),
     };
     const retries = { attempts: integer("attempts", 10, 1_000_000), backoffMs: integer("backoffMs", 1_000, 3_600_000) };
-    return { [KIND]: kind, spec, retries, handler, allow: options.allow };
+    return { [KIND]: kind, spec, retries, handler, allow: options.allow, clean: argumentCleaner(spec.args) };
   }
 
   /**

@@ -15,8 +15,13 @@ export type Id<Name extends string = string> = string & { readonly [table_]?: Na
 
 /** A type of a field, an argument or a result. */
 export interface Type<Value> {
-  /** May be absent. Null counts as absent. */
+  /**
+   * May be absent. Null counts as absent, but an argument that an untyped caller sends as null
+   * reaches the handler as null. Use `nullable()` for such an argument, or `t.partial`.
+   */
   optional(): OptionalType<Value>;
+  /** May be absent or null, as an argument that clears a field. A row stores the null only within a record or a list. */
+  nullable(): OptionalType<Value | null>;
   /** May be left out or null in input, and then has this value. */
   default(value: Exclude<Value, undefined>): DefaultType<Exclude<Value, undefined>>;
   /** Renames a field of a table. Older rows read under the new name at once, and are then rewritten. */
@@ -27,6 +32,7 @@ export interface Type<Value> {
 export interface ConvertingType<Value, Input> extends Type<Value> {
   readonly [input_]: Input;
   optional(): OptionalType<Value> & { readonly [input_]: Input };
+  nullable(): OptionalType<Value | null> & { readonly [input_]: Input | null };
   default(
     value: Exclude<Value, undefined> | Input,
   ): DefaultType<Exclude<Value, undefined>> & { readonly [input_]: Input };
@@ -68,6 +74,20 @@ export type InputOf<F extends Fields> = {
   [K in Omittable<F>]?: InputValue<F[K]> | undefined;
 };
 
+/** What a write accepts for a row. Null removes an optional field, and gives a field its default. */
+type RowInput<F extends Fields> = {
+  [K in Exclude<keyof F, Omittable<F>>]: InputValue<F[K]>;
+} & {
+  [K in Omittable<F>]?: InputValue<F[K]> | null | undefined;
+};
+
+/** The fields of an update: each may be absent, and those that a row can do without may be null. */
+export type PartialFields<F extends Fields> = {
+  [K in keyof F]: K extends Omittable<F>
+    ? OptionalType<ValueOf<F[K]> | null> & { readonly [input_]: InputValue<F[K]> | null }
+    : OptionalType<ValueOf<F[K]>> & { readonly [input_]: InputValue<F[K]> };
+};
+
 /** The types of fields, arguments and results. */
 export const t: {
   /** The id of a row in the given table. Whether the row exists is not checked. */
@@ -104,6 +124,8 @@ export const t: {
   ): ConvertingType<ValueOf<Members[number]>, InputValue<Members[number]>>;
   /** An object with exactly these fields. */
   record<F extends Fields>(fields: F): ConvertingType<ObjectOf<F>, InputOf<F>>;
+  /** The arguments of an update, for `patch`. No default applies, and null for a required field counts as absent. */
+  partial<F extends Fields>(fields: F): PartialFields<F>;
   optional<Value>(type: Type<Value>): OptionalType<Value>;
 };
 
@@ -158,7 +180,16 @@ export type Row<F extends Fields = any, Name extends string = string> = Readonly
   readonly id: Id<Name>;
 };
 
-/** Bounds on the last field of a range. `null` stands for an absent value. */
+/** The row of a table: `RowOf<typeof orders>`. */
+export type RowOf<T extends Table<any, any, any>> = T extends Table<infer Name, infer F, any> ? Row<F, Name> : never;
+
+/** A row that a migration has not changed yet: `OldRow<typeof issues, { urgent?: boolean; priority?: number }>`. */
+export type OldRow<T extends Table<any, any, any>, Before> = Without<RowOf<T>, keyof Before> & Readonly<Before>;
+
+/**
+ * Bounds on the last field of a range, at most one at each end. `null` stands for an absent value.
+ * `undefined`, or `null` for a required field, means no bound. In a mutation it throws instead.
+ */
 export interface Between<Value> {
   gt?: Value | null;
   gte?: Value | null;
@@ -166,7 +197,10 @@ export interface Between<Value> {
   lte?: Value | null;
 }
 
-/** Values for the leading fields of an index. Only the last one may have bounds. */
+/**
+ * Values for the leading fields of an index, without a gap. Only the last one may have bounds. `null`
+ * matches the rows without the field. `undefined` throws, so that a missing owner cannot select every row.
+ */
 export type Where<R = any, On extends PropertyKey = string> = {
   [K in On]?: FieldOf<R, K> | null | Between<FieldOf<R, K>>;
 };
@@ -193,13 +227,14 @@ export interface Range<R = any> extends Iterable<R> {
   all(): R[];
   /** Counts the rows. It reads the whole range, unless the index maintains the count. */
   count(): number;
-  /** Sums a field or a function of each row. It reads the whole range, unless the index maintains the sum. */
+  /** Sums a numeric field or a function of each row. It reads the whole range, unless the index maintains the sum. */
   sum(what: string | ((row: R) => number)): number;
   /**
    * Returns up to `size` rows (default 50) and the cursor of the next page, or null at the end.
-   * With `endCursor`, it returns all rows up to that cursor instead.
+   * With `endCursor`, it returns all rows up to that cursor instead. With `maxScanned`, a filtered
+   * page ends after examining that many rows, so it can be short or empty and still have a cursor.
    */
-  page(options?: { cursor?: string | null; endCursor?: string | null; size?: number }): {
+  page(options?: { cursor?: string | null; endCursor?: string | null; size?: number; maxScanned?: number }): {
     rows: R[];
     cursor: string | null;
   };
@@ -225,15 +260,37 @@ export interface TableIndexReader<R = any, On extends PropertyKey = string> exte
    */
   merge(ranges: readonly Where<R, On>[]): Range<R>;
 }
+/** The maintained totals of the rows that have one value in a field. */
+export interface Totals<Key = any, Summed extends string = string> {
+  readonly key: Key;
+  readonly count: number;
+  readonly sums: { readonly [K in Summed]: number };
+}
+/** The values that an index has for a field: the items of a list, and null if it is absent or empty. */
+type Indexed<V> = V extends undefined ? null : V extends readonly (infer Item)[] ? Item | null : V;
+type IsValue<W, K> = K extends keyof W ? ([Exclude<W[K], Date | string | number | boolean | null>] extends [never] ? true : false) : false;
+/** The first of an index's fields for which `W` has no value. */
+type NextField<Fields, W> = Fields extends readonly [infer First, ...infer Rest]
+  ? IsValue<W, First> extends true
+    ? NextField<Rest, W>
+    : First
+  : never;
+/** An index with `count` or `sum`. */
+export interface TotalsReader<R = any, On extends readonly string[] = string[], Summed extends string = string> {
+  /** The totals for each value of the first field that has bounds or is left out, in ascending order. */
+  totals<W extends Where<R, On[number]> = {}>(where?: W): Totals<Indexed<R[NextField<On, W> & keyof R]>, Summed>[];
+}
 /** The lazy results of a search, best first. A page can be short and still have a cursor. */
-export interface Search<R = any> extends Iterable<R>, Pick<Range<R>, "first" | "all" | "page"> {
+export interface Search<R = any> extends Iterable<R>, Pick<Range<R>, "first" | "all"> {
+  /** As for a range. A search limits what it examines by itself. */
+  page(options?: { cursor?: string | null; endCursor?: string | null; size?: number }): { rows: R[]; cursor: string | null };
   /** At most `n` rows. */
   take(n: number): Search<R>;
 }
 type Equal<R, K> = FieldOf<R, K> | null;
 /** A text index in a query or mutation. */
 export interface TextReader<R = any, On extends PropertyKey = never> {
-  /** The rows that contain every word, and whose fields have these values. The last word is a prefix. */
+  /** The rows that contain every word, and whose fields have these values; `undefined` throws. The last word is a prefix. */
   search(
     text: string,
     ...where: [On] extends [never]
@@ -247,7 +304,7 @@ export interface TextReader<R = any, On extends PropertyKey = never> {
 export interface Writer<R = any, Input = Without<R, "id">> extends Reader<R> {
   /** Inserts a row and returns its id. */
   insert(row: Input): R extends { readonly id: infer I } ? I : Id;
-  /** Updates the given fields; `undefined` removes one. Throws if the row does not exist. */
+  /** Updates the given fields. `undefined` or null removes one, and throws if it is required, as does a missing row. */
   patch(id: string, changes: Partial<Input>): void;
   /** Replaces all fields. Throws if the row does not exist. */
   replace(id: string, row: Input): void;
@@ -282,13 +339,16 @@ export interface Schema {}
 type Indexes<R, I> = {
   readonly [X in keyof I]: I[X] extends { readonly search: object }
     ? TextReader<R, On<I[X]>>
-    : TableIndexReader<R, On<I[X]> | "id">;
+    : TableIndexReader<R, On<I[X]> | "id"> & Counted<R, I[X]>;
 };
+type Counted<R, I> = I extends { readonly on: infer Fields extends readonly string[] } & ({ readonly count: true } | { readonly sum: object })
+  ? TotalsReader<R, Fields, I extends { readonly sum: readonly (infer Summed extends string)[] } ? Summed : never>
+  : unknown;
 type Reading<T> = T extends Table<infer Name, infer F, infer I>
   ? Reader<Row<F, Name>> & Indexes<Row<F, Name>, I>
   : never;
 type Writing<T> = T extends Table<infer Name, infer F, infer I>
-  ? (T extends FileTable ? FileWriter<Row<F, Name>, InputOf<F>> : Writer<Row<F, Name>, InputOf<F>>) &
+  ? (T extends FileTable ? FileWriter<Row<F, Name>, RowInput<F>> : Writer<Row<F, Name>, RowInput<F>>) &
       Indexes<Row<F, Name>, I>
   : never;
 type Value<D> = D extends Derived<any, infer K, infer V, infer Index>
@@ -465,13 +525,18 @@ export function mutation<R>(handler: (tx: Tx, args: any) => R): Declared<"mutati
 /**
  * Declares a migration. Once a deployment adds it, `handler` runs for each row that the table has
  * then, once in every partition. It returns the fields to change, as for `patch`, or nothing.
+ * Once the table has lost a field that it reads, give `row` the type `OldRow`.
  */
-export function migration<Name extends string, F extends Fields>(
+export function migration<Name extends string, F extends Fields, Old = Row<F, Name>>(
   name: string,
   table: Table<Name, F, any>,
   // biome-ignore lint/suspicious/noConfusingVoidType: a handler may have no return statement
-  handler: (row: Row<F, Name>, tx: Tx) => Partial<InputOf<F>> | null | undefined | void,
+  handler: (row: Old, tx: Tx) => Partial<RowInput<F>> | Removals<F, NoInfer<Old>> | null | undefined | void,
 ): { readonly name: string };
+type Removals<F extends Fields, Old> = Partial<RowInput<F>> & { [K in Exclude<keyof Old, keyof F | "id">]?: undefined };
+
+/** Gives the application `Intl.DateTimeFormat`, with IANA time zones. Call it once, at the top level of any module. */
+export function enableIntl(): void;
 
 /** Arguments may be omitted if none is required. */
 type ArgsAnd<A, Options> = {} extends A ? [args?: A, options?: Options] : [args: A, options?: Options];
@@ -479,7 +544,10 @@ type ArgsAnd<A, Options> = {} extends A ? [args?: A, options?: Options] : [args:
 /** A value after it has been stored as JSON, which turns a `Date` into a string. */
 export type StepResult<R> = R extends { toJSON(): infer J } ? J : R extends string | number ? R : R extends object ? { [K in keyof R]: StepResult<R[K]> } : R;
 
-/** The options of a query or a mutation that an action calls. */
+/**
+ * The options of a query or a mutation that an action calls. Omit those that do not apply: `undefined`
+ * throws, so that a missing value cannot choose another partition, skip a rule or repeat a mutation.
+ */
 export interface CallOptions {
   /** Another partition, which needs `managesPartitions`. */
   partition?: string;
@@ -548,7 +616,7 @@ export interface RunOptions {
 
 /** A declared action; export it under its name. */
 export interface Action<Args = any, Result = any> extends Declared<"action", Args, Result> {
-  /** Runs it after this mutation commits, at least once. Returns the id of its job. */
+  /** Runs it after this mutation commits, at least once. Returns the id of its job. Pass `at` or `afterMs`; `replace` needs a `key`. */
   schedule(tx: Tx, ...rest: ArgsAnd<Args, { afterMs?: number; at?: number | Date; key?: string; replace?: boolean }>): string;
   /** Deletes a job by its key or id, and returns whether there was one. A running action stops soon after. */
   cancel(tx: Tx, keyOrId: string): boolean;
@@ -623,7 +691,7 @@ export interface RetryOptions {
 /** When a job is due (now by default), and a key that is unique within its timer or queue. */
 export type JobOptions = { key?: string } & (
   | { afterMs?: number; at?: never }
-  | { at?: number; afterMs?: never }
+  | { at?: number | Date; afterMs?: never }
 );
 
 /** A stored timer or message. Times are milliseconds since 1970. */

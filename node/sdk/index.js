@@ -4,7 +4,7 @@
 import { actionDeclarations } from "./actions.js";
 import { fileDeclaration } from "./files.js";
 import { jobDeclarations, LEASE } from "./jobs.js";
-import { expiryField, fieldRules, textIndex } from "./schema.js";
+import { argumentCleaner, expiryField, fieldRules, neverNull, textIndex } from "./schema.js";
 
 const KIND = Symbol.for("flower.kind");
 const declaredTables = [];
@@ -61,6 +61,10 @@ class Type {
     if (this.spec.type === "optional") return this;
     const wrong = this.spec.type === "default" ? "a type with a default is already optional" : undefined;
     return new Type({ type: "optional", inner: this.spec, renamedFrom: this.spec.renamedFrom }, this.wrong ?? wrong);
+  }
+  nullable(...args) {
+    checkArity(".nullable()", args, 0);
+    return this.optional();
   }
   default(...args) {
     checkArity(".default(value)", args, 1);
@@ -163,6 +167,14 @@ function idOf(table, options, ...rest) {
   return given({ type: "id", table: String(table?.name ?? table), onDelete: fits ? onDelete : undefined });
 }
 
+function partialOf(fields) {
+  const partial = ([name, spec]) => {
+    const optional = { type: "optional", inner: spec.inner ?? spec };
+    return [name, new Type(spec.inner || spec.type === "json" ? optional : neverNull(optional))];
+  };
+  return Object.fromEntries(fieldsOf(fields, "the fields of t.partial").map(partial));
+}
+
 /** Types of fields, arguments and results. */
 export const t = Object.freeze({
   id: idOf,
@@ -181,6 +193,7 @@ export const t = Object.freeze({
   union: unionOf,
   list: checked("t.list(item, max)", listOf),
   record: checked("t.record(fields)", recordOf),
+  partial: checked("t.partial(fields)", partialOf),
   optional: checked("t.optional(type)", (type) => typeOf(type, "the argument of t.optional").optional()),
 });
 
@@ -332,7 +345,7 @@ function declareFunction(kind, definition, handler) {
     throw new TypeError("mutation: retentionMs must be a whole number of milliseconds, at least 1000");
   }
   const spec = { kind, retentionMs, ...signatureOf(kind, definition) };
-  const made = Object.freeze({ [KIND]: kind, spec: Object.freeze(spec), handler, allow });
+  const made = Object.freeze({ [KIND]: kind, spec: Object.freeze(spec), handler, allow, clean: argumentCleaner(spec.args) });
   if (!sealed) declaredFunctions.push(made);
   return made;
 }
@@ -386,6 +399,11 @@ export function migration(name, table, handler) {
   if (sealed) throw new TypeError(`migration ${name} must be declared at the top level of the module`);
   declaredMigrations.push({ name, table: String(table?.name ?? table), handler });
   return Object.freeze({ name });
+}
+
+/** Gives the bundle `Intl.DateTimeFormat`. The node finds the import before it loads any code. */
+export function enableIntl() {
+  if (!("Intl" in globalThis)) throw new TypeError('import enableIntl by name: import { enableIntl } from "@flower/sdk"');
 }
 
 class Fault extends Error {

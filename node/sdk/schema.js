@@ -1,11 +1,12 @@
-// The parts of a table's declaration that go beyond types: text indexes, expiry, onDelete rules and
-// former field names. The public types are in index.d.ts.
+// The parts of declarations that go beyond the node's types: text indexes, expiry, onDelete rules,
+// former field names and the nulls of `t.partial`. The public types are in index.d.ts.
 
 /**
  * @typedef {object} Spec
  * @property {string} type
  * @property {string} [onDelete]
  * @property {string} [renamedFrom]
+ * @property {string[]} [values]
  * @property {Spec} [inner]
  * @property {Spec} [item]
  * @property {Spec[]} [members]
@@ -76,4 +77,57 @@ export function fieldRules(table, fields, problems) {
     }
   }
   return rules;
+}
+
+/** @type {WeakSet<Spec>} */
+const NEVER_NULL = new WeakSet();
+
+/**
+ * Marks an optional type whose null, which means "absent" to the node, must not reach a handler.
+ * @param {Spec} spec
+ */
+export function neverNull(spec) {
+  NEVER_NULL.add(spec);
+  return spec;
+}
+
+/**
+ * A function that removes those nulls from valid arguments, or undefined if the type has none.
+ * @param {Spec | undefined} spec
+ * @returns {((value: unknown) => unknown) | undefined}
+ */
+export function argumentCleaner(spec) {
+  if (spec?.inner) return argumentCleaner(spec.inner);
+  if (spec?.item) {
+    const clean = argumentCleaner(spec.item);
+    return clean && ((value) => (Array.isArray(value) ? value.map(clean) : value));
+  }
+  if (spec?.members) {
+    const cleaners = spec.members.map(argumentCleaner);
+    const { members } = spec;
+    return cleaners.some(Boolean) ? (value) => (cleaners[members.findIndex((member) => resembles(member, value))] ?? ((same) => same))(value) : undefined;
+  }
+  const fields = (spec?.fields ?? []).map(([name, type]) => ({ name, drops: NEVER_NULL.has(type), clean: argumentCleaner(type) }));
+  const affected = fields.filter(({ drops, clean }) => drops || clean);
+  if (affected.length === 0) return undefined;
+  return (value) => {
+    if (value === null) return value;
+    const copy = { ...Object(value) };
+    for (const { name, drops, clean } of affected) {
+      if (drops && copy[name] === null) delete copy[name];
+      else if (clean && Object.hasOwn(copy, name)) copy[name] = clean(copy[name]);
+    }
+    return copy;
+  };
+}
+
+/**
+ * Whether a value has the shape, the field names and the tags of a member of a union.
+ * @type {(member: Spec, value: unknown) => boolean}
+ */
+function resembles({ item, fields }, value) {
+  if (item || Array.isArray(value)) return Boolean(item) && Array.isArray(value);
+  if (!fields || typeof value !== "object" || value === null) return false;
+  const types = new Map(fields);
+  return Object.entries(value).every(([name, given]) => types.has(name) && (types.get(name)?.values?.includes(given) ?? true));
 }

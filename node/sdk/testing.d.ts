@@ -15,6 +15,8 @@ export interface StartOptions {
   variables?: Variables;
   /** Receives every `fetch` of the application. Without it, they all fail. */
   fetch?: FetchMock;
+  /** The time at which the application's clock starts; the real time by default. */
+  now?: number | Date;
 }
 
 /** The claims of an end user's token. */
@@ -45,6 +47,8 @@ export interface TestApp<C = Client> {
   setVariables(variables: Variables): void;
   /** Moves the clock forward, and resolves when all timers, cron runs and scheduled actions due by then have run. */
   advance(ms: number): Promise<void>;
+  /** Deploys another version, and resolves when it is active and its migrations have finished. It rejects if either fails. */
+  deploy(entry: string | URL): Promise<void>;
   /** Closes the clients, stops the node and deletes its data. */
   stop(): Promise<void>;
 }

@@ -1,6 +1,6 @@
 // Runs an application on a temporary node for a test, through `flower dev --test-clock`.
 
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -13,6 +13,7 @@ import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 import { connect } from "./client/client.js";
 
 /** @import { Claims, FetchMock, StartOptions, TestApp, Variables } from "./testing.js" */
@@ -21,6 +22,9 @@ import { connect } from "./client/client.js";
 const PORT_ATTEMPTS = 10;
 /** The Fetch standard blocks some ports, of which 10080 is the highest. */
 const FIRST_PORT = 10_081;
+
+/** @param {string | URL} entry */
+const pathOf = (entry) => (entry instanceof URL ? fileURLToPath(entry) : entry);
 
 /** Receives every `fetch` of the application. */
 class MockServer {
@@ -97,6 +101,8 @@ class VariableFiles {
 class DevProcess {
   #child;
   #lines;
+  #binary;
+  #env;
   /** @type {Promise<string>} */
   #exited;
 
@@ -105,13 +111,13 @@ class DevProcess {
    * @param {StartOptions} options
    * @param {number} mockPort
    */
-  constructor(entry, { binary = "flower", env }, mockPort) {
+  constructor(entry, { binary = "flower", env, now }, mockPort) {
     const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("FLOWER_"));
     const flags = ["--output=json", "--test-clock", `--test-fetch=${mockPort}`, `--port=${randomInt(FIRST_PORT, 20_000)}`];
-    this.#child = spawn(binary, ["dev", ...flags, "--", entry], {
-      env: { ...Object.fromEntries(inherited), ...env },
-      stdio: ["pipe", "pipe", "inherit"],
-    });
+    if (now !== undefined) flags.push(`--test-start=${Number(now)}`);
+    this.#binary = binary;
+    this.#env = { ...Object.fromEntries(inherited), ...env };
+    this.#child = spawn(binary, ["dev", ...flags, "--", entry], { env: this.#env, stdio: ["pipe", "pipe", "inherit"] });
     this.#exited = new Promise((resolve) => {
       this.#child.on("exit", (code, signal) => resolve(`the node has exited (${signal ?? `code ${code}`})`));
       this.#child.on("error", ({ message }) =>
@@ -145,6 +151,15 @@ class DevProcess {
   advance(ms) {
     this.#child.stdin.write(`${Number(ms)}\n`);
     return this.expect("clock");
+  }
+
+  /** @type {(entry: string, adminUrl: string) => Promise<void>} */
+  async deploy(entry, adminUrl) {
+    for (const command of [["deploy", "--", entry], ["migrations", "--wait"]]) {
+      await promisify(execFile)(this.#binary, command, { env: { ...this.#env, FLOWER_ADMIN_URL: adminUrl } }).catch(({ message, stdout, stderr }) => {
+        throw new Error(`cannot deploy ${entry}: ${stdout || stderr ? stdout + stderr : message}`);
+      });
+    }
   }
 
   async stop() {
@@ -208,6 +223,7 @@ async function attach(node, mock, variables) {
       now = nowMs;
       if (error) throw new Error(error);
     },
+    deploy: (entry) => node.deploy(pathOf(entry), adminUrl),
     async stop() {
       for (const client of clients) client.close();
       await node.stop();
@@ -219,13 +235,16 @@ async function attach(node, mock, variables) {
 
 /** @type {(entry: string | URL, options?: StartOptions) => Promise<TestApp>} */
 export async function start(entry, options = {}) {
+  if (options.now !== undefined && !(Number.isSafeInteger(Number(options.now)) && Number(options.now) > 0)) {
+    throw new TypeError("start(): now must be a Date after 1970, or its whole milliseconds");
+  }
   const [mock, variables] = [new MockServer(), new VariableFiles()];
   try {
     mock.handler = options.fetch;
     variables.set(options.variables ?? {});
     const [port, env] = [await mock.listen(), { FLOWER_APP_ENV: variables.path, ...options.env }];
     for (let attempt = 1; ; attempt++) {
-      const node = new DevProcess(entry instanceof URL ? fileURLToPath(entry) : entry, { ...options, env }, port);
+      const node = new DevProcess(pathOf(entry), { ...options, env }, port);
       try {
         return await attach(node, mock, variables);
       } catch (error) {

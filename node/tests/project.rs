@@ -43,6 +43,26 @@ fn libraries_give_the_same_results_as_in_node() {
 }
 
 #[test]
+fn what_compiles_also_runs() {
+    node_test("forms.mjs");
+}
+
+#[test]
+fn dates_are_formatted_as_in_node() {
+    node_test("dates.mjs");
+}
+
+#[test]
+fn lists_and_reports_keep_working_as_they_grow() {
+    node_test("growing.mjs");
+}
+
+#[test]
+fn the_booking_example_follows_local_days() {
+    node_test("bookings.mjs");
+}
+
+#[test]
 fn the_test_helper_runs_an_application() {
     node_test("testing.mjs");
 }

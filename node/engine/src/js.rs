@@ -125,11 +125,24 @@ pub fn inspect_with_warning(
     deadline: &Deadline,
     is_stored: bool,
 ) -> Result<(Manifest, Option<String>), BundleError> {
-    let origin = match is_stored {
-        true => bundle::Origin::Stored,
-        false => bundle::Origin::New,
-    };
-    let inspection = Inspection::of(source, limits, deadline, origin)?;
+    let inspection = Inspection::of(source, limits, deadline, bundle::Origin::of(is_stored))?;
     let warning = inspection.reload_warning();
     Ok((inspection.manifest, warning))
+}
+
+/// Like [`inspect_with_warning`], with every warning that a deployment should give.
+///
+/// # Errors
+/// If the bundle does not load or its declarations are invalid.
+#[doc(hidden)]
+pub fn inspect_for_deployment(
+    source: &str,
+    limits: &Limits,
+    deadline: &Deadline,
+    is_stored: bool,
+) -> Result<(Manifest, Vec<String>), BundleError> {
+    let inspection = Inspection::of(source, limits, deadline, bundle::Origin::of(is_stored))?;
+    let mut warnings = inspection.group_warnings();
+    warnings.extend(inspection.reload_warning());
+    Ok((inspection.manifest, warnings))
 }

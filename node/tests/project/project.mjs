@@ -44,3 +44,6 @@ export function project(t, files, { packages = true } = {}) {
   };
   return { path, write, run, read: (file) => readFileSync(path(file), "utf8") };
 }
+
+/** A command that type-checks the files that follow it. */
+export const TSC = "../node_modules/.bin/tsc --noEmit --strict --skipLibCheck --target es2023 --module esnext --moduleResolution bundler";

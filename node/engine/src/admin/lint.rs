@@ -129,6 +129,7 @@ pub fn run(source: &str, manifest: &Manifest, limits: &Limits) -> Result<LintRep
         whole_tables: whole_tables.into_iter().map(|(_, place)| place).collect(),
         advice: [
             hidden(source, &texts.hidden),
+            isolate.group_warnings(),
             advice(manifest),
             Vec::from_iter(asynchronous(source, code).filter(|_| manifest.actions.is_empty())),
             globals::warnings(source, |name| isolate.has_global(name)),

@@ -106,7 +106,9 @@ pub(crate) fn bounds(
         None => return finish(KeyRange::of_prefix(&key), used, fields, tail, wanted),
         Some(Value::Object(ops)) => between_ids(&key, tail, ops)?,
         Some(id) => {
-            let whole = id_key(&key, tail, id_text(id)?);
+            // No row has an empty id.
+            let id = if id.is_null() { "" } else { id_text(id)? };
+            let whole = id_key(&key, tail, id);
             KeyRange {
                 from: Bound::Included(whole.clone()),
                 to: Bound::Included(whole),
@@ -142,6 +144,50 @@ fn finish(
     })
 }
 
+/// `wanted` without the null bounds of fields that are never absent, if it has any.
+pub(crate) fn without_null_bounds(
+    fields: &[(&str, &FieldType)],
+    wanted: &Map<String, Value>,
+) -> Option<Map<String, Value>> {
+    let (field, _) = (wanted.iter())
+        .find(|(_, ops)| (ops.as_object()).is_some_and(|ops| ops.values().any(Value::is_null)))?;
+    if (fields.iter()).any(|(name, ty)| name == field && may_be_absent(ty)) {
+        return None;
+    }
+    let mut given = wanted.clone();
+    let ops = given.get_mut(field)?.as_object_mut()?;
+    ops.retain(|op, value| !value.is_null() || !OPS.contains(&op.as_str()));
+    Some(given)
+}
+
+/// Whether an index can have null for a field of this type.
+fn may_be_absent(ty: &FieldType) -> bool {
+    bound_of(ty, &Value::Null).is_some()
+}
+
+fn mismatch(field: &str, ty: &FieldType) -> String {
+    let ty = match ty.required() {
+        FieldType::List { item, .. } => item,
+        ty => ty,
+    };
+    format!("'{field}' must be {}", types::name(ty))
+}
+
+/// The indexed form of the value of a condition. Null matches no row if the field is required, and
+/// a `Date` stands for its milliseconds in any numeric field.
+pub(crate) fn indexed<'a>(
+    field: &str,
+    ty: &FieldType,
+    value: &'a Value,
+) -> Result<Cow<'a, Value>, String> {
+    let other = || match value {
+        Value::Null => Some(Value::Null),
+        Value::String(text) => types::milliseconds(text).filter(|ms| bound_of(ty, ms).is_some()),
+        _ => None,
+    };
+    (bound_of(ty, value).or_else(|| other().map(Cow::Owned))).ok_or_else(|| mismatch(field, ty))
+}
+
 /// Appends the value of a condition.
 pub(crate) fn push_checked(
     key: &mut Vec<u8>,
@@ -149,14 +195,10 @@ pub(crate) fn push_checked(
     ty: &FieldType,
     value: &Value,
 ) -> Result<(), String> {
-    if !bound_of(ty, value).is_some_and(|value| codec::push(key, &value)) {
-        let ty = match ty.required() {
-            FieldType::List { item, .. } => item,
-            ty => ty,
-        };
-        return Err(format!("'{field}' must be {}", types::name(ty)));
+    match codec::push(key, indexed(field, ty, value)?.as_ref()) {
+        true => Ok(()),
+        false => Err(mismatch(field, ty)),
     }
-    Ok(())
 }
 
 /// The indexed form of a bound, if it is of the field's kind. A list is searched by its items.
@@ -200,6 +242,9 @@ fn between(
     check_ops(field, ops)?;
     let mut range = KeyRange::of_prefix(base);
     for (op, value) in ops {
+        if value.is_null() && !may_be_absent(ty) {
+            return Err(mismatch(field, ty));
+        }
         let mut key = base.to_vec();
         push_checked(&mut key, field, ty, value)?;
         // Encoded values are prefix-free, so every key that starts with `key` has exactly this

@@ -254,6 +254,14 @@ pub(crate) fn whole(json: &str) -> std::borrow::Cow<'_, str> {
     }
 }
 
+/// [`whole`] for the output of `JSON.stringify`, which escapes only unpaired surrogates.
+pub(crate) fn well_formed<T: AsRef<str> + From<String>>(json: T) -> T {
+    match json.as_ref().contains("\\ud") {
+        true => whole(json.as_ref()).into_owned().into(),
+        false => json,
+    }
+}
+
 /// Replaces unpaired surrogates, and returns whether there were any.
 fn replace_unpaired_surrogates(json: &str) -> (String, bool) {
     let unit = |text: &str| {

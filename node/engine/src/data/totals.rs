@@ -43,6 +43,15 @@ impl Totals {
         }
     }
 
+    /// Adds the totals of other entries.
+    pub fn merge(&mut self, other: &Self) {
+        self.count += other.count;
+        self.sums.resize_with(other.sums.len(), ExactSum::default);
+        for (sum, parts) in self.sums.iter_mut().zip(&other.sums) {
+            parts.0.iter().for_each(|part| sum.add(*part));
+        }
+    }
+
     /// The sum of the field at this position of the index's `sum` list.
     pub fn sum(&self, position: usize) -> f64 {
         self.sums.get(position).map_or(0.0, ExactSum::rounded)

@@ -252,6 +252,9 @@ impl Options {
         let (name, at) = match (self.get("at"), self.get("afterMs")) {
             (None, None) => return Ok(None),
             (Some(_), Some(_)) => return invalid("pass either at or afterMs, not both"),
+            (Some(Value::String(at)), None) => {
+                ("at", types::milliseconds(at).and_then(|ms| ms.as_f64()))
+            }
             (Some(at), None) => ("at", at.as_f64()),
             (None, Some(delay)) => ("afterMs", delay.as_f64().map(|ms| now as f64 + ms)),
         };

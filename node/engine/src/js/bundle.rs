@@ -50,6 +50,12 @@ pub(super) enum Origin {
     Stored,
 }
 
+impl Origin {
+    pub fn of(is_stored: bool) -> Self {
+        if is_stored { Self::Stored } else { Self::New }
+    }
+}
+
 /// Builds and validates the manifest from the output of `describe`.
 pub(super) fn manifest(described: &str, origin: Origin) -> Result<Manifest, BundleError> {
     let described: BundleDescription = serde_json::from_str(described)
@@ -85,7 +91,8 @@ pub(super) fn manifest(described: &str, origin: Origin) -> Result<Manifest, Bund
     actions::add(&mut manifest, described.actions, &mut problems);
     actions::add_variables(&mut manifest, described.variables, &mut problems);
     if manifest.functions.is_empty() && manifest.actions.is_empty() && manifest.files.is_empty() {
-        let advice = "add `export const name = query({…}, (db, args) => …)`";
+        let advice = "add `export const name = query({…}, (db, args) => …)`, or `export * from` a \
+                      module that has some; functions within an exported object do not count";
         problems.insert(0, format!("the bundle exports no functions; {advice}"));
     }
     if problems.is_empty() {

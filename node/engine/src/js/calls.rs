@@ -227,6 +227,7 @@ fn checked_result(
         let over = problem::too_large(&what, bytes, limits.result_bytes, setting::RESULT);
         return Err(over.into());
     }
+    let json = record::well_formed(json);
     let Some(declared) = &function.returns else {
         return Ok(json);
     };

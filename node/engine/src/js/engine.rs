@@ -34,16 +34,17 @@ const RANGES: &str = include_str!("ranges.js");
 const RUNTIME: &str = include_str!("runtime.js");
 const SDK: &str = include_str!("../../../sdk/index.js");
 const SEARCH: &str = include_str!("search.js");
+const GROUPS: &str = include_str!("groups.js");
 const FILES: &str = include_str!("files.js");
 /// The modules that the SDK imports, by resolved name.
 const SDK_PARTS: [(&str, &str); 4] = [
+    ("@flower/schema.js", include_str!("../../../sdk/schema.js")),
     (
         "@flower/actions.js",
         include_str!("../../../sdk/actions.js"),
     ),
     ("@flower/files.js", include_str!("../../../sdk/files.js")),
     ("@flower/jobs.js", include_str!("../../../sdk/jobs.js")),
-    ("@flower/schema.js", include_str!("../../../sdk/schema.js")),
 ];
 
 /// The module that an application imports.
@@ -202,6 +203,14 @@ impl Engine {
     pub fn describe(&self) -> Result<String, BundleError> {
         self.ask("describe", |function, namespace, sdk| {
             function.call((namespace, sdk))
+        })
+    }
+
+    /// The exported objects that hold functions which are not exported themselves, each with one
+    /// such function.
+    pub fn groups(&self) -> Result<Vec<Vec<String>>, BundleError> {
+        self.ask("describe", |function, namespace, _| {
+            script(function.ctx(), "groups.js", GROUPS)?.call((namespace,))
         })
     }
 
@@ -432,6 +441,7 @@ fn prepare(
         host::functions(ctx, slot, meter)?,
     );
     let mut natives = Vec::from([&collate, &encoder, &charge, &log, &ambient].map(Clone::clone));
+    natives.push(Promises::observe(ctx, meter)?);
     script(ctx, "locale.js", LOCALE)?.call::<_, ()>((collate,))?;
     // Before the prelude, so that it captures the native `JSON.stringify`.
     let encode: Function = script(ctx, "json.js", JSON)?.call((encoder,))?;
@@ -504,8 +514,11 @@ fn evaluate<'js>(ctx: &Ctx<'js>, name: &str, source: &str) -> Result<Object<'js>
     module.namespace().map_err(explain)
 }
 
-/// Adds a hint about bundling to an unresolved import error.
+/// Adds a hint to the error of an unresolved import, or of a library that needs time zones.
 fn explained(why: String) -> String {
+    if why.starts_with("ReferenceError: Intl is not defined") {
+        return format!("{why}; import enableIntl from '{SDK_NAME}', and call it at the top level");
+    }
     let Some((_, rest)) = why.split_once(NO_MODULE) else {
         return why;
     };

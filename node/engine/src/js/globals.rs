@@ -7,6 +7,8 @@
 
 pub mod multipart;
 mod native;
+mod overrides;
+mod zones;
 
 use std::rc::Rc;
 
@@ -20,6 +22,7 @@ use super::{
     tokens::is_word,
 };
 pub(super) use native::Random;
+use overrides::Overrides;
 
 const BINARY: u16 = 1;
 const PROXY: u16 = 2;
@@ -36,6 +39,11 @@ const ACTIONS: u16 = 128;
 /// Streams, blobs, forms and channels. A body leads to most without a name, so the isolates of actions
 /// always have them. The others need them only if the bundle might use them while it loads.
 const STREAMS: u16 = 256;
+/// Time zones and options in the `toLocale…` methods of dates.
+const DATES: u16 = 512;
+/// A library that finds `Intl` uses parts of it that do not exist here, so a bundle must ask for it.
+const INTL: u16 = 1024;
+const OVERRIDES: u16 = 2048;
 
 /// The unchanged package, in a function that gives it somewhere to put its exports.
 const STREAMS_PACKAGE: &str = concat!(
@@ -77,12 +85,20 @@ const SCRIPTS: &[(u16, &str, &str)] = &[
         include_str!("globals/passwords.js"),
     ),
     (ACTIONS, "files.js", include_str!("globals/files.js")),
+    (DATES, "dates.js", include_str!("globals/dates.js")),
+    (INTL, "intl.js", include_str!("globals/intl.js")),
+    (
+        OVERRIDES,
+        "overrides.js",
+        include_str!("globals/overrides.js"),
+    ),
 ];
 
 /// The groups that a word of the bundle requires.
 fn required_by(word: &str) -> u16 {
     match word {
-        "globalThis" | "self" => !(ACTIONS | STREAMS),
+        "globalThis" | "self" => BINARY | PROXY | URL | TEXT | CLONE | CRYPTO | BASE64,
+        "toLocaleString" | "toLocaleDateString" | "toLocaleTimeString" => DATES,
         "ArrayBuffer" | "DataView" | "Int8Array" | "Uint8Array" | "Uint8ClampedArray"
         | "Int16Array" | "Uint16Array" | "Int32Array" | "Uint32Array" | "BigInt64Array"
         | "BigUint64Array" | "Float16Array" | "Float32Array" | "Float64Array" => BINARY,
@@ -110,9 +126,9 @@ fn required_by(word: &str) -> u16 {
     }
 }
 
-/// Whether a bundle imports `action` or `endpoint` from the SDK, by name or through a namespace.
-fn declares_actions(code: &str) -> bool {
-    let is_declaration = |word: &str| matches!(word, "action" | "endpoint");
+/// Whether a bundle imports one of these functions from the SDK, by name or through a namespace.
+fn imports(code: &str, functions: &[&str]) -> bool {
+    let is_declaration = |word: &str| functions.contains(&word);
     code.match_indices(SDK_NAME).any(|(end, _)| {
         let statement = code[..end].rsplit(';').next().unwrap_or_default();
         let imported = statement.rsplit("import").next().unwrap_or_default();
@@ -120,7 +136,7 @@ fn declares_actions(code: &str) -> bool {
             .split_once('*')
             .and_then(|(_, rest)| rest.split_whitespace().nth(1));
         match namespace {
-            Some(name) => ["action", "endpoint"]
+            Some(name) => functions
                 .iter()
                 .any(|one| code.contains(&format!("{name}.{one}("))),
             None => (imported.split(['{', ',', '}']))
@@ -132,6 +148,7 @@ fn declares_actions(code: &str) -> bool {
 /// The optional globals of one isolate.
 pub(super) struct Globals {
     groups: u16,
+    overrides: Overrides,
     pub random: Random,
 }
 
@@ -140,27 +157,40 @@ impl Globals {
         let code = source_map::split(bundle).0;
         let words = code.split(|c| !is_word(c));
         let named = words.fold(0, |groups, word| groups | required_by(word));
+        let overrides = Overrides::of(code);
+        let only = |groups: u16, is_needed: bool| if is_needed { groups } else { 0 };
+        let groups = match imports(code, &["action", "endpoint"]) {
+            true => named | ACTIONS | required_by("globalThis"),
+            false => named & !STREAMS,
+        };
         Self {
-            groups: match declares_actions(code) {
-                true => named | !STREAMS,
-                false => named & !STREAMS,
-            },
+            groups: groups
+                | only(INTL | DATES, imports(code, &["enableIntl"]))
+                | only(OVERRIDES, !overrides.is_empty()),
+            overrides,
             random: Random::default(),
         }
     }
 
-    pub fn all() -> Self {
-        Self {
-            groups: u16::MAX,
-            random: Random::default(),
-        }
+    /// With everything that an action can reach.
+    pub fn for_actions(bundle: &str) -> Self {
+        let mut globals = Self::of(bundle);
+        globals.groups |= ACTIONS | STREAMS | required_by("globalThis");
+        globals
     }
 
-    /// The memory that the web APIs of actions may take beyond the heap limit, so that they leave a
-    /// bundle as much room as release 0.2.0 did.
+    /// The memory that the globals may take beyond the heap limit, so that they leave a bundle as
+    /// much room as the releases without them did.
     pub fn allowance_bytes(&self) -> u64 {
-        let parts = [(ACTIONS, 384 << 10), (STREAMS, 592 << 10)].into_iter();
-        let present = parts.filter(|(group, _)| self.groups & group != 0);
+        let parts = [
+            (ACTIONS, 384 << 10),
+            (STREAMS, 592 << 10),
+            (DATES, 64 << 10),
+            (OVERRIDES, 32 << 10),
+        ];
+        let present = parts
+            .into_iter()
+            .filter(|(group, _)| self.groups & group != 0);
         present.map(|(_, bytes)| bytes).sum()
     }
 
@@ -184,8 +214,8 @@ impl Globals {
         }
         let wanted = SCRIPTS.iter().filter(|(group, ..)| has(*group));
         let scripts = wanted.map(|(_, name, source)| script(ctx, name, source));
-        let native =
-            has(URL | TEXT | CRYPTO).then(|| native::functions(ctx, meter, slot, &self.random));
+        let native = has(URL | TEXT | CRYPTO | DATES | OVERRIDES)
+            .then(|| native::functions(ctx, meter, slot, self));
         Ok((scripts.collect::<Result<_, _>>()?, native.transpose()?))
     }
 }

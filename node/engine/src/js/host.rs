@@ -253,6 +253,15 @@ fn ranges<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Er
             db.sum(&wanted(&table, &index, &range, desc, most), &field)
         }
     );
+    acts!(
+        host,
+        ctx,
+        slot,
+        "totals",
+        |db, table: String, index: String, range: String| {
+            db.list_totals(&wanted(&table, &index, &range, false, -1.0))
+        }
+    );
     Ok(())
 }
 
@@ -293,20 +302,27 @@ fn pages<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Err
             })
         }
     );
-    let slot = Rc::clone(slot);
-    let page = move |ctx: Ctx<'_>,
-                     table: String,
-                     index: String,
-                     range: String,
-                     desc: bool,
-                     after: String,
-                     size: f64| {
-        with(&ctx, &slot, |db| {
-            let size = limit(size).unwrap_or(0);
-            db.page(&wanted(&table, &index, &range, desc, -1.0), &after, size)
-        })
-    };
-    host.set("page", Function::new(ctx.clone(), page)?)
+    acts!(
+        host,
+        ctx,
+        slot,
+        "page",
+        |db, table: String, index: String, range: String, desc: bool, after: String, size: f64| {
+            let wanted = wanted(&table, &index, &range, desc, -1.0);
+            db.page(&wanted, &after, limit(size).unwrap_or(0))
+        }
+    );
+    acts!(
+        host,
+        ctx,
+        slot,
+        "pageToFilter",
+        |db, table: String, index: String, range: String, desc: bool, after: String, size: f64| {
+            let wanted = wanted(&table, &index, &range, desc, -1.0);
+            db.page_to_filter(&wanted, &after, limit(size).unwrap_or(0))
+        }
+    );
+    Ok(())
 }
 
 fn ended(outcome: &str) -> FunctionResult<'_> {

@@ -84,7 +84,8 @@ impl Isolate {
     /// # Errors
     /// As [`Self::new`].
     pub fn for_actions(deployment: Arc<Deployment>, limits: &Limits) -> Result<Self, BundleError> {
-        Self::with_globals(deployment, limits, Globals::all())
+        let globals = Globals::for_actions(&deployment.source);
+        Self::with_globals(deployment, limits, globals)
     }
 
     fn with_globals(
@@ -493,6 +494,11 @@ impl Isolate {
     pub(crate) fn texts(&self) -> Result<Texts, BundleError> {
         let texts = self.engine.texts()?;
         serde_json::from_str(&texts).map_err(|e| BundleError::one(e.to_string()))
+    }
+
+    /// Warnings about functions that are exported within an object.
+    pub(crate) fn group_warnings(&self) -> Vec<String> {
+        inspection::group_warnings(&self.engine)
     }
 
     /// The current size of the JavaScript heap.

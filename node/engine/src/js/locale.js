@@ -138,6 +138,7 @@
   install(Number.prototype, numbers);
   install(BigInt.prototype, numbers);
 
+  // globals/dates.js replaces these in a bundle that names one of them.
   /** @param {Date} date */
   const day = (date) => {
     const year = date.getUTCFullYear();

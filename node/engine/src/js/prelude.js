@@ -601,8 +601,9 @@
   const inherited = [];
   hide(globalThis, "self", globalThis);
   const actions = {};
+  const shared = {};
   for (const install of extensions) {
-    install({ charge, cost, hide, replace, heritable, note, arrayLikes, native, actions });
+    install({ charge, cost, hide, replace, heritable, note, arrayLikes, native, actions, shared });
   }
 
   // --- freeze ---------------------------------------------------------------------------------
@@ -631,9 +632,8 @@
   for (const kind of errors) {
     for (const key of ["name", "message", "toString", "constructor"]) heritable(kind.prototype, key);
   }
-  for (const key of ["toString", "toLocaleString", "valueOf", "hasOwnProperty", "constructor"]) {
-    heritable(Object.prototype, key);
-  }
+  for (const key of ownKeys(Object.prototype)) heritable(Object.prototype, key);
+  for (const key of ["toJSON", "toString"]) heritable(Date.prototype, key);
   for (const key of ["toString", "constructor"]) heritable(List, key);
   for (const key of ["toString", "bind", "call", "apply"]) heritable(kinds[0], key);
 

@@ -2,31 +2,50 @@
 //!
 //! Promise jobs never run during a call, so the code after an `await` would be skipped and an
 //! exception in an `async` helper would be lost. Both leave a promise unfulfilled, as does every
-//! `then`. Counting those promises costs nothing for code that creates none.
+//! `then`. Counting those promises costs nothing for code that creates none. A pending promise that
+//! nothing waits for skips no code, and is allowed.
 
 use std::{
     cell::{Cell, RefCell},
     rc::Rc,
 };
 
-use rquickjs::{Ctx, Persistent, Runtime, Value, promise::PromiseHookType};
+use rquickjs::{Ctx, Error, Function, Persistent, Runtime, Value, promise::PromiseHookType, qjs};
 
-use super::{engine::why, meter::Meter};
+use super::{
+    engine::{script, why},
+    meter::Meter,
+};
 
 /// The promises of the running handler or derived function.
 #[derive(Debug, Default)]
 pub(super) struct Promises {
     /// Promises created minus promises fulfilled.
     unfulfilled: Cell<i64>,
+    /// Whether `await` or `then` was applied to a promise.
+    is_awaited: Cell<bool>,
     /// The reason of the first rejection.
     rejection: RefCell<Option<Persistent<Value<'static>>>>,
 }
 
 impl Promises {
+    /// Makes `await` report to `meter.promises`. Returns the native function that it calls.
+    pub fn observe<'js>(ctx: &Ctx<'js>, meter: &Rc<Meter>) -> Result<Function<'js>, Error> {
+        let meter = Rc::clone(meter);
+        let awaited = Function::new(ctx.clone(), move || meter.promises.is_awaited.set(true))?;
+        script(ctx, "promises.js", include_str!("promises.js"))?
+            .call::<_, ()>((awaited.clone(),))?;
+        Ok(awaited)
+    }
+
     /// Makes the runtime report its promises to `meter.promises`.
     pub fn install(runtime: &Runtime, meter: &Rc<Meter>) {
         let counted = Rc::clone(meter);
-        runtime.set_promise_hook(Some(Box::new(move |_, event, _, _| {
+        runtime.set_promise_hook(Some(Box::new(move |_, event, _, parent| {
+            // Only `then` gives a promise a parent. A subclass does not read the observed constructor.
+            if parent.is_promise() {
+                counted.promises.is_awaited.set(true);
+            }
             let count = &counted.promises.unfulfilled;
             match event {
                 PromiseHookType::Init => count.set(count.get() + 1),
@@ -45,11 +64,14 @@ impl Promises {
     /// to report. Calls may nest: a derived function's promises are not charged to its reader.
     pub fn track<T>(&self, ctx: &Ctx<'_>, run: impl FnOnce() -> T) -> (T, Option<String>) {
         let outer = (self.unfulfilled.take(), self.rejection.take());
+        let was_awaited = self.is_awaited.take();
         let result = run();
+        let is_awaited = self.is_awaited.replace(was_awaited);
         let unfulfilled = self.unfulfilled.replace(outer.0);
         let rejection = self.rejection.replace(outer.1);
         // A pending exception means that the script was interrupted, which takes precedence.
-        if (unfulfilled == 0 && rejection.is_none()) || ctx.has_exception() {
+        let skips_code = unfulfilled != 0 && (is_awaited || has_jobs(ctx));
+        if (!skips_code && rejection.is_none()) || ctx.has_exception() {
             return (result, None);
         }
         let cause = match rejection.and_then(|reason| reason.restore(ctx).ok()) {
@@ -71,4 +93,9 @@ impl Promises {
     pub fn release(&self) {
         self.rejection.take();
     }
+}
+
+fn has_jobs(ctx: &Ctx<'_>) -> bool {
+    // SAFETY: the context is live, and keeps its runtime alive.
+    unsafe { qjs::JS_IsJobPending(qjs::JS_GetRuntime(ctx.as_raw().as_ptr())) }
 }

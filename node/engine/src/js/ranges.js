@@ -15,6 +15,8 @@
  * @property {(...args: [...Target, limit: number]) => number} count
  * @property {(...args: [...Target, desc: boolean, limit: number, field: string]) => number} sum
  * @property {(...args: [...Target, desc: boolean, cursor: string, size: number]) => string} page
+ * @property {RangeHost["page"]} pageToFilter
+ * @property {(...args: Target) => string} totals
  * @property {(...args: [...Target, desc: boolean, cursor: string, end: string]) => string} between
  * @typedef {object} RangeHelpers The helpers of runtime.js.
  * @property {RangeHost} host
@@ -38,6 +40,7 @@
   const { freeze, preventExtensions, keys: keysOf } = Object;
   const { isArray } = Array;
   const CHUNK = 64;
+  const BOUNDS = ["gt", "gte", "lt", "lte"];
 
   /**
    * JSON has neither undefined nor NaN: it would drop the one and turn the other into null.
@@ -60,8 +63,9 @@
    * @param {unknown} where
    * @param {string} method
    * @param {string} takes
+   * @param {boolean} write Whether the caller is a mutation, which might delete everything that it finds.
    */
-  function whereText(where, method, takes) {
+  function whereText(where, method, takes, write) {
     if (typeof where !== "object" || where === null || isArray(where)) {
       throw new TypeError(`${method}() takes ${takes}: { field: value or { gt, gte, lt, lte } }`);
     }
@@ -70,7 +74,11 @@
     if (text !== undefined) return text;
     for (const [field, value] of Object.entries(where)) {
       checkBound(value, `${method}: '${field}'`);
-      if (isObject(value)) for (const op of keysOf(value)) checkBound(value[op], `${method}: '${field}.${op}'`);
+      if (!isObject(value)) continue;
+      for (const op of keysOf(value)) {
+        if (value[op] !== undefined || !BOUNDS.includes(op)) checkBound(value[op], `${method}: '${field}.${op}'`);
+        else if (write) throw new TypeError(`${method}: '${field}.${op}' is undefined; in a mutation, omit a bound that does not apply`);
+      }
     }
     return encode(where, method);
   }
@@ -217,7 +225,7 @@
       return total;
     }
     /**
-     * @param {{ cursor?: unknown, endCursor?: unknown, size?: unknown }} options
+     * @param {{ cursor?: unknown, endCursor?: unknown, size?: unknown, maxScanned?: unknown }} options
      * @param {unknown} [extra]
      */
     page(options = {}, extra = undefined) {
@@ -226,10 +234,12 @@
       const cursor = cursorText(options.cursor, "cursor");
       const end = cursorText(options.endCursor, "endCursor");
       const size = this.#least(wholeNumber(options.size ?? 50, "page({ size })"));
+      const most = (options.maxScanned ?? null) === null ? Infinity : wholeNumber(options.maxScanned, "page({ maxScanned })");
+      if (most === 0) throw new TypeError("page({ maxScanned }) must be at least 1");
       const { desc, test } = this.#scan;
       // A cursor already lies beyond the skipped rows.
       const skip = cursor === "" ? this.#scan.skip : 0;
-      if (end === "") return test === undefined ? this.#page(cursor, size) : this.#filteredPage(test, cursor, skip, size);
+      if (end === "") return test === undefined ? this.#page(cursor, Math.min(size, most)) : this.#filteredPage(test, cursor, skip, size, most);
       const { table, index } = this.#source;
       /** @type {Row[]} */
       const rows = fromText(host.between(table, index, this.#request(), desc, cursor, end));
@@ -242,19 +252,24 @@
      */
     #page(cursor, size) {
       const { table, index } = this.#source;
-      return fromText(host.page(table, index, this.#request(), this.#scan.desc, cursor, size));
+      const read = this.#scan.test === undefined ? host.page : host.pageToFilter;
+      return fromText(read(table, index, this.#request(), this.#scan.desc, cursor, size));
     }
     /**
      * @param {Test} test
      * @param {string | null} cursor
      * @param {number} skip
      * @param {number} size
+     * @param {number} left The rows to examine before the page may end early.
      */
-    #filteredPage(test, cursor, skip, size) {
+    #filteredPage(test, cursor, skip, size, left) {
       const rows = [];
       while (size > 0 && cursor !== null) {
+        // A cursor cannot carry the rest of an offset, so the page does not end within that.
+        const wanted = Math.min(Math.max(skip + size - rows.length, CHUNK), skip > 0 ? Infinity : left);
         /** @type {RangePage} */
-        const chunk = this.#page(cursor, Math.max(skip + size - rows.length, CHUNK));
+        const chunk = this.#page(cursor, wanted);
+        left -= chunk.rows.length;
         let read = 0;
         for (; read < chunk.rows.length && rows.length < size; read++) {
           if (!test(chunk.rows[read])) continue;
@@ -263,7 +278,7 @@
         }
         // A page that fills within a chunk needs the cursor of its last row.
         cursor = (read < chunk.rows.length ? this.#page(cursor, read) : chunk).cursor;
-        if (rows.length === size) return deepFreeze({ rows, cursor });
+        if (rows.length === size || (left <= 0 && skip === 0)) return deepFreeze({ rows, cursor });
       }
       return deepFreeze({ rows, cursor: null });
     }
@@ -293,25 +308,36 @@
 
   const ONE_ARGUMENT = "one argument; use .desc() and .take(n) for order and limit";
 
-  return {
-    /** @type {(table: string, index: string, values: boolean) => (where?: unknown, extra?: unknown, items?: unknown) => Range} */
-    rangeMethod(table, index, values) {
-      const method = index === "" ? `${table}.range` : `${table}.${index}.range`;
-      const source = { table, index, values };
-      return (where, extra, items) => {
-        if (extra !== undefined && !isCallback(where, extra, items)) noExtra(extra, method, ONE_ARGUMENT);
-        return new Range(source, where === undefined ? "{}" : whereText(where, method, "an object"), ASCENDING);
-      };
-    },
-    /** @type {(table: string, index: string) => (ranges: unknown, extra?: unknown) => Range} */
-    mergeMethod: (table, index) => (ranges, extra) => {
+  /** @type {(table: string, index: string, values: boolean, write: boolean) => (where?: unknown, extra?: unknown, items?: unknown) => Range} */
+  function rangeMethod(table, index, values, write) {
+    const method = index === "" ? `${table}.range` : `${table}.${index}.range`;
+    const source = { table, index, values };
+    return (where, extra, items) => {
+      if (extra !== undefined && !isCallback(where, extra, items)) noExtra(extra, method, ONE_ARGUMENT);
+      return new Range(source, where === undefined ? "{}" : whereText(where, method, "an object", write), ASCENDING);
+    };
+  }
+
+  /** @type {(table: string, index: string, write: boolean) => object} */
+  const indexMethods = (table, index, write) => ({
+    range: rangeMethod(table, index, false, write),
+    /** @type {(ranges: unknown, extra?: unknown) => Range} */
+    merge: (ranges, extra) => {
       const method = `${table}.${index}.merge`;
       noExtra(extra, method, ONE_ARGUMENT);
       const texts = Array.from(isArray(ranges) ? ranges : [null], (where) => {
         // It has no fields, so it would select the whole index.
-        return whereText(where instanceof Range ? null : where, method, "an array of objects");
+        return whereText(where instanceof Range ? null : where, method, "an array of objects", write);
       });
       return new Range({ table, index, values: false }, `[${texts.join(",")}]`, ASCENDING);
     },
-  };
+    /** @type {(where?: unknown, extra?: unknown) => unknown[]} */
+    totals: (where = {}, extra = undefined) => {
+      const method = `${table}.${index}.totals`;
+      noExtra(extra, method, "one argument");
+      return [...fromText(host.totals(table, index, whereText(where, method, "an object", write)))];
+    },
+  });
+
+  return { rangeMethod, indexMethods };
 };

@@ -67,7 +67,7 @@
     }
     for (const key of keysOf(options)) {
       const value = options[key];
-      if (key === "cursor" || key === "endCursor" || key === "size" || key === "rows" || value === undefined) continue;
+      if (key === "cursor" || key === "endCursor" || key === "size" || key === "maxScanned" || key === "rows" || value === undefined) continue;
       if ((key === "limit" || key === "pageSize") && value === options.size) continue;
       const paging = OTHER_PAGING.includes(key) || (key === "limit" && options.size === undefined) ||
         (key === "after" && typeof value === "string" && !("cursor" in options));
@@ -92,7 +92,7 @@
     throw new TypeError(`page({ ${name} }): the cursor must be the string returned with the previous page`);
   }
 
-  const { rangeMethod, mergeMethod } = ranges({
+  const { rangeMethod, indexMethods } = ranges({
     host, encode, fromText, fromRow, deepFreeze, noExtra, isCallback, checkPageOptions, cursorText, wholeNumber, unfit, FILTER,
     refresh: () => writable && settle(false),
   });
@@ -211,9 +211,9 @@
     return read(name, keyText(name, key));
   }
 
-  function valueReaders(name, index) {
+  function valueReaders(name, index, write) {
     const api = { get: unary(`${name}.get`, (key) => read(name, keyText(name, key))) };
-    if (index !== "") api[index] = freeze({ range: rangeMethod(name, index, true) });
+    if (index !== "") api[index] = freeze({ range: rangeMethod(name, index, true, write) });
     return freeze(api);
   }
 
@@ -233,15 +233,15 @@
 
   let searchMethods;
 
-  function readers(name, indexes) {
+  function readers(name, indexes, write) {
     const api = {
       get: unary(`${name}.get`, (id, method) => fromRow(host.get(name, idText(id, method)))),
-      range: rangeMethod(name, "", false),
+      range: rangeMethod(name, "", false, write),
       all: nullary(`${name}.all`, FILTER, () => api.range().all()),
       count: nullary(`${name}.count`, FILTER, () => api.range().count()),
     };
     for (const index of keysOf(indexes)) {
-      api[index] = freeze(indexes[index] ? searchMethods(name, index) : { range: rangeMethod(name, index, false), merge: mergeMethod(name, index) });
+      api[index] = freeze(indexes[index] ? searchMethods(name, index) : indexMethods(name, index, write));
     }
     return api;
   }
@@ -336,9 +336,9 @@
     for (const name of keysOf(tables)) {
       const methods = write ? writers(name) : noWriters(name, READERS[kind]);
       if (write) files?.restrict(name, methods);
-      db[name] = freeze({ ...readers(name, tables[name]), ...methods });
+      db[name] = freeze({ ...readers(name, tables[name], write), ...methods });
     }
-    for (const name of keysOf(derived)) db[name] = valueReaders(name, derived[name]);
+    for (const name of keysOf(derived)) db[name] = valueReaders(name, derived[name], write);
     db.get = get;
     // A table or derived value named `caller` takes precedence.
     if (!("caller" in db)) Object.defineProperty(db, "caller", { get: caller });
@@ -474,8 +474,9 @@
     load(namespace, sdk, tablesText, derivedText, searches, fileTables) {
       makeFault = sdk.fault;
       for (const value of sdk.declared().values) values.set(value.name, value);
-      for (const [name, { handler, allow }] of functions(namespace)) {
-        handlers[name] = typeof allow === "function" ? guarded(name, allow, handler) : handler;
+      for (const [name, { handler, allow, clean }] of functions(namespace)) {
+        const run = typeof allow === "function" ? guarded(name, allow, handler) : handler;
+        handlers[name] = clean ? (db, args) => run(db, clean(args)) : run;
       }
       for (const { name, handler } of timers(sdk)) handlers[`__${name}`] = handler;
       const tables = parse(tablesText);

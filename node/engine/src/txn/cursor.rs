@@ -2,12 +2,13 @@
 //! writes, and every entry scanned is charged.
 
 mod merge;
+mod totals;
 
 use std::{ops::Bound, sync::Arc};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
-use flower_api::{manifest::FieldType, plain};
+use flower_api::{manifest::FieldType, plain, wire::code};
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -18,16 +19,14 @@ use super::{
 use crate::{
     data::{
         cell::target::IndexName,
-        index::{StoredIndex, totals_prefix},
         key::Space,
         range::{self, IdTail, KeyRange, ROW_TAIL},
         reads::{self, Window},
-        record,
-        totals::Totals,
-        types,
+        record, types,
         view::{Direction, scan_merged},
     },
     deploy::Deployment,
+    error::CallError,
     limits::setting,
     problem,
 };
@@ -236,6 +235,18 @@ impl Transaction {
             "" => DbError::Wrong(format!("{}.range: {why}", wanted.table)),
             index => DbError::Wrong(format!("{}.{index}.range: {why}", wanted.table)),
         };
+        // A mutation might delete what it finds. A derived value reads alike in every call.
+        let may_omit_bounds = !self.writable || self.graph.evaluating();
+        let bounds = |prefix: &[u8], fields: &[(&str, &FieldType)], tail| {
+            let given = may_omit_bounds.then(|| range::without_null_bounds(fields, ops));
+            range::bounds(
+                prefix,
+                fields,
+                tail,
+                given.flatten().as_ref().unwrap_or(ops),
+            )
+            .map_err(fail)
+        };
         if let Some(derived) = deployment.manifest.derived.get(wanted.table) {
             if self.graph.evaluating() {
                 let why = "a derived value cannot read the index of a derived value";
@@ -251,7 +262,7 @@ impl Transaction {
             let value = ("value", &derived.value);
             let key = derived.key.iter().map(|(field, ty)| (field.as_str(), ty));
             let fields: Vec<(&str, &FieldType)> = [value].into_iter().chain(key).collect();
-            let range = range::bounds(&prefix, &fields, IdTail::None, ops).map_err(fail)?;
+            let range = bounds(&prefix, &fields, IdTail::None)?;
             return Ok((Source::Values, prefix, range));
         }
         let table = declared(deployment, wanted.table)?;
@@ -262,7 +273,7 @@ impl Transaction {
                 ));
             }
             let prefix = record::table_prefix(wanted.table);
-            let range = range::bounds(&prefix, &[], IdTail::Row, ops).map_err(fail)?;
+            let range = bounds(&prefix, &[], IdTail::Row)?;
             return Ok((Source::Rows, prefix, range));
         }
         let index = table
@@ -278,7 +289,7 @@ impl Transaction {
             .filter_map(|on| table.fields.iter().find(|(f, _)| f == on))
             .map(|(field, ty)| (field.as_str(), ty))
             .collect();
-        let range = range::bounds(&prefix, &fields, IdTail::Bare, ops).map_err(fail)?;
+        let range = bounds(&prefix, &fields, IdTail::Bare)?;
         let name = IndexName {
             table: wanted.table.to_owned(),
             physical: physical.to_owned(),
@@ -529,59 +540,10 @@ impl Transaction {
         Ok(())
     }
 
-    /// The maintained count and sum of `field`, if the range is a whole prefix of an index that has them.
-    fn totals(
-        &mut self,
-        wanted: &RangeRequest,
-        cursor: &Cursor,
-        field: Option<&str>,
-    ) -> Result<Option<(u64, f64)>> {
-        let deployment = Arc::clone(&self.deployment);
-        let is_plain = cursor.skip == 0 && cursor.merge.is_none();
-        let Some(table) = (deployment.manifest.tables.get(wanted.table)).filter(|_| is_plain)
-        else {
-            return Ok(None);
-        };
-        let position = |index: &StoredIndex| match field {
-            Some(field) => index.declared.sum.iter().position(|summed| summed == field),
-            None => Some(0),
-        };
-        // An index without a list has one entry per row, so it also counts the whole table.
-        let covers = |index: &StoredIndex| match &cursor.source {
-            Source::Index(name) => name.physical == index.physical,
-            _ => wanted.range == "{}" && table.lists_in(index.declared) == 0,
-        };
-        let mut indexes = deployment
-            .indexes(wanted.table, table)
-            .filter(|index| index.declared.has_totals() && covers(index));
-        let Some((index, position)) = indexes.find_map(|index| Some((index, position(&index)?)))
-        else {
-            return Ok(None);
-        };
-        let fields = plain::object(wanted.range).unwrap_or_default();
-        if !index.has_totals(fields.len()) || fields.values().any(Value::is_object) {
-            return Ok(None);
-        }
-        let key = match (&cursor.source, &cursor.range.from) {
-            (Source::Index(_), Bound::Included(prefix)) => index.totals_key(prefix),
-            _ => totals_prefix(index.table, index.physical),
-        };
-        let totals = Totals::decode(self.read(Space::Index, &key)?)?;
-        let window = reads::window_of(cursor.space, &cursor.range);
-        if let Source::Index(name) = &cursor.source {
-            self.graph
-                .read_window(name, window.clone(), totals.count > 0);
-            self.reads.window(window);
-        }
-        Ok(Some((totals.count, totals.sum(position))))
-    }
-
     /// The number of rows in a range. Without maintained totals, every entry is read and charged.
     pub fn count(&mut self, wanted: &RangeRequest) -> Result<u64> {
         let mut cursor = self.cursor(wanted)?;
-        if wanted.limit.is_none()
-            && let Some((count, _)) = self.totals(wanted, &cursor, None)?
-        {
+        if let Some((count, _)) = self.totals(wanted, &cursor, None)? {
             return Ok(count);
         }
         let mut count = 0;
@@ -614,9 +576,7 @@ impl Transaction {
             return Err(DbError::Wrong(why));
         }
         let mut cursor = self.cursor(wanted)?;
-        if wanted.limit.is_none()
-            && let Some((_, sum)) = self.totals(wanted, &cursor, Some(field))?
-        {
+        if let Some((_, sum)) = self.totals(wanted, &cursor, Some(field))? {
             return Ok(sum);
         }
         let mut sum = 0.0;
@@ -673,6 +633,25 @@ impl Transaction {
             .map(|key| URL_SAFE_NO_PAD.encode(&key[cursor.prefix_bytes..]));
         let next = json!(next);
         Ok(format!("{{\"rows\":{},\"cursor\":{next}}}", list(&rows)))
+    }
+
+    /// A page that a filtered page is being filled from. If that reads too much, the error says
+    /// how to end it early.
+    pub fn page_to_filter(
+        &mut self,
+        wanted: &RangeRequest,
+        after: &str,
+        size: u64,
+    ) -> Result<String> {
+        let mut page = self.page(wanted, after, size);
+        if let Err(DbError::Stop(error)) = &mut page
+            && let CallError::Refused(problem) = &mut **error
+            && problem.code == code::BUDGET
+        {
+            problem.detail += " while filling a filtered page; pass maxScanned to page(), so that \
+                               it can end early with a cursor";
+        }
+        page
     }
 
     /// The rows after the cursor `after`, up to and including the position of `end`, as a JSON list.

@@ -29,7 +29,6 @@ use crate::{
         range::{self, KeyRange},
         record::{self, Row},
         text::{self, Tokenizer, Word},
-        types,
     },
     problem,
 };
@@ -109,8 +108,7 @@ impl<'a> Query<'a> {
         for (field, value) in &mut conditions {
             let unknown = || wrong(format!("the table has no field '{field:.64}'"));
             let ty = table.field(field).ok_or_else(unknown)?;
-            range::push_checked(&mut Vec::new(), field, ty, value).map_err(wrong)?;
-            types::normalize(ty.required(), value);
+            *value = (range::indexed(field, ty, value).map_err(wrong)?).into_owned();
         }
         let mut scope = record::index_prefix(request.table, physical);
         for (field, ty) in (index.declared.on.iter()).filter_map(|on| Some((on, table.field(on)?)))

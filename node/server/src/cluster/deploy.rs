@@ -74,7 +74,7 @@ impl Deployer {
         self.admit_bundle(&call.source)?;
         self.group.act_for(&call.fence, deadline).await?;
         let source: Arc<str> = call.source.into();
-        let (manifest, reloads) = self.inspect_bundle(&source, deadline).await?;
+        let (manifest, of_bundle) = self.inspect_bundle(&source, deadline).await?;
         let work = Command::Deploy {
             source,
             manifest,
@@ -82,7 +82,7 @@ impl Deployer {
             seen: call.fence.deployment,
         };
         let mut warnings = self.validate(reach, &work, deadline).await?;
-        warnings.extend(reloads);
+        warnings.extend(of_bundle);
         match self.group.lead_gated(work, deadline).await? {
             Reply::Deployed {
                 hash,
@@ -169,21 +169,21 @@ impl Deployer {
         Ok(())
     }
 
-    /// A bundle's declarations, and a warning if calls would have to load it again.
+    /// A bundle's declarations, and the warnings about it.
     pub(super) async fn inspect_bundle(
         &self,
         source: &Arc<str>,
         deadline: Mono,
-    ) -> Result<(Arc<Manifest>, Option<String>), Box<Problem>> {
+    ) -> Result<(Arc<Manifest>, Vec<String>), Box<Problem>> {
         let inspected = source.clone();
         // The operator and `flower dev` send the stored bundle again, which must keep working.
         let stored = deploy::is_deployed(&*self.group.consensus.view(), source)
             .map_err(|e| unreadable(&self.group.env.tasks, &e))?;
         let limits = *self.group.workers.limits();
         let inspect = move |_: &mut Isolates, deadline: &_| {
-            js::inspect_with_warning(&inspected, &limits, deadline, stored)
+            js::inspect_for_deployment(&inspected, &limits, deadline, stored)
         };
-        let (manifest, reloads) = self
+        let (manifest, warnings) = self
             .group
             .workers
             .load(deadline, inspect)
@@ -191,11 +191,11 @@ impl Deployer {
             .map_err(|why| Box::new(bad_bundle(&why.problems.join("; "))))?;
         let hash = Deployment::fresh(source, manifest.clone()).hash;
         self.check_variables(&hash, &manifest, deadline).await?;
-        if let Some(warning) = &reloads {
+        for warning in &warnings {
             warn!(hash, "{warning}");
         }
-        let reloads = reloads.map(|warning| format!("{WARNING}{warning}"));
-        Ok((Arc::new(manifest), reloads))
+        let warnings = warnings.iter().map(|one| format!("{WARNING}{one}"));
+        Ok((Arc::new(manifest), warnings.collect()))
     }
 
     /// Waits until the bundle is active.

@@ -44,10 +44,10 @@ impl Deployer {
     pub(crate) async fn stage(&self, call: Stage, deadline: Mono) -> Result<Deployed> {
         self.admit_bundle(&call.source)?;
         let source = call.source.into();
-        let (manifest, reloads) = self.inspect_bundle(&source, deadline).await?;
+        let (manifest, of_bundle) = self.inspect_bundle(&source, deadline).await?;
         let work = Command::Stage(source, manifest);
         let mut deployed = self.start_deployment(work, deadline).await?;
-        deployed.changes.extend(reloads);
+        deployed.changes.extend(of_bundle);
         Ok(deployed)
     }
 

@@ -20,7 +20,9 @@ fn remedy(global: &str) -> Option<&'static str> {
         "process" => "declare a variable() or a secret(), and read it in an action",
         "localStorage" | "sessionStorage" => "keep state in a table",
         "XMLHttpRequest" | "WebSocket" | "EventSource" => "use fetch in an action",
-        "Intl" => "format values in the client",
+        "Intl" => {
+            "for time zones, call enableIntl() from @flower/sdk; format other values in the client"
+        }
         "performance" | "Temporal" => "use Date",
         "require" => "use import",
         "window" | "global" => "use globalThis",
@@ -66,9 +68,15 @@ pub(super) fn warnings(source: &Source, exists: impl Fn(&str) -> bool) -> Vec<St
                 .push(n);
         }
     }
-    mentions.retain(|(file, ..), _| !detect_runtime.contains(file));
-    mentions.retain(|(_, name, _), all| {
-        !exists(name) && !all.iter().any(|n| is_bound_or_tested(&tokens, *n))
+    mentions.retain(|(file, name, _), all| {
+        // A date library that finds no zones returns an invalid date.
+        let needs_zones = |n: &usize| {
+            is(&tokens, *n, &["Intl", ".", "DateTimeFormat", "("])
+                && (tokens[*n..].iter().take(16)).any(|token| token.text == "timeZone")
+        };
+        let is_guarded =
+            detect_runtime.contains(file) || all.iter().any(|n| is_bound_or_tested(&tokens, *n));
+        !exists(name) && (!is_guarded || all.iter().any(needs_zones))
     });
     let warnings = mentions.iter().filter_map(|((_, name, remedy), all)| {
         let first = all.iter().find(|n| is_use(&tokens, **n))?;
@@ -116,6 +124,7 @@ mod tests {
             "if (process.env.X) {}",
             "new Intl.Collator()",
             "window?.x",
+            "typeof Intl === 'object' && new Intl.DateTimeFormat('en', { timeZone })",
         ] {
             assert_eq!(count(code), 1, "{code}");
         }

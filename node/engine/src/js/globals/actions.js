@@ -175,7 +175,7 @@
       async setQuota(name, quota) {
         if (typeof name !== "string" || !quota) throw new TypeError("ctx.setQuota() takes the partition's name and the limits to change");
         for (const [limit, value] of Object.entries(checked("setQuota", quota, ["storedBytes", "fileBytes", "callsPerSecond", "watches"]))) {
-          const isValid = value === null || (Number.isSafeInteger(value) && Number(value) >= 0);
+          const isValid = value === null || value === undefined || (Number.isSafeInteger(value) && Number(value) >= 0);
           if (!isValid) throw new TypeError(`ctx.setQuota(): ${limit} must be a whole number, or null for no limit`);
         }
         return ask({ op: "setQuota", name, quota });
@@ -192,11 +192,12 @@
 
   /** @param {Unchecked} start */
   async function run(start) {
-    const { handler, allow, spec } = /** @type {Unchecked} */ (bundle.declared.get(start.name));
+    const { handler, allow, spec, clean } = /** @type {Unchecked} */ (bundle.declared.get(start.name));
     const ctx = context(start);
     if (spec.endpoint) return `r${JSON.stringify(await actions.serve(handler, ctx, start.input))}`;
-    const isDenied = typeof allow === "function" && typeof start.caller !== "string" && allow(ctx.caller, start.input) !== true;
-    return isDenied ? "d" : `r${bundle.encode(await handler(ctx, start.input), "invalid result")}`;
+    const args = clean ? clean(start.input) : start.input;
+    const isDenied = typeof allow === "function" && typeof start.caller !== "string" && allow(ctx.caller, args) !== true;
+    return isDenied ? "d" : `r${bundle.encode(await handler(ctx, args), "invalid result")}`;
   }
 
   /** @param {unknown} error */

@@ -1,5 +1,5 @@
-//! The native half of `URL`, `TextEncoder`, `TextDecoder`, forms and `crypto`. The scripts charge gas and
-//! bound the arguments; see `tools.d.ts` for the signatures.
+//! The native functions of the scripts in this directory. The scripts charge gas and bound the
+//! arguments; see `tools.d.ts` for the signatures.
 
 use std::{cell::RefCell, rc::Rc};
 
@@ -11,7 +11,7 @@ use rand_chacha::{
 use rquickjs::{ArrayBuffer, Ctx, Error, Exception, Function, Object};
 use url::{Url, form_urlencoded, quirks};
 
-use super::multipart;
+use super::{Globals, multipart, zones};
 use crate::js::{host::Slot, meter::Meter};
 
 /// The generator behind `crypto`. It is independent of the 64-bit seed of a call.
@@ -29,11 +29,8 @@ impl Random {
     }
 
     fn bytes(&self, slot: &Slot, meter: &Meter, length: usize) -> Result<Vec<u8>, &'static str> {
-        let writes = (slot.borrow().as_ref()).is_some_and(|call| call.transaction.writable);
-        if !writes && !meter.in_action.get() {
-            return Err(
-                "crypto is only available in mutations and timers; generate the value there",
-            );
+        if slot.borrow().is_none() && !meter.in_action.get() {
+            return Err("crypto is only available in a function; generate the value there");
         }
         let (mut generator, mut bytes) = (self.0.borrow_mut(), vec![0; length]);
         generator
@@ -48,9 +45,9 @@ pub(super) fn functions<'js>(
     ctx: &Ctx<'js>,
     meter: &Rc<Meter>,
     slot: &Slot,
-    random: &Random,
+    globals: &Globals,
 ) -> Result<Object<'js>, Error> {
-    let (meter, slot, random) = (Rc::clone(meter), Rc::clone(slot), random.clone());
+    let (meter, slot, random) = (Rc::clone(meter), Rc::clone(slot), globals.random.clone());
     let state = Rc::clone(&meter);
     let random = move |ctx: Ctx<'js>, length: usize| {
         let bytes = random
@@ -68,6 +65,8 @@ pub(super) fn functions<'js>(
             Encoding::for_label(label.as_bytes())?.decode_without_bom_handling(bytes);
         (!(fatal && malformed)).then(|| text.into_owned())
     };
+    let overrides = globals.overrides.clone();
+    let overridden = move || vec![overrides.classes.clone(), overrides.methods.clone()];
     let native = Object::new(ctx.clone())?;
     for (name, function) in [
         ("random", Function::new(ctx.clone(), random)),
@@ -78,6 +77,12 @@ pub(super) fn functions<'js>(
         ("changeUrl", Function::new(ctx.clone(), change_url)),
         ("parsePair", Function::new(ctx.clone(), parse_pair)),
         ("parseForm", Function::new(ctx.clone(), parse_form)),
+        (
+            "zoneName",
+            Function::new(ctx.clone(), zones::canonical_name),
+        ),
+        ("zoneAt", Function::new(ctx.clone(), zones::lookup())),
+        ("overridden", Function::new(ctx.clone(), overridden)),
     ] {
         native.set(name, function?)?;
     }

@@ -20,6 +20,13 @@ export interface Tools {
   arrayLikes: Set<object>;
   /** Shared by the scripts that implement actions, each of which adds its part. */
   actions: Actions;
+  /** What dates.js provides to intl.js. */
+  shared: {
+    dates: {
+      Formatter: new (method: string, locales: unknown, options: Record<string, unknown>, defaults: "date") => DateFormatter;
+      isSupported(locale: string): boolean;
+    };
+  };
   /** See native.rs. `undefined` means invalid input. */
   native: {
     random(length: number): ArrayBuffer;
@@ -31,7 +38,16 @@ export interface Tools {
     parsePair(pair: string): string[];
     /** Throws if the body is not a complete form. */
     parseForm(body: ArrayBuffer, contentType: string): { name: string; fileName?: string; type?: string; bytes: ArrayBuffer }[];
+    zoneName(name: string): string | undefined;
+    zoneAt(name: string, seconds: number): [offsetSeconds: string, abbreviation: string];
+    overridden(): [classes: string[], methods: string[]];
   };
+}
+
+export interface DateFormatter {
+  readonly resolved: object;
+  parts(ms: number): { type: string; value: string }[];
+  text(ms: number): string;
 }
 
 /** A body as the node sends and receives it: whole, as a source that the node holds, or as a pipe that a script writes. */

@@ -18,6 +18,29 @@ use crate::{
 /// The hard limit on a bundle's size. The caller enforces the configured limit, which may be lower.
 const LARGEST_BUNDLE: u64 = 2 * limits::BUNDLE_BYTES;
 
+/// The most groups of functions that are reported.
+const MOST_GROUPS: usize = 10;
+
+pub(super) fn group_warnings(engine: &Engine) -> Vec<String> {
+    let groups = engine.groups().unwrap_or_default();
+    let warning = |names: &Vec<String>| {
+        let (group, function) = (names.first()?, names.get(1)?);
+        let mut capitalized = function.clone();
+        if let Some(first) = capitalized.get_mut(..1) {
+            first.make_ascii_uppercase();
+        }
+        Some(format!(
+            "the functions in the export '{group}' cannot be called; export each at the top level, \
+             as in `export {{ {function} as {group}{capitalized} }}`, or write `export * from` for `export * as`"
+        ))
+    };
+    groups
+        .iter()
+        .filter_map(warning)
+        .take(MOST_GROUPS)
+        .collect()
+}
+
 /// A bundle that has loaded.
 pub(in crate::js) struct Inspection {
     engine: Engine,
@@ -54,6 +77,11 @@ impl Inspection {
             meter,
             manifest,
         })
+    }
+
+    /// A warning for each of the first exported groups of functions.
+    pub fn group_warnings(&self) -> Vec<String> {
+        group_warnings(&self.engine)
     }
 
     /// A warning if the heap limit leaves too little beside the bundle's snapshot. Calls then take

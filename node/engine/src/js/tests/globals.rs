@@ -71,7 +71,7 @@ fn crypto_depends_on_its_own_seed_and_not_on_the_stamp() {
 }
 
 #[test]
-fn crypto_is_refused_outside_mutations() {
+fn crypto_is_refused_in_derived_values_and_while_loading() {
     let mut db = database(
         "import { derived, mutation, query, t } from '@flower/sdk';
          const d = derived('d', { n: t.int() }, t.text(), () => crypto.randomUUID());
@@ -79,11 +79,7 @@ fn crypto_is_refused_outside_mutations() {
          export const m = mutation({}, (tx) => tx.get(d, { n: 1 }));",
     );
     db.isolate.seed_crypto([1; 32]);
-    assert!(
-        db.query_fails("q", json!({}))
-            .detail
-            .contains("only available in mutations")
-    );
+    assert_ne!(db.query("q", json!({})), db.query("q", json!({})));
     assert!(
         db.fails("m", json!({}))
             .detail
@@ -98,7 +94,7 @@ fn crypto_is_refused_outside_mutations() {
         loaded
             .unwrap_err()
             .to_string()
-            .contains("only available in mutations")
+            .contains("only available in a function")
     );
 }
 

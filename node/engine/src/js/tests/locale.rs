@@ -66,12 +66,12 @@ fn dates_and_casing_match_node() {
 fn unsupported_locales_and_options_are_named() {
     for (call, cause) in [
         (
-            "new Date(0).toLocaleString('en-US', { timeZone: 'Asia/Tokyo' })",
-            "timeZone 'Asia/Tokyo'",
+            "new Date(0).toLocaleString('en-US', { timeZone: 'Asia/Kyoto' })",
+            "timeZone 'Asia/Kyoto'",
         ),
         (
-            "new Date(0).toLocaleDateString('en', { month: 'long' })",
-            "option 'month'",
+            "new Date(0).toLocaleDateString('en', { timeZoneName: 'long' })",
+            "timeZoneName 'long'",
         ),
         ("[1.5].toLocaleString('de-DE')", "locale 'de-DE'"),
         (

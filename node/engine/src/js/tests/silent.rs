@@ -41,6 +41,17 @@ fn unfinished_asynchronous_work_fails_the_call() {
         "(async () => { await new Promise(() => {}) })()",
         "still pending",
     );
+    for waits in [
+        "new Promise(() => {}).then(() => {})",
+        "new (class extends Promise {})(() => {}).then(() => {})",
+        "(async () => { await new (class extends Promise {})(() => {}) })()",
+        "(async () => { await { then() {} } })()",
+        "(async () => new Promise(() => {}))()",
+        "Promise.all([new Promise(() => {})])",
+        "(async function* () { yield 1; })().next()",
+    ] {
+        assert_fails(waits, "still pending");
+    }
     assert_fails("Promise.reject(1).catch(() => {})", "synchronous");
     assert_fails(
         "(async () => { await 1 })(); throw fault('no')",

@@ -319,6 +319,7 @@ impl Transaction {
                 "{name}: its value has {bytes} bytes; the limit is {most} ({setting})"
             ));
         }
+        let json = &*record::well_formed(std::borrow::Cow::Borrowed(json));
         let mut value = match plain::value(json) {
             Ok(value) => value,
             Err(error) => return unfit(error.to_string()),

@@ -1,0 +1,111 @@
+// Compares Intl.DateTimeFormat and the toLocale… methods with those of Node.js.
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import * as native from "./dates-cases.mjs";
+import { project, start } from "./project.mjs";
+
+const HEAD = 'import { derived, enableIntl, query, t } from "@flower/sdk";\n';
+const APP = `${HEAD}import { DateTime } from "luxon";
+import * as cases from "./cases.js";
+enableIntl();
+export const formats = query((_, args) => cases.formats(args));
+export const zones = query((_, { all }) => all.map(cases.zone));
+const day = derived("day", { at: t.time() }, t.text(), (_, { at }) => DateTime.fromMillis(at, { zone: "Asia/Tokyo" }).toISODate());
+const now = derived("today", { n: t.int() }, t.text(), () => new Intl.DateTimeFormat().format());
+export const derivedDay = query((db, { at }) => db.get(day, { at }));
+export const derivedNow = query((db) => db.get(now, { n: 0 }));`;
+
+let seed = Number(process.env.FLOWER_TEST_SEED ?? 1);
+function random() {
+  seed = (seed * 48_271) % 2_147_483_647;
+  return seed / 2_147_483_647;
+}
+const pick = (values) => values[Math.floor(random() * values.length)];
+const YEAR = 31_556_952_000;
+/** Some releases of Node.js put a narrow space before AM and PM. */
+const plain = (value) => JSON.parse(JSON.stringify(value).replaceAll("\u202f", " "));
+
+function randomCase() {
+  const [names, numbers] = [["narrow", "short", "long"], ["numeric", "2-digit"]];
+  const some = (share, choices) => Object.entries(choices).filter(() => random() < share).map(([name, values]) => [name, pick(values)]);
+  const styles = ["full", "long", "medium", "short"];
+  const fields = { weekday: names, year: numbers, month: [...numbers, ...names], day: numbers, hour: numbers, minute: numbers, second: numbers };
+  const options = Object.fromEntries([
+    ...(random() < 0.2 ? some(0.6, { dateStyle: styles, timeStyle: styles }) : some(pick([0, 0.25, 0.6, 0.9]), fields)),
+    // Without `hourCycle`, releases differ on whether `hour12: false` shows midnight as 24.
+    ...some(0.15, { era: names, fractionalSecondDigits: [1, 2, 3], hour12: [true], timeZoneName: ["short", "shortOffset", "longOffset", "long"] }),
+    ...some(0.4, { hourCycle: ["h11", "h12", "h23", "h24"], timeZone: ["asia/kolkata", "America/Chicago", "Etc/GMT+5", "GMT", "Europe/London"] }),
+  ]);
+  const ms = pick([0, 43_200_000, 8.64e15, -8.64e15, -1e14, Math.floor(random() * 54 * YEAR), Math.floor(random() * 54 * YEAR)]);
+  const method = pick(["Intl", "Intl", "toLocaleString", "toLocaleDateString", "toLocaleTimeString"]);
+  return [method, pick([null, "en", "en-us", ["en-US", "de"], "en-u-hc-h23", "en-GB"]), options, ms];
+}
+
+/** Seeded instants, and both sides of a change of offset between two of them. */
+function instantsIn(timeZone) {
+  const format = new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
+  const offset = (second) => format.formatToParts(second * 1000).at(-1).value;
+  return Array.from({ length: 3 }, () => Math.floor((random() * 53 * YEAR) / 1000)).flatMap((first) => {
+    let [low, high] = [first, first + Math.floor(YEAR / 2000)];
+    if (offset(low) === offset(high)) return [first * 1000];
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2);
+      [low, high] = offset(middle) === offset(first) ? [middle, high] : [low, middle];
+    }
+    return [first * 1000, high * 1000 - 1, high * 1000];
+  });
+}
+
+test("dates", async (t) => {
+  const { path } = project(t, { "app.js": APP, "cases.js": readFileSync(new URL("dates-cases.mjs", import.meta.url)) });
+  const app = await start(path("app.js"));
+  t.after(app.stop);
+
+  await t.test("a format gives the text of Node.js, or names what is missing", async () => {
+    let supported = 0;
+    for (let round = 0; round < 10; round++) {
+      const cases = Array.from({ length: 200 }, randomCase);
+      const expected = plain(native.formats({ cases }));
+      for (const [at, actual] of (await app.client.query("formats", { cases })).entries()) {
+        if (/(the combination of .*|'en-GB'|'long'|'full') is not supported/.test(actual.RangeError)) continue;
+        supported++;
+        if (expected[at].TypeError) assert.ok(actual.TypeError, JSON.stringify(cases[at]));
+        else assert.deepEqual(actual, expected[at], `${JSON.stringify(cases[at])}: ${JSON.stringify([actual, expected[at]])}`);
+      }
+    }
+    assert.ok(supported > 800, `${supported} are supported`);
+    const cases = [["Intl", "de", {}, 0], ["toLocaleString", "en", { timeZone: "Mars/Base" }, 0], ["Intl", "en", { calendar: "hebrew" }, 0]];
+    const errors = (await app.client.query("formats", { cases })).map(({ RangeError: message }) => /\w+ '.*?'/.exec(message)[0]);
+    assert.deepEqual(errors, ["locale 'de'", "timeZone 'Mars/Base'", "calendar 'hebrew'"]);
+  });
+
+  await t.test("every zone has the offsets of Node.js", async () => {
+    const zones = [...Intl.supportedValuesOf("timeZone"), "US/Eastern", "Asia/Kolkata", "Etc/GMT-14"];
+    const otherRules = new Set();
+    while (zones.length > 0) {
+      const all = zones.splice(0, 40).map((timeZone) => ({ timeZone, instants: instantsIn(timeZone) }));
+      for (const [at, actual] of (await app.client.query("zones", { all })).entries()) {
+        for (const [n, expected] of plain(native.zone(all[at])).entries()) {
+          if (actual[n][0] === expected[0]) assert.deepEqual(actual[n], expected);
+          else otherRules.add(all[at].timeZone);
+        }
+      }
+    }
+    // A release of the rules corrects the past of a few zones.
+    assert.ok(otherRules.size <= 8, [...otherRules].join());
+  });
+
+  await t.test("a derived value has zones but no clock", async () => {
+    assert.equal(await app.client.query("derivedDay", { at: Date.parse("2024-01-01T15:00Z") }), "2024-01-02");
+    await assert.rejects(app.client.query("derivedNow"), /cannot use the clock/);
+  });
+});
+
+test("only a bundle that asks for Intl has it", async (t) => {
+  const code = 'export const run = query(() => [typeof globalThis.Intl, new Date(0).toLocaleTimeString("en", { timeZone: "Asia/Kathmandu" })]);';
+  const { path } = project(t, { "app.js": `import { query } from "@flower/sdk";\nconst enableIntl = 1;\n${code}` }, { packages: false });
+  const app = await start(path("app.js"));
+  t.after(app.stop);
+  assert.deepEqual(await app.client.query("run"), ["undefined", "5:30:00 AM"]);
+});
