@@ -14,7 +14,6 @@ mod session;
 
 use std::{
     collections::BTreeMap,
-    ops::RangeInclusive,
     sync::{
         Arc,
         atomic::{AtomicU32, AtomicU64, Ordering},
@@ -49,12 +48,11 @@ use super::{
     query::Queries,
     shared::{
         hub::{Bounds, Number, Refused, WatchedQuery},
-        key::Key,
+        key::{Key, QueryOutcome},
         read_sets::ReadSetStats,
     },
 };
 pub use crate::metrics::WatchStats;
-use frame::Frame;
 use outbox::Outbox;
 pub use outbox::Stream;
 use patches::Patches;
@@ -78,8 +76,6 @@ const TICK: Duration = Duration::from_secs(1);
 const STUCK: Duration = Duration::from_millis(500);
 /// At shutdown, client reconnections are spread over this time per hundred watches.
 const SPREAD_MS: u64 = 250;
-/// A watch whose read sets find no memory reconnects after this time. Each attempt costs evaluations.
-const REFUSED_RETRY_MS: RangeInclusive<u64> = 2_000..=10_000;
 
 /// The watches of this node. Cheap to clone.
 #[derive(Clone)]
@@ -538,12 +534,12 @@ impl Watches {
         self.0.rng.lock().random_range(0..=most.min(30_000))
     }
 
-    /// The last event of a watch that lacks `bytes` for the read set of a query.
-    fn refuse(&self, key: &Key, bytes: u64) -> Frame {
+    /// The error that replaces a query's result while there is no memory for its read set.
+    fn refusal(&self, key: &Key) -> Option<Arc<QueryOutcome>> {
+        let bytes = self.0.queries.registry().hub.lacking_bytes(key)?;
         let account = self.0.env.memory();
         let problem = account.refuse(memory::Owner::Watches, key.share().as_ref(), bytes);
-        let retry_ms = self.0.rng.lock().random_range(REFUSED_RETRY_MS);
-        Frame::moved(&problem.detail, retry_ms)
+        Some(Arc::new(QueryOutcome::new(key, Err(*problem), None)))
     }
 
     fn now(&self) -> Mono {

@@ -165,8 +165,8 @@ impl Hub {
         self.read_sets.coarsen_large()
     }
 
-    /// The memory that a new query lacks for its read set. Its watches should go elsewhere, because
-    /// many coarse read sets would make every write expensive.
+    /// The memory that a new query lacks for its read set. It then fails, and is retried,
+    /// because many coarse read sets would make every write expensive.
     pub(crate) fn lacking_bytes(&self, key: &Key) -> Option<u64> {
         let query = *self.ids.get(key)?;
         let is_refused = self.queries.get(&query)?.is_refused;

@@ -119,7 +119,7 @@ impl ReadSets {
     pub fn keep(&mut self, query: Id, key: &Key, reads: &Arc<ReadSet>) -> bool {
         let own = self.of_query.get(&query).copied();
         let is_made_from_it = |id: &SetId| {
-            let set = self.sets.get(id);
+            let set = self.sets.get(id).filter(|set| set.form.denied_bytes == 0);
             set.is_some_and(|set| set.source.as_ptr() == Arc::as_ptr(reads))
         };
         let known = own

@@ -52,8 +52,6 @@ enum End {
     Evicted,
     /// It has reached its age limit.
     Expired,
-    /// It lacks these bytes for the read set of a query.
-    Refused(Key, u64),
     /// An error ended the watch.
     Failed(Box<Problem>),
 }
@@ -168,7 +166,6 @@ impl Session {
                 Frame::moved("watches reconnect to spread the load", 0),
                 None,
             ),
-            End::Refused(key, bytes) => outbox.put(self.watches.refuse(&key, bytes), None),
             End::Failed(problem) => outbox.put(Frame::ended(&problem), None),
         }
         outbox.finish();
@@ -339,7 +336,7 @@ impl Session {
             let Some(outcome) = self.outcome(&key, &deployment, &view).await else {
                 return Ok(Attempt::Later(PAUSE));
             };
-            let unsent = self.unsent(&key, outcome.etag)?;
+            let unsent = queries.registry().hub.unsent(number, &key, outcome.etag);
             if unsent == 0 {
                 made.same.insert(key, outcome.etag);
             } else {
@@ -374,16 +371,6 @@ impl Session {
         self.finish(at, &deployment, made)
     }
 
-    /// The number of ids under which an outcome has yet to be sent. Ends the watch if there is no
-    /// memory to follow the query.
-    fn unsent(&self, key: &Key, etag: Etag) -> Result<usize, End> {
-        let hub = &self.watches.0.queries.registry().hub;
-        match hub.lacking_bytes(key) {
-            Some(bytes) => Err(End::Refused(key.clone(), bytes)),
-            None => Ok(hub.unsent(self.id.number, key, etag)),
-        }
-    }
-
     /// The outcome of a query in this view; `None` if it cannot be evaluated now.
     async fn outcome(
         &self,
@@ -397,7 +384,8 @@ impl Session {
             debug!(watch = %self.id, %problem, "watch update delayed");
         }
         // An update holds its outcomes until it is complete, and has memory only for their results.
-        outcome.ok().map(QueryOutcome::without_large_reads)
+        let outcome = outcome.ok()?.without_large_reads();
+        Some(self.watches.refusal(key).unwrap_or(outcome))
     }
 
     /// The KiB to wait for when `bytes` do not fit. Includes headroom, to limit failed attempts.

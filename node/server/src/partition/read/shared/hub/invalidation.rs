@@ -145,7 +145,9 @@ impl Hub {
                 Touched::Unknown => marked,
             },
         };
-        if outcome.is_shaky() {
+        if distinct.is_refused && distinct.retry_at > now_ms {
+            // Another watch has already met this refusal.
+        } else if outcome.is_shaky() || distinct.is_refused {
             let wait = BACKOFF_MS << distinct.failures.min(MAX_DOUBLINGS);
             distinct.failures += 1;
             distinct.retry_at = now_ms.saturating_add(wait);

@@ -186,8 +186,18 @@ fn only_a_new_query_is_refused_for_lack_of_memory() {
     account.record(none, 0, 0);
     assert!(!lacks("old", 0..900) && !lacks("small", 0..50));
     assert!(lacks("new", 1_000..1_900) && lacks("new", 1_000..1_901));
+    assert!(hub.tick(4_999).is_empty() && hub.tick(5_000) == BTreeSet::from([1]));
+
+    // The retry may find the same result in the cache.
+    let mut reads = ReadSetBuilder::default();
+    (2_000..2_900_u16).for_each(|row| reads.record(Space::Index, &row.to_be_bytes()));
+    let cached = QueryOutcome::new(&key("new"), Ok("1".into()), Some(reads.finish()));
+    hub.learn(&key("new"), 1, &cached, &ring, 5_000);
+    assert!(hub.lacking_bytes(&key("new")).is_some() && hub.tick(14_999).is_empty());
     account.record(Default::default(), 0, 0);
-    assert!(!lacks("new", 1_000..1_900));
+    hub.learn(&key("new"), 1, &cached, &ring, 15_000);
+    assert_eq!(hub.lacking_bytes(&key("new")), None);
+    assert_eq!(hub.tick(15_000), BTreeSet::from([1]));
 }
 
 #[test]
