@@ -26,6 +26,8 @@ function createCertificates(cwd) {
 export class Node {
   /** The last page of metrics that it served. */
   metrics = "";
+  /** Whether it need not serve them. */
+  isAway = false;
   /** @type {Record<string, string>} */
   #env = {};
   /** Absent while the test keeps it down. @type {import("node:child_process").ChildProcess | undefined} */

@@ -1,5 +1,7 @@
 // A member returns after a bulk load that is larger than its memory, and is killed once while it replays that.
 
+import { statSync } from "node:fs";
+import { join } from "node:path";
 import { MIB } from "./cgroup.mjs";
 import { randomText } from "./loads.mjs";
 import { QUIET_TENANT } from "./tasks.mjs";
@@ -21,13 +23,14 @@ async function appliedIndex(node) {
   return Number((await node.admin.json("/v1/admin/report")).positions.applied);
 }
 
-/** Waits for as long as the node advances. @param {Context} context @param {Node} node @param {number} index */
-function waitForIndex({ scope }, node, index) {
-  let last = 0;
+/** Waits for as long as the state file changes. A node that replays at its start reports nothing. @param {Context} context @param {Node} node @param {number} index */
+function waitForIndex({ scope, cluster }, node, index) {
+  let lastChangeMs = 0;
   return scope.retry(`the replay of ${node.name}`, async (onProgress) => {
+    const { mtimeMs } = statSync(join(cluster.data, node.name, "state.redb"));
+    if (mtimeMs !== lastChangeMs) onProgress();
+    lastChangeMs = mtimeMs;
     const applied = await appliedIndex(node);
-    if (applied > last) onProgress();
-    last = applied;
     if (applied < index) throw new Error(`it has applied ${applied} of ${index} entries`);
   });
 }
@@ -52,6 +55,7 @@ export async function replayBacklog(context) {
   const away = cluster.nodes[leader === cluster.nodes[2] ? 1 : 2];
   const readIndex = () => scope.retry("the leader's position", () => appliedIndex(leader));
   const first = await readIndex();
+  away.isAway = true;
   await away.kill();
   await loadInBulk(context, leader);
   const last = await readIndex();
@@ -61,4 +65,5 @@ export async function replayBacklog(context) {
   await away.kill();
   away.start();
   await waitForIndex(context, away, last);
+  away.isAway = false;
 }

@@ -32,7 +32,7 @@ function monitor(scope, node) {
     for (; ; await scope.sleep(SAMPLE_MS)) node.cgroup.sample();
   });
   scope.spawn(async () => {
-    for (; ; await scope.sleep(PROBE_MS)) await scope.retry(`/metrics on ${node.name}`, async () => node.process && node.scrape());
+    for (; ; await scope.sleep(PROBE_MS)) await scope.retry(`/metrics on ${node.name}`, async () => node.isAway || node.scrape());
   });
 }
 
