@@ -186,10 +186,15 @@ impl Ctx {
     }
     /// Whether this backfill failure, identified by bundle and revision, is already recorded.
     pub fn knows_failure(&self, uid: &str, failed: &FailedBuildInfo) -> bool {
-        let refused = self.refused.lock();
-        refused
-            .get(uid)
-            .is_some_and(|one| one.hash == failed.hash && one.failed_at == Some(failed.revision))
+        let mut refused = self.refused.lock();
+        let Some(known) = refused.get_mut(uid).filter(|one| one.hash == failed.hash) else {
+            return false;
+        };
+        // A backfill that failed during the request was recorded without its revision.
+        if known.why.contains(&failed.why) {
+            known.failed_at.get_or_insert(failed.revision);
+        }
+        known.failed_at == Some(failed.revision)
     }
     /// Drops the state of a deleted object.
     pub fn forget(&self, uid: &str) {

@@ -40,7 +40,8 @@ pub(crate) fn is_undecided(totals: &Totals) -> bool {
     packed.all(|space| totals.records_in(space) == 0)
 }
 
-/// The size of these keys and values in full blocks.
+/// The size of these keys and values in full blocks. A record that is too large for one gets pages
+/// of its own, whose size is a power of two.
 pub fn dense_bytes(sorted: &std::collections::BTreeMap<Vec<u8>, bytes::Bytes>) -> u64 {
     let records = Vec::from_iter(sorted.iter().map(|(key, value)| block::Record {
         key,
@@ -49,7 +50,10 @@ pub fn dense_bytes(sorted: &std::collections::BTreeMap<Vec<u8>, bytes::Bytes>) -
     }));
     let (mut rest, mut bytes) = (&records[..], 0);
     while let Some((block, count)) = block::build(rest, &[]) {
-        bytes += block::entry_bytes(rest[0].key, &block) as u64;
+        bytes += match block::entry_bytes(rest[0].key, &block) as u64 {
+            large @ 2_049.. => large.next_power_of_two(),
+            entry => entry,
+        };
         rest = &rest[count..];
     }
     bytes

@@ -63,6 +63,14 @@ async fn a_bundle_that_cannot_fit_waits_for_the_advised_size_or_an_override() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_bundle_that_may_not_fit_waits_for_volumes_that_can_grow() {
+    let fleet = deploying(600, json!({ "autoGrow": { "maxSize": "4Gi" } })).await;
+    assert_eq!(bundle(&fleet), "second");
+    assert!(fleet.env.published("GrowingVolumes"));
+    assert_eq!(fleet.notes("SpaceLow"), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn volumes_grow_first_unless_even_their_maximum_is_too_small() {
     for (mib, expected, volume) in [(900, "second", "3328Mi"), (9_000, "first", "1Gi")] {
         let fleet = deploying(mib, json!({ "autoGrow": { "maxSize": "4Gi" } })).await;

@@ -55,16 +55,17 @@ pub enum Fit {
     Fits,
     /// It fits only if the pages end up fuller than usual.
     Tight,
-    /// Its records alone would use the reserve.
+    /// Its records alone would leave less free space than a backfill needs.
     TooSmall,
 }
 
 impl Fit {
     pub fn of(volume: &Volume, size: CopySize) -> Self {
         let (disk, least) = (volume.disk, volume.min_use(size));
+        let kept_free = disk.reserve_bytes + limits::RESERVE_BYTES.start();
         if disk.capacity_bytes == 0 || size.plain_bytes == 0 {
             Self::Fits
-        } else if least > disk.free_bytes.saturating_sub(disk.reserve_bytes) {
+        } else if least > disk.free_bytes.saturating_sub(kept_free) {
             Self::TooSmall
         } else if volume.shortage(volume.expected_use(size)).is_some() {
             Self::Tight
@@ -113,16 +114,17 @@ impl GroupGrowth {
             false => String::new(),
         };
         let growth = format!(
-            "the stored data{of} grows from {} to about {}, which takes up to about {} more on each volume",
+            "the stored data{of} grows from {} to about {}, which takes about {} more on each volume",
             size_text(volume.stored_bytes),
             size_text(volume.stored_bytes + size.plain_bytes),
             size_text(volume.expected_use(size)),
         );
         let free = size_text(volume.disk.free_bytes);
         let enlarge = |verdict| {
-            let needed = size_text(capacity_for(volume, size));
+            let missing = capacity_for(volume, size).saturating_sub(volume.disk.capacity_bytes);
+            let missing = size_text(missing);
             format!(
-                "{growth}. That {verdict} the {free} that are free; enlarge the volumes to {needed}"
+                "{growth}. That {verdict} the {free} that are free; enlarge each volume by at least {missing}"
             )
         };
         match Fit::of(volume, size) {
@@ -155,7 +157,7 @@ mod tests {
         let small = volume(1_000 * MIB, 400 * MIB);
         let fit = |mib| Fit::of(&small, CopySize::plain(mib * MIB));
         let expected = [Fit::Fits, Fit::Fits, Fit::Tight, Fit::TooSmall];
-        assert_eq!([0, 200, 450, 600].map(fit), expected);
+        assert_eq!([0, 200, 450, 500].map(fit), expected);
         for mib in [1, 450, 600, 90_000] {
             let size = CopySize::plain(mib * MIB);
             let enlarged = volume(capacity_for(&small, size), 400 * MIB);

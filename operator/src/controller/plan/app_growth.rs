@@ -60,7 +60,15 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) {
             return;
         }
     };
-    if !status.accepted {
+    // The claims grow by the saved prediction, so `autoGrow` cannot be ruled out before it is saved.
+    let known = first.observed.status.app_growth.as_ref();
+    if known.is_none_or(|known| known.hash != *hash)
+        && first.cluster.capacity.auto_grow.is_some()
+        && members(&state.groups, &status).any(|member| member.fit() != Fit::Fits)
+    {
+        let message = format!("checking whether the volumes can grow for bundle {hash:.12}");
+        plan.app = Some(Hold::new(Reason::CheckingApp, message));
+    } else if !status.accepted {
         let members = || members(&state.groups, &status);
         let is_ignored = (first.cluster.app.as_ref()).is_some_and(|app| app.ignore_disk_space);
         let holds = members().filter_map(|member| member.hold(hash));

@@ -57,9 +57,10 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) {
     if is_lower && status.maintenance.is_some() {
         return;
     }
-    let (from, to) = (Amount::of_bytes(current), Amount::of_bytes(bytes));
+    let [from, to] =
+        [current, bytes].map(|bytes| Amount::of_bytes(bytes.next_multiple_of(1 << 20)));
     let note = format!("changing the memory limit from {from} to {to}, because {why}");
-    status.scaling.memory = Some(to.0);
+    status.scaling.memory = Some(Amount::of_bytes(bytes).0);
     status.scaling.memory_since = Some(Time(state.now));
     plan.events.push((Reason::Autoscaled, note));
     plan.is_partial = true;
