@@ -40,6 +40,17 @@ impl Run {
     fn last_read(&self) -> u128 {
         self.ids[self.ids.len() - 1]
     }
+
+    /// The rows that the range may have. Its first rows can come from small mutations, and its last
+    /// from a bulk load, which the counter in the last id reveals.
+    fn most_rows(&self) -> f64 {
+        if self.ids[0] / PER_REVISION == self.last_read() / PER_REVISION {
+            return self.rows;
+        }
+        let size = |id: &u128| (id % PER_REVISION + 1) as f64;
+        let first_size = self.ids.iter().map(size).fold(1.0, f64::max);
+        self.rows * (size(&self.last) / first_size).max(1.0)
+    }
 }
 
 struct Table<'a> {
@@ -122,7 +133,8 @@ pub(crate) fn runs(view: &dyn View, name: &str, most: usize) -> Result<Vec<Run>,
     let mut runs = vec![table.run(first, table.last(all)?)?];
     while runs.len() < most {
         let open = (0..runs.len()).filter(|at| runs[*at].last_read() < runs[*at].last);
-        let Some(largest) = open.max_by(|a, b| runs[*a].rows.total_cmp(&runs[*b].rows)) else {
+        let rows = |at: &usize| runs[*at].most_rows();
+        let Some(largest) = open.max_by(|a, b| rows(a).total_cmp(&rows(b))) else {
             break;
         };
         let halves = table.halves(runs.swap_remove(largest))?;

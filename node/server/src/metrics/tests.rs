@@ -40,6 +40,14 @@ const DISK: Disk = Disk {
     reserve_bytes: 1,
 };
 
+const FOLLOWER: FollowerLag = FollowerLag {
+    member: MemberId(2),
+    matched: Some(4),
+    lag_entries: 5,
+    contact_ms: None,
+    image: None,
+};
+
 fn report() -> Report {
     let plan = sizing::split(1 << 30, Default::default(), Default::default());
     Report {
@@ -72,13 +80,7 @@ fn report() -> Report {
             last_log: 9,
             ..Positions::default()
         },
-        followers: vec![FollowerLag {
-            member: MemberId(2),
-            matched: Some(4),
-            lag_entries: 5,
-            contact_ms: None,
-            image: None,
-        }],
+        followers: vec![FOLLOWER],
         formed: true,
         recovery: None,
         owner: None,
