@@ -773,6 +773,8 @@ tests:
   - name: RolledBack
     interval: 1m
     input_series:
+      - series: flower_operator_is_leader{pod="operator"}
+        values: 1x20
       - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="AppDeployed", reason="RolledBack"}
         values: 0x5 stale
       - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="Stalled", reason="RolledBack"}
@@ -974,6 +976,8 @@ tests:
   - name: The alerts on backups need no scrape of the pods, and end with a hibernation
     interval: 1m
     input_series:
+      - series: flower_operator_is_leader{pod="operator"}
+        values: 1x20
       - series: flower_operator_member_up{namespace="shop", flower_cluster="orders", pod="a"}
         values: 1x17 stale
       - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="Archiving", reason="ArchivingFailed"}
