@@ -39,6 +39,8 @@ use crate::{
 pub const LIMIT: Duration = Duration::from_secs(30);
 /// How long leadership is watched after that.
 const STABLE: Duration = Duration::from_secs(15);
+/// The time in which the followers apply the clients' application.
+const DEPLOYMENT: Duration = Duration::from_secs(2);
 /// The load before the faults begin.
 const WARM_UP: Duration = Duration::from_secs(4);
 /// Simulated milliseconds between checks.
@@ -125,6 +127,7 @@ impl<'a> Run<'a> {
     fn drive(&mut self) -> Result<(), String> {
         let groups = self.groups.clone();
         let partitions = (self.sim).script(|name, audit| form(Cluster::new(&name, &audit), groups));
+        self.pass(DEPLOYMENT)?;
         self.clients.start(&mut self.sim, &partitions);
         self.pass(WARM_UP)?;
         self.begin_faults()?;
@@ -136,11 +139,15 @@ impl<'a> Run<'a> {
             _ => "longest round under 30 s",
         });
         let (mut settled, mut leaders) = (self.sim.elapsed(), self.leaders());
-        let mut in_effect = self.slow_files_in_use();
+        let mut excused = Vec::new();
         while self.sim.elapsed() < settled + STABLE || !self.clients.have_worked_since(settled) {
             self.advance()?;
-            // A file's fault begins with the first operation that meets it.
-            if std::mem::replace(&mut in_effect, self.slow_files_in_use()) != in_effect {
+            // A slow file may first matter at a later checkpoint, so its member may hand over late.
+            if let Some(host) = self.deposed_with_slow_file(&leaders)
+                && !excused.contains(&host)
+            {
+                sabotage::reach("late handover");
+                excused.push(host);
                 self.pass(LIMIT)?;
                 (settled, leaders) = (self.sim.elapsed(), self.leaders());
             }
@@ -155,9 +162,12 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    fn slow_files_in_use(&self) -> usize {
-        let places = self.sim.places.values();
-        places.filter(|it| it.disk.has_used_slow_file()).count()
+    /// One of these leaders that has a slow file, and leads no longer.
+    fn deposed_with_slow_file(&self, leaders: &[Option<(u64, String)>]) -> Option<String> {
+        let now = self.leaders();
+        let deposed = leaders.iter().filter(|leader| !now.contains(leader));
+        let mut hosts = deposed.flatten().map(|(_, host)| host.clone());
+        hosts.find(|host| self.sim.places[host].controls.slow_file().is_some())
     }
 
     /// The latest term of each group, and its leader.

@@ -9,6 +9,7 @@ use serde_json::json;
 use super::screens::Screens;
 use crate::cluster::Fixture;
 use crate::flower::Flower;
+use crate::kube::namespaces;
 use crate::paths::root;
 use crate::progress::{seconds, step, wait_for};
 use crate::tests::loaded::{Load, ledger};
@@ -51,8 +52,8 @@ async fn filter_peers(flower: &Flower, pod: &str, verb: &str) -> Result<()> {
     for peer in (0..3).map(|at| flower.pod(at)).filter(|peer| peer != pod) {
         let address = flower.address(&peer).await?;
         for chain in ["INPUT -s", "OUTPUT -d"] {
-            let line = format!("-t {pid} -n iptables -w {verb} {chain} {address} -j DROP");
-            crate::run::run("nsenter", &Vec::from_iter(line.split(' '))).await?;
+            let line = format!("nsenter -t {pid} -n iptables -w {verb} {chain} {address} -j DROP");
+            namespaces::run(&flower.fixture.cluster.paths, &line, None).await?;
         }
     }
     Ok(())

@@ -9,7 +9,6 @@ pub(super) struct SlowFile {
     file: FileName,
     access: Access,
     operations: u32,
-    is_used: bool,
     /// Whether its file system cannot tell that a read would wait.
     pub is_opaque: bool,
 }
@@ -21,7 +20,6 @@ impl Device {
             && (slow.file, slow.access) == (file, access)
         {
             slow.operations += 1;
-            slow.is_used = true;
         }
     }
 }
@@ -34,7 +32,6 @@ impl SimDisk {
             file,
             access,
             operations: 0,
-            is_used: false,
             is_opaque: false,
         });
     }
@@ -43,12 +40,6 @@ impl SimDisk {
     #[doc(hidden)]
     pub fn hide_cache(&self) {
         (self.device.lock().slow.iter_mut()).for_each(|slow| slow.is_opaque = true);
-    }
-
-    /// Whether any slow operation has been made.
-    #[doc(hidden)]
-    pub fn has_used_slow_file(&self) -> bool {
-        self.device.lock().slow.is_some_and(|slow| slow.is_used)
     }
 
     /// The number of slow operations that nobody has waited for yet.
