@@ -168,12 +168,14 @@ fn state(
             "serving from a damaged state file".to_owned()
         }
         Some(Ok(report)) if report.ready => "ready".to_owned(),
-        Some(Ok(report)) => report
-            .fault()
-            .filter(|_| has_stall(report))
-            .map(|fault| format!("not ready: {fault}"))
-            .or_else(|| report.not_ready.clone())
-            .unwrap_or_else(|| "not ready".to_owned()),
+        Some(Ok(report)) => {
+            let why = report.not_ready.as_deref().unwrap_or("not ready");
+            match report.fault() {
+                Some(fault) if has_stall(report) => format!("not ready: {fault}"),
+                Some(fault) if !why.contains(&fault.detail) => format!("{why}; {fault}"),
+                _ => why.to_owned(),
+            }
+        }
     }
 }
 

@@ -25,6 +25,7 @@ use flower_api::{
     MemberId,
     internal::health::{FaultKind, Health, WithdrawalReason},
     limits::READY_LAG_MS,
+    report::Lifecycle,
 };
 use flower_store::{
     FileName,
@@ -38,7 +39,7 @@ pub(super) use peers::Signals;
 
 use self::{
     gauges::{FileGauge, Pause, Streak},
-    judge::{SUSPECT, Signs, is_healthier, judge},
+    judge::{Signs, is_healthier, judge},
 };
 use super::{
     ConsensusReport, Timing,
@@ -50,7 +51,7 @@ use super::{
 use crate::env::{Fatal, Mono};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a member counts a past stall as its trouble, so that leadership does not return to it.
+/// How long a member counts the stall for which it handed over, so that leadership does not return.
 const MEMORY: Duration = Duration::from_secs(120);
 /// How long another member's answer counts.
 const ANSWER_LIFETIME: Duration = Duration::from_secs(5);
@@ -78,12 +79,13 @@ struct State {
     apply: Pause,
     threads: Pause,
     silent: Streak,
+    unheard: Streak,
     unreachable: Streak,
     lag: Lag,
     last_contact: Option<Mono>,
     /// The first commit index that a leader with a quorum confirmed since the start.
     first_commit: Option<u64>,
-    /// The longest recent stall, and when it was seen.
+    /// The longest stall for which it has recently handed over, and when that was.
     peak: (u64, Mono),
     answers: BTreeMap<MemberId, (Trouble, Mono)>,
     withdrawal: Option<Withdrawal>,
@@ -185,8 +187,11 @@ impl HealthMonitor {
         let state = &mut *self.state.lock();
         let (now, last) = (self.local.env.clock.mono(), self.verdict());
         let verdict = Arc::new(judge(&self.measure(state, now, &last)));
-        if verdict.stall >= state.peak.0.max(SUSPECT) || now - state.peak.1 > MEMORY {
-            state.peak = (verdict.stall, now);
+        if now - state.peak.1 > MEMORY {
+            state.peak.0 = 0;
+        }
+        if verdict.hands_over && !last.hands_over {
+            state.peak = (verdict.stall.max(state.peak.0), now);
         }
         *self.local.links.health.trouble.lock() = Some(verdict.trouble.at_least(state.peak.0));
         let [before, after] = [&last, &verdict].map(|it| it.fault.as_ref().map(|it| &it.detail));
@@ -220,6 +225,7 @@ impl HealthMonitor {
         state.withdrawal.take_if(|it| now >= it.until);
         let leader = report.leader.filter(|_| self.is_in_contact());
         let unreachable_since = leader.and_then(|id| self.local.links.health.unreachable_since(id));
+        let voting = state.answers.values().filter(|(it, _)| !it.is_mute).count();
         Signs {
             lifecycle: report.lifecycle,
             has_replayed: report.recovered,
@@ -229,6 +235,7 @@ impl HealthMonitor {
             backlog: (state.first_commit).map(|first| first.saturating_sub(at.applied)),
             was_caught_up: last.is_caught_up,
             silence: silence.min(state.silent.0 + 1),
+            unheard: state.unheard.0,
             lag: state.lag.note(now, committed, at.applied),
             apply_pause: state.apply.samples.0,
             files: state.files.iter().map(|gauge| gauge.signs).collect(),
@@ -238,6 +245,8 @@ impl HealthMonitor {
             unreachable: state.unreachable.0,
             withdrawal: (state.withdrawal).map(|it| (it.reason, (now - it.since).as_secs())),
             best_peer: (state.answers.values().map(|(trouble, _)| *trouble)).reduce(Trouble::least),
+            others_can_elect: voting > 0
+                && voting > self.local.metrics().membership_config.voter_ids().count() / 2,
         }
     }
 
@@ -249,6 +258,8 @@ impl HealthMonitor {
         // Busy threads keep finishing tasks, and idle ones run a timer every second.
         let progress = env.tasks.request_progress();
         state.threads.record(progress.map(|busy| busy.as_nanos()));
+        let is_waiting = state.last_contact.is_none() && report.lifecycle == Lifecycle::Member;
+        (state.unheard).record(is_waiting && !is_alone(&self.local.metrics()));
         (state.unreachable).record(peers::is_unreachable(&self.local));
         for gauge in &mut state.files {
             let (file, access) = (gauge.signs.file, gauge.signs.access);
@@ -300,9 +311,8 @@ impl HealthMonitor {
             self.local.env.tick(CHECK_INTERVAL).await;
             let verdict = self.verdict();
             if let Some(why) = verdict.exit {
-                if let Err(problem) = self.members.resign(|_| true).await {
-                    warn!(%problem, "leadership transfer failed");
-                }
+                // If it fails, the exit causes an election.
+                let _ = self.members.resign(|_| true).await;
                 return Fatal::new(why);
             }
             let Some(fault) = verdict.fault.as_ref().filter(|_| verdict.hands_over) else {
@@ -312,8 +322,8 @@ impl HealthMonitor {
             healthier.retain(|_, (trouble, _)| is_healthier(trouble.leading, verdict.stall));
             warn!(%fault, "giving up leadership");
             let handover = self.members.resign(|id| healthier.contains_key(&id));
-            if let Err(problem) = handover.await {
-                warn!(%problem, "no successor has been heard from");
+            if handover.await.is_err() {
+                warn!("this member has not heard from a successor yet");
                 self.local.env.sleep(HANDOVER_PAUSE).await;
             }
         }

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 /// The seconds without progress that make a fault. An election takes two.
 const FAULT: u64 = 5;
 /// A member asks the others from this point, so that it has their answers in time.
-pub(super) const SUSPECT: u64 = 3;
+const SUSPECT: u64 = 3;
 /// The state file is written in the background, so a stall gets this much longer while no commit
 /// waits for it.
 const BACKGROUND_GRACE: u64 = 10;
@@ -37,6 +37,7 @@ const BALANCER_DELAY: u64 = 5;
 const QUORUM_WAIT: u64 = 7;
 /// How long calls wait for the group on a member that is known to be no help.
 const SHORT_WAIT: Duration = Duration::from_secs(1);
+const NO_QUORUM: &str = "no contact with a quorum";
 
 /// The reads or the writes of one file.
 #[derive(Debug, Clone, Copy)]
@@ -65,6 +66,8 @@ pub(super) struct Signs {
     pub was_caught_up: bool,
     /// Since the last contact with a quorum.
     pub silence: u64,
+    /// Since the start of a member that has had none yet.
+    pub unheard: u64,
     /// The age of the oldest commit that is not applied.
     pub lag: Duration,
     /// For how long commits in its log have waited and none was applied.
@@ -82,6 +85,8 @@ pub(super) struct Signs {
     pub withdrawal: Option<(WithdrawalReason, u64)>,
     /// The least that the other voters have had of late; `None` without an answer.
     pub best_peer: Option<Trouble>,
+    /// Whether the other voters that can vote are a majority.
+    pub others_can_elect: bool,
 }
 
 /// How badly a member would do in another's place, in seconds without progress.
@@ -91,6 +96,8 @@ pub(crate) struct Trouble {
     pub serving: u64,
     /// As the leader. This leaves out what may be the present leader's fault.
     pub leading: u64,
+    /// Whether its log has stalled, so that it cannot vote.
+    pub is_mute: bool,
 }
 
 impl Trouble {
@@ -98,6 +105,7 @@ impl Trouble {
         Self {
             serving: self.serving.min(other.serving),
             leading: self.leading.min(other.leading),
+            is_mute: self.is_mute && other.is_mute,
         }
     }
 
@@ -105,6 +113,7 @@ impl Trouble {
         Self {
             serving: self.serving.max(seconds),
             leading: self.leading.max(seconds),
+            ..self
         }
     }
 }
@@ -143,7 +152,10 @@ pub(super) fn judge(signs: &Signs) -> Verdict {
     let stall = Some(stall).filter(|_| seconds >= FAULT);
     let peer = |trouble: fn(Trouble) -> u64| signs.best_peer.map_or(u64::MAX, trouble);
     let is_behind_peer = |seconds| is_healthier(peer(|it| it.serving), seconds);
-    let hands_over = signs.leads && stall.is_some() && is_healthier(peer(|it| it.leading), seconds);
+    // A leader without a successor still confirms reads.
+    let has_successor =
+        is_healthier(peer(|it| it.leading), seconds) && (signs.others_can_elect || !is_mute(signs));
+    let hands_over = signs.leads && stall.is_some() && has_successor;
     // The clients that still reach an unreachable leader are well served.
     let unfit = (stall.as_ref())
         .filter(|stall| is_behind_peer(seconds) && stall.kind != FaultKind::Unreachable);
@@ -182,13 +194,19 @@ pub(super) fn judge(signs: &Signs) -> Verdict {
                 false => seconds.max(lag).max(signs.silence),
             },
             leading: if may_lead(signs) { seconds } else { u64::MAX },
+            is_mute: is_mute(signs),
         },
         asks_peers: seconds >= SUSPECT || (!signs.leads && lag + 2 >= LONG_LAG),
         hands_over,
         exit: why_exit(signs, hands_over),
         not_ready: (unfit.map(Fault::to_string)).or(behind).or(withdrawn),
-        fault: stall.or(isolation).or_else(|| lagging(signs)),
+        fault: (stall.or(isolation).or_else(|| unheard(signs))).or_else(|| lagging(signs)),
     }
+}
+
+fn is_mute(signs: &Signs) -> bool {
+    let is_log_write = |it: &&FileSigns| it.file != FileName::State && it.access == Access::Write;
+    (signs.files.iter().filter(is_log_write)).any(|file| file.stalled > 0)
 }
 
 fn may_lead(signs: &Signs) -> bool {
@@ -264,11 +282,15 @@ fn file_stall(file: &FileSigns, signs: &Signs) -> u64 {
 
 fn isolation(signs: &Signs) -> Option<Fault> {
     if signs.silence >= FAULT {
-        let detail = "no contact with a quorum";
-        return Some(fault(FaultKind::NoQuorum, signs.silence, detail));
+        return Some(fault(FaultKind::NoQuorum, signs.silence, NO_QUORUM));
     }
     let (seconds, detail) = (signs.leader_unreachable?, "it cannot connect to its leader");
     Some(fault(FaultKind::LeaderUnreachable, seconds, detail))
+}
+
+/// Such a member is not ready in any case, so this is only reported.
+fn unheard(signs: &Signs) -> Option<Fault> {
+    (signs.unheard >= FAULT).then(|| fault(FaultKind::NoQuorum, signs.unheard, NO_QUORUM))
 }
 
 fn lagging(signs: &Signs) -> Option<Fault> {

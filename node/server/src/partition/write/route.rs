@@ -36,6 +36,8 @@ use super::{Writer, relay, unknown};
 
 /// Polling interval while there is no leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How often a forwarded mutation checks that it waits for the present leader.
+const LEADER_CHECK: Duration = Duration::from_millis(500);
 
 /// Milliseconds that a forwarded call has left; set by the node that forwards.
 pub const DEADLINE_MS: &str = "flower-deadline-ms";
@@ -145,7 +147,14 @@ impl Router {
                     }
                 }
                 Next::To(leader) if !origin.forwarded => {
-                    match Box::pin(self.mutate_on(&leader, &call, origin, sign, maybe)).await {
+                    let attempt = async {
+                        tokio::select! {
+                            biased;
+                            ended = self.mutate_on(&leader, &call, origin, sign, maybe) => ended,
+                            () = self.replaced(&leader) => Err(Outcome::Unknown),
+                        }
+                    };
+                    match Box::pin(attempt).await {
                         Ok(result) => return result,
                         Err(outcome) => maybe |= outcome == Outcome::Unknown,
                     }
@@ -154,6 +163,19 @@ impl Router {
                 Next::Nowhere => {}
             }
             self.pause(origin, maybe).await?;
+        }
+    }
+
+    /// Resolves some time after another member has become the leader. A former leader that still
+    /// works has responded by then.
+    async fn replaced(&self, leader: &LeaderInfo) {
+        let mut is_replaced = false;
+        loop {
+            self.env.sleep(LEADER_CHECK).await;
+            if is_replaced {
+                return;
+            }
+            is_replaced = (self.consensus.leader()).is_some_and(|now| now.member != leader.member);
         }
     }
 

@@ -10,6 +10,7 @@ fn follower() -> Signs {
         backlog: Some(0),
         was_caught_up: true,
         silence: 0,
+        unheard: 0,
         lag: Duration::ZERO,
         apply_pause: 0,
         files: Vec::new(),
@@ -19,11 +20,16 @@ fn follower() -> Signs {
         unreachable: 0,
         withdrawal: None,
         best_peer: peer(0, 0),
+        others_can_elect: true,
     }
 }
 
 fn peer(serving: u64, leading: u64) -> Option<Trouble> {
-    Some(Trouble { serving, leading })
+    Some(Trouble {
+        serving,
+        leading,
+        is_mute: false,
+    })
 }
 
 fn stall(signs: &mut Signs, file: FileName, access: Access, stalled: u64, busy: u64) {
@@ -118,6 +124,14 @@ fn nobody_gives_way_or_exits_unless_another_is_clearly_healthier() {
             (|s| s.best_peer = peer(89, 89), "DiskStalled"),
             (|s| s.best_peer = peer(45, 45), "DiskStalled"),
             (|s| s.best_peer = peer(u64::MAX, u64::MAX), "DiskStalled"),
+            (
+                |s| s.others_can_elect = false,
+                "DiskStalled unready releases moves",
+            ),
+            (
+                |s| (s.others_can_elect, s.files[0].file) = (false, FileName::State),
+                "DiskStalled unready releases moves hands-over",
+            ),
             // The others cannot serve because of this leader.
             (
                 |s| s.best_peer = peer(90, 0),
@@ -171,6 +185,7 @@ fn a_follower_is_ready_once_it_is_current() {
             (|s| s.lifecycle = Lifecycle::Joining, "unready"),
             (|s| s.has_replayed = false, "unready"),
             (|s| s.backlog = None, "unready"),
+            (|s| (s.backlog, s.unheard) = (None, 5), "NoQuorum unready"),
             (|s| s.backlog = Some(1), "unready"),
             (|s| s.was_caught_up = false, ""),
             (|s| s.knows_leader = false, ""),
