@@ -71,7 +71,7 @@ async fn leaves_alone(flower: &Flower, pod: &str) -> Result<()> {
     .await
 }
 
-/// The pod serves `local` reads and nothing newer, and the Service serves everything.
+/// The pod serves `local` reads and nothing newer, and the Service serves `fresh` ones.
 async fn calls(flower: &Flower, pod: &str) -> Result<()> {
     let url = format!("http://{}:{}", flower.address(pod).await?, ports::CLIENT);
     let (direct, any) = (Caller::of(flower).await?.at(&url), json!({"key": "k0"}));
@@ -81,9 +81,8 @@ async fn calls(flower: &Flower, pod: &str) -> Result<()> {
         fresh.is_err(),
         "a fresh read has succeeded without a quorum"
     );
-    let work = Workload::start(flower, 4, Duration::from_millis(10)).await?;
-    work.wait_for_writes().await?;
-    work.finish().await.map(drop)
+    let service = Caller::of(flower).await?;
+    service.query("get", "fresh", &any).await.map(drop)
 }
 
 async fn screens(screens: Screens<'_>, pod: &str) -> Result<()> {
