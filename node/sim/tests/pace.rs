@@ -150,7 +150,9 @@ fn a_leader_slows_to_the_pace_of_a_slow_majority_until_it_recovers() {
         run.slow_down(&followers[1], SLOW + SLOW / 20);
         let first = run.pass(25 * SECOND);
         let steady = run.pass(15 * SECOND);
-        assert!(steady.largest_backlog < 4 * SECOND, "{steady:?}");
+        // Without a limit, it would grow by a second every second. These followers report a batch
+        // before they pay for it, which hides up to a batch's cost from the leader.
+        assert!(steady.largest_backlog < 8 * SECOND, "{steady:?}");
         assert!(SLOW * steady.writes > 12 * SECOND, "{steady:?}");
         let pause = first.longest_pause.max(steady.longest_pause);
         assert!(pause < 3 * SECOND, "{first:?} {steady:?}");
