@@ -48,13 +48,7 @@ async fn quota(fixture: Fixture) -> Result<String> {
     flower.change(memory("512Mi")).await?;
     flower.ready().await?;
     flower.change(memory("1Gi")).await?;
-    reported(
-        &flower,
-        "Progressing",
-        "PodRejected",
-        "exceeded quota: team",
-    )
-    .await?;
+    reported(&flower, "Progressing", "ResizeBlocked", "ResourceQuota").await?;
     ensure!(
         pod_restarts(&flower).await? == before,
         "the pod was restarted"
