@@ -243,6 +243,8 @@ fn probe(disk: &dyn Disk, file: FileName) -> Result<Option<u64>, OpenError> {
         Stored::Format(known) if file != FileName::Log && tables::additions(known).is_some() => {
             Ok(Some(known))
         }
+        // No release will count this far.
+        Stored::Format(1_000_000..) => Err(OpenError::damaged(file, "its format is invalid")),
         Stored::Format(found) => Err(OpenError::UnknownFormat {
             file,
             found,
