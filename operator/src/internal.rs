@@ -3,8 +3,6 @@
 use flower_api::internal::catch_up::{FollowerCatchUp, Method};
 pub use flower_api::internal::human::{duration_text, size_text, time_until_full};
 
-pub use crate::controller::plan::withdrawal::due as withdrawals;
-
 /// How a member catches up and why, as a phrase that follows "catches up".
 pub fn method_text(method: Method) -> &'static str {
     match method {

@@ -26,3 +26,7 @@ pub mod runtime;
 pub use controller::resources::partitions;
 #[doc(hidden)]
 pub use runtime::{run, web};
+
+/// For the simulator. It may change in any release.
+#[doc(hidden)]
+pub use controller::plan::withdrawal::due as withdrawals;

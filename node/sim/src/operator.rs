@@ -16,8 +16,8 @@ use flower_operator::{
         validate::{ValidatedCluster, validate},
     },
     crd::status::GroupStatus,
-    internal::withdrawals,
     names::{ClusterName, Ordinal},
+    withdrawals,
 };
 use flower_store::sabotage;
 use serde_json::json;

@@ -310,7 +310,7 @@ test("the log says what an admin request asked and what it changed, on every nod
   }
   const { asked } = await audited(first, "partitions/declared", Array.from({ length: 500 }, (_, index) => `${index}`.padEnd(999, "x")));
   assert.deepEqual([asked.body[0].length, asked.body.slice(20)], [256, ["and 480 more"]]);
-  for (const url of ["invalid://ann:private-password@store", "file:///backups/../private-folder"]) {
+  for (const url of ["invalid://ann:private-password@store", "file:///backups/../ann@private-folder"]) {
     const { asked: store, response } = await audited(first, "archives", { store: { url } });
     assert.deepEqual([store, response.status], [{ "store.url": "(withheld)" }, 400]);
   }

@@ -93,6 +93,10 @@ impl Generation {
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CellId(Bytes);
 
+/// Cells to be made roots and evaluated.
+#[derive(Debug, Clone, Default)]
+pub struct Roots(pub(crate) Vec<CellId>);
+
 impl CellId {
     /// The cell for a key given as JSON.
     ///

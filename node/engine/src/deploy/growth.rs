@@ -31,11 +31,11 @@ use super::{
 use crate::{
     CallError, PatchBuilder, View, ViewError,
     data::{
+        cell::Roots,
         jobs::is_hidden,
         partition::Partition,
         parts::{PartSizes, Tenants},
     },
-    txn::derived::Roots,
 };
 
 /// The runs of rows that are sampled of each table, in `_` and in the other partitions together.

@@ -17,7 +17,9 @@ mod suspension;
 pub(crate) mod values;
 
 pub(crate) use backfill::Building;
-pub use backfill::{PAGE_ROWS, Roots};
+pub use backfill::PAGE_ROWS;
+
+pub use crate::data::cell::Roots;
 pub(crate) use backfill_writes::BackfillWrites;
 pub(crate) use evaluate::{FunctionResult, HostAction};
 pub(crate) use graph::Graph;

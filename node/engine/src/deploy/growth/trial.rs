@@ -16,14 +16,13 @@ use super::{
 use crate::{
     CallError, Deployment, Space, View, ViewError, Write,
     data::{
-        cell::{CellId, Generation},
+        cell::{CellId, Generation, Roots},
         codec,
         index::{Entries, StoredIndex, totals_prefix},
         parts::Place,
         record::{self, Row},
     },
     deploy::{self, sample, tokenizers, walk},
-    txn::derived::Roots,
 };
 
 /// The records that are kept of each part, to find out how well it encodes.

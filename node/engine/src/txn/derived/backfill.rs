@@ -53,10 +53,6 @@ pub(super) const ROW: u8 = b'r';
 /// A cell that a mutation changed, and that the new deployment shares with the active one.
 pub(super) const SHARED: u8 = b's';
 
-/// Cells to be made roots and evaluated.
-#[derive(Debug, Clone, Default)]
-pub struct Roots(pub(crate) Vec<CellId>);
-
 /// The state of the batch being evaluated.
 #[derive(Debug)]
 pub(crate) struct Building {
