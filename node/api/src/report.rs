@@ -409,7 +409,7 @@ pub struct Report {
     /// Retained log and lagging members; absent before version 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub catch_up: Option<crate::internal::catch_up::CatchUpReport>,
-    /// What fills the disk; absent before version 0.6.0.
+    /// Disk use by file and part; absent before version 0.6.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<crate::internal::parts::StorageUse>,
     /// The result of its health check; absent from version 0.5.0 and earlier ones.
@@ -437,7 +437,7 @@ pub struct FeatureLevels {
 }
 
 impl Report {
-    /// What keeps the node from serving, if it reports that.
+    /// The node's health, if it reports that.
     #[doc(hidden)]
     pub fn fault(&self) -> Option<&crate::internal::health::Fault> {
         self.health.as_ref()?.fault.as_ref()

@@ -29,7 +29,7 @@ pub struct PredictGrowth {
 pub struct Growth {
     /// The groups that have responded.
     pub groups: Vec<GroupGrowth>,
-    /// What is not included, and why.
+    /// The omitted parts, each with its reason.
     pub unpredicted: Vec<String>,
 }
 

@@ -13,7 +13,7 @@ pub const MAX_WITHDRAWAL_SECONDS: u64 = 60;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Health {
-    /// What keeps it from serving. It may be ready all the same, if no other member is better off.
+    /// The fault that prevents it from serving. It may still be ready if no member is healthier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fault: Option<Fault>,
     /// Whether it asks its clients to reconnect.

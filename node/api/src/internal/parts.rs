@@ -11,7 +11,7 @@ pub const PARTITION_PATH: &str = "/v1/admin/footprint/partition";
 /// The parts that a report and the metrics name.
 const LISTED: usize = 20;
 
-/// What a part holds.
+/// The kind of records in a part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PartKind {

@@ -57,7 +57,7 @@ pub trait View: Send + Sync {
         false
     }
 
-    /// What the maintained totals say about the number of a table's rows in a partition, if anything.
+    /// Bounds on the number of a table's rows in a partition, if the maintained totals give any.
     /// They may lack the latest writes.
     #[doc(hidden)]
     fn row_bounds(

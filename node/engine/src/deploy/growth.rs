@@ -61,7 +61,7 @@ pub struct Predicted {
     pub rebuilt: Vec<Part>,
     /// The rows that were built for trial.
     pub sampled_rows: u64,
-    /// What the figures leave out.
+    /// The omitted parts, each with its reason.
     pub unpredicted: BTreeSet<String>,
 }
 
