@@ -24,8 +24,8 @@ RUN --mount=type=cache,id=flower-registry-${TARGETARCH},target=/usr/local/cargo/
     && cargo build --locked --release --config .cargo/release.toml "$@" ${CARGO_ARGS} \
         --bins -p flower-node -p flower-operator \
     && install -D --strip -t /out target/release/flower target/release/flower-operator \
-    && e2e/packaging/licences flower-node >/out/flower.txt \
-    && e2e/packaging/licences flower-operator >/out/flower-operator.txt
+    && e2e/suites/packaging/licences flower-node >/out/flower.txt \
+    && e2e/suites/packaging/licences flower-operator >/out/flower-operator.txt
 
 FROM ${RUNTIME_IMAGE} AS runtime
 LABEL org.opencontainers.image.version="0.6.0" \

@@ -21,4 +21,4 @@ jobs:
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
       - run: rustup toolchain install
-      - run: e2e/with-tool cargo-deny --locked check advisories
+      - run: e2e/harness/with-tool cargo-deny --locked check advisories

@@ -30,11 +30,11 @@ jobs:
       - name: Check the pages and the site
         shell: bash -el {0}
         run: |
-          node e2e/docs/check-links.mjs
-          node e2e/docs/check-site.mjs
+          node e2e/checks/docs/check-links.mjs
+          node e2e/checks/docs/check-site.mjs
       - name: Build the site
         shell: bash -el {0}
-        run: e2e/docs/build-site
+        run: e2e/checks/docs/build-site
         env:
           SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.sha }}
           MDBOOK_OUTPUT__HTML__SITE_URL: /${{ github.event.repository.name }}/

@@ -52,7 +52,7 @@ jobs:
             test "$(docker run --rm "flowerdb.dev/$image:$version" --version)" = "$image $version"
           done
           tar -xzf "target/dist/flower-$version-linux-arm64.tar.gz" --strip-components=1 -C "$RUNNER_TEMP"
-          e2e/packaging/smoke "$PWD/docs/examples/counter.js" "$RUNNER_TEMP/flower"
+          e2e/suites/packaging/smoke "$PWD/docs/examples/counter.js" "$RUNNER_TEMP/flower"
       - uses: actions/upload-artifact@v4
         with:
           name: dist-${{ matrix.arch }}
@@ -92,7 +92,7 @@ jobs:
       - name: Push and sign the images, the charts and the npm packages
         run: |
           crane auth login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          e2e/packaging/publish target/dist "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"
+          e2e/suites/packaging/publish target/dist "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"
         env:
           GH_TOKEN: ${{ github.token }}
       - name: Draft the release with this version's section of the changelog

@@ -41,7 +41,7 @@ async function startPostgres(t) {
 
 test("DuckDB and PostgreSQL find each tenant once, with its constant total", async (t) => {
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("PG"));
-  const env = { ...Object.fromEntries(inherited), ...(await startPostgres(t)), WITH_TOOL: repository("e2e/with-tool") };
+  const env = { ...Object.fromEntries(inherited), ...(await startPostgres(t)), WITH_TOOL: repository("e2e/harness/with-tool") };
   const prelude = 'duckdb() { PACKAGE=duckdb-cli "$WITH_TOOL" duckdb "$@"; }';
   const shell = async (out, script) => (await promisify(execFile)("bash", ["-ec", `${prelude}\n${script}`], { cwd: out.root, env })).stdout;
   let dev;

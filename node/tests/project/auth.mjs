@@ -1,4 +1,4 @@
-// @flower/auth on one node. e2e/browser/tests/tracker tests it in a browser, with a provider and on several nodes.
+// @flower/auth on one node. e2e/suites/browser/tests/tracker tests it in a browser, with a provider and on several nodes.
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";

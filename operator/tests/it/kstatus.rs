@@ -1,5 +1,5 @@
 //! The conditions that GitOps tools read, through the life of each kind. With `KSTATUS_STATES` set,
-//! the objects are also written to that folder, for `e2e/kstatus` to run the real tools over them.
+//! the objects are also written to that folder, for `e2e/checks/kstatus` to run the real tools over them.
 
 use std::path::Path;
 
