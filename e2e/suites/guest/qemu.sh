@@ -1,7 +1,7 @@
 # What both guests need from the host: its distribution's kernel and QEMU, and a temporary folder.
 # Scripts source this file.
 
-repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd -P)
+repository=$(cd -P "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd -P)
 unpack=$repository/e2e/harness/host/unpack
 
 fail() { echo "error: $*" >&2; exit 2; }
