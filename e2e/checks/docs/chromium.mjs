@@ -1,13 +1,14 @@
 // The helpers of the browser tests, with types and with the environment that `e2e/suites/browser/run` gives them.
 import { root, shell, target, tools } from "./tools.mjs";
 
+export { eventually } from "../../../node/tests/launcher.mjs";
+
 /** @import { Browser, BrowserContextOptions, Page } from "playwright-core" */
 
 /**
  * @typedef {object} Support
  * @property {() => Promise<Browser>} startBrowser
  * @property {(browser: Browser, options?: BrowserContextOptions) => Promise<{ page: Page, errors: string[] }>} openPage
- * @property {<T>(check: () => Promise<T>) => Promise<T>} eventually
  * @property {(page: Page, name: string) => Promise<unknown>} screenshot
  */
 
@@ -18,4 +19,4 @@ process.env.SCREENSHOTS ||= `${target}/browser`;
 
 /** @type {Support} */
 const support = await import(`${root}e2e/suites/browser/tests/support.mjs`);
-export const { startBrowser, openPage, eventually, screenshot } = support;
+export const { startBrowser, openPage, screenshot } = support;

@@ -7,7 +7,7 @@ import { admin, dev, until } from "./dev-cluster.mjs";
 
 const port = await reservePorts();
 const { nodes, stop } = await dev(port, "--groups=2");
-const [first, second] = Object.values(nodes);
+const [first, second] = nodes();
 await admin(first, "partitions", { name: "acme", group: 1 });
 await admin(first, "partitions", { name: "acme-eu", group: 0 });
 
@@ -80,4 +80,4 @@ db.close();
 await worker;
 await assert.rejects(names(acme), { code: "closed" });
 await assert.rejects(names(db.partition("acme")), { code: "closed" });
-assert.equal(await stop("SIGTERM"), 0);
+assert.equal(await stop(), 0);

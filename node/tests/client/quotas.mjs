@@ -6,7 +6,7 @@ import { reservePorts } from "../ports.mjs";
 import { admin, dev, until } from "./dev-cluster.mjs";
 
 const { nodes, stop } = await dev(await reservePorts(), "--groups=2");
-const [node] = Object.values(nodes);
+const [node] = nodes();
 await admin(node, "partitions", { name: "acme" });
 const setQuota = (quota) => admin(node, "partitions/quota", { name: "acme", ...quota });
 
@@ -59,4 +59,4 @@ await until(() => second.length > 0);
 assert.deepEqual(errors, ["watch-quota-exceeded"]);
 
 ordered.close();
-assert.equal(await stop("SIGTERM"), 0);
+assert.equal(await stop(), 0);

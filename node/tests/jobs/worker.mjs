@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../sdk/client/client.js";
+import { until } from "../launcher.mjs";
 
 const [url, adminUrl] = process.argv.slice(2);
 setTimeout(() => assert.fail("the test is stuck"), 300_000).unref();
@@ -15,9 +16,6 @@ const db = connect(url, {
     return fetch(path, request);
   },
 });
-async function until(condition) {
-  while (!(await condition())) await sleep(20);
-}
 
 await assert.rejects(db.work("nothing", assert.fail), { code: "unknown-function" });
 await assert.rejects(db.work("mail", assert.fail, { concurrency: 0 }), /positive integer/);

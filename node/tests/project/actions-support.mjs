@@ -1,14 +1,13 @@
 // Nodes and a mock service for the tests of actions, all on loopback.
 
-import { execFile, spawn } from "node:child_process";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { connect } from "../../sdk/client/client.js";
-import { until } from "../client/dev-cluster.mjs";
+import { admin, form, launch, launchDev, nodeAt, until } from "../launcher.mjs";
 import { reservePorts } from "../ports.mjs";
 import { project } from "./project.mjs";
 
@@ -41,16 +40,6 @@ export async function mockService(t) {
   };
 }
 
-/** Starts `flower`, and stops it after the test. `output` has everything that it has printed. */
-function launch(t, args, env) {
-  const child = spawn("flower", args, { env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
-  const [closed, running] = [once(child, "close"), { child, output: "" }];
-  for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (running.output += chunk));
-  process.on("exit", () => child.kill());
-  t.after(() => child.kill() && closed);
-  return running;
-}
-
 /** Returns a function that runs a `flower` command against a node and returns its output. */
 function commands({ url, adminUrl }, env) {
   const options = { env: { ...process.env, FLOWER_URL: url, FLOWER_ADMIN_URL: adminUrl, ...env } };
@@ -68,23 +57,16 @@ export async function dev(t, dotenv, ...flags) {
   const cleanups = [];
   // The node must stop before its directory is removed.
   const files = project({ after: (run) => cleanups.push(run) }, { "app.js": source("actions-app.js"), ".env": dotenv }, { packages: false });
-  const port = await reservePorts();
-  const running = launch(t, ["--output=json", "dev", files.path("app.js"), `--data=${files.path("data")}`, `--port=${port}`, ...flags]);
+  const args = [files.path("app.js"), `--data=${files.path("data")}`, `--port=${await reservePorts()}`, ...flags];
+  const starting = launchDev(t, "flower", args, { accepted: ["deployed", "refused"] });
   t.after(() => cleanups.map((run) => run()));
-  const events = [];
-  createInterface(running.child.stdout).on("line", (line) => events.push(JSON.parse(line)));
-  const named = (name) => events.filter(({ event }) => event === name);
-  await until(() => {
-    if (running.child.exitCode !== null) throw new Error(running.output);
-    return named("deployed")[0] ?? named("refused")[0];
-  });
-  const [{ url, adminUrl }] = named("started");
+  const { url, adminUrl, events, output } = await starting;
   return {
     url,
     adminUrl,
     files,
-    named,
-    output: () => running.output,
+    named: events,
+    output,
     flower: commands({ url, adminUrl }),
     db: client(t, url),
     client: (options, urls = url) => client(t, urls, options),
@@ -97,23 +79,14 @@ export async function serve(t, dotenv, env) {
   const tokens = Object.fromEntries(["client", "admin", "peer"].map((name) => [`auth/${name}`, token(name)]));
   const cleanups = [];
   const { path, write } = project({ after: (run) => cleanups.push(run) }, { "app.js": source("actions-app.js"), ".env": dotenv, ...tokens }, { packages: false });
-  const port = await reservePorts();
-  const [url, address, adminUrl] = [`http://127.0.0.1:${port}`, `127.0.0.1:${port + 1}`, `http://127.0.0.1:${port + 2}`];
-  const flags = `--listen=127.0.0.1 --advertise=${address} --client-port=${port} --peer-port=${port + 1} --admin-port=${port + 2}`;
+  const node = { ...nodeAt(await reservePorts()), adminToken: token("admin") };
   const shared = { FLOWER_AUTH_DIR: path("auth") };
   const own = { FLOWER_APP_ENV: path(".env"), FLOWER_MEMORY_LIMIT_BYTES: "512Mi" };
-  launch(t, ["serve", `--data=${path("data")}`, ...flags.split(" ")], { ...shared, ...own, ...env });
+  launch(t, "flower", [...node.serve, `--data=${path("data")}`], { env: { ...shared, ...own, ...env } });
   t.after(() => cleanups.map((run) => run()));
-  const admin = (route, body) =>
-    until(async () => {
-      const request = { headers: { authorization: `Bearer ${token("admin")}` }, ...(body && { method: "POST", body: JSON.stringify(body) }) };
-      const response = await fetch(`${adminUrl}/v1/admin/${route}`, request).catch(() => null);
-      return response?.ok && response.json();
-    });
-  await admin("bootstrap", { member: (await admin("identity")).member, fence: {}, address, cluster: "test", group: 0, size: 1 });
-  await admin("formed", {});
-  await until(async () => (await admin("report")).ready);
-  const flower = commands({ url, adminUrl }, shared);
+  await form([node]);
+  await admin(node, "report", undefined, { fits: ({ ready }) => ready });
+  const flower = commands(node, shared);
   await flower("deploy", path("app.js"));
-  return { url, path, write, flower, db: client(t, url, { token: token("client") }) };
+  return { url: node.url, path, write, flower, db: client(t, node.url, { token: token("client") }) };
 }

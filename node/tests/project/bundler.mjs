@@ -1,10 +1,8 @@
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { existsSync } from "node:fs";
-import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { connect } from "../../sdk/client/client.js";
+import { launchDev, until } from "../launcher.mjs";
 import { reservePorts } from "../ports.mjs";
 import { project, start } from "./project.mjs";
 
@@ -96,23 +94,15 @@ test("flower check lists the largest packages", (t) => {
 test("flower dev follows every input and recovers from a failed build", { timeout: 300_000 }, async (t) => {
   const { path, write } = project(t, { "app.ts": APP, "lib/value.ts": "export const value = () => 1;" });
   const port = await reservePorts();
-  const dev = spawn("flower", ["dev", path("app.ts"), "--output=json", `--port=${port}`]);
-  t.after(() => dev.kill() && once(dev, "exit"));
-  const lines = createInterface({ input: dev.stdout })[Symbol.asyncIterator]();
-  const next = async (name) => {
-    const event = JSON.parse((await lines.next()).value);
-    assert.ok(event.event !== "failed" || name !== "started", event.message);
-    return event.event === name ? event : next(name);
-  };
-  assert.equal((await next("started")).consoleUrl, `http://127.0.0.1:${port + 2}/console/`);
-  await next("deployed");
+  const { consoleUrl, events } = await launchDev(t, "flower", [path("app.ts"), `--port=${port}`]);
+  assert.equal(consoleUrl, `http://127.0.0.1:${port + 2}/console/`);
   write("lib/value.ts", "import n from '../data/n.json'; export const value = () => n;");
-  assert.match((await next("failed")).message, /n\.json/);
+  assert.match((await until(() => events("failed")[0])).message, /n\.json/);
   const client = connect(`http://127.0.0.1:${port}`);
   assert.equal(await client.query("read"), 2);
-  for (const n of [10, 20]) {
+  for (const [index, n] of [10, 20].entries()) {
     write("data/n.json", `${n}`);
-    await next("deployed");
+    await until(() => events("deployed")[index + 1]);
     assert.equal(await client.query("read"), n + 1);
   }
 });

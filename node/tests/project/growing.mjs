@@ -1,9 +1,9 @@
 // Lists, reports and watches beyond the limits of one call. Those are lowered, to keep it short.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../sdk/client/client.js";
 import { watchPages } from "../../sdk/client/pages.js";
+import { until } from "../launcher.mjs";
 import { project, start } from "./project.mjs";
 
 const APP = `import { fault, mutation, query, t, table } from "@flower/sdk";
@@ -14,13 +14,6 @@ export const feed = query((db, { room, ...page }) => shown(db, room).page({ size
 export const report = query((db, where) => [db.events.byDay.range(where).count(), db.events.byDay.range(where).sum("day"), db.events.byDay.totals(where)]);
 export const count = query((db, { room }) => db.events.byDay.range({ room }).count());
 export const fails = query({ errors: { no: 400 } }, () => fault.throw("no"));`;
-
-async function until(check) {
-  for (let tries = 0; !check(); tries++) {
-    assert.ok(tries < 6_000, `timed out waiting for ${check}`);
-    await sleep(10);
-  }
-}
 
 test("growing", async (t) => {
   const { path } = project(t, { "app.js": APP }, { packages: false });

@@ -1,12 +1,11 @@
 // Single `flower serve` nodes, for tests that choose a cluster's id, or restore or promote one.
-import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../sdk/client/client.js";
+import { admin, commands, launch, nodeAt } from "../launcher.mjs";
 import { reservePorts } from "../ports.mjs";
-import { eventually, launch } from "./dev-cluster.mjs";
 
 const ROOT = mkdtempSync(join(tmpdir(), "flower-nodes-"));
 process.on("exit", () => rmSync(ROOT, { recursive: true, force: true }));
@@ -29,44 +28,25 @@ export async function moment() {
  */
 export async function newNode(t, env = {}) {
   const cwd = mkdtempSync(join(ROOT, "node-"));
-  const port = await reservePorts();
-  const url = `http://127.0.0.1:${port}`;
-  const address = `127.0.0.1:${port + 1}`;
-  const adminUrl = `http://127.0.0.1:${port + 2}`;
-  const ports = `--client-port=${port} --peer-port=${port + 1} --admin-port=${port + 2}`;
-  const args = `serve --data=data --listen=127.0.0.1 --advertise=${address} ${ports} --stop-grace-ms=100`.split(" ");
+  const { url, address, adminUrl, serve } = nodeAt(await reservePorts());
+  const { flower, json } = commands(t, cwd, adminUrl);
   let running;
-
-  async function run(command, code = 0) {
-    const { lines, errors, closed } = launch(t, "flower", command.split(" "), { cwd, env: { FLOWER_ADMIN_URL: adminUrl } });
-    const [status] = await closed;
-    const text = [...lines, ...errors].join("\n");
-    assert.equal(status, code, `flower ${command}\n${text}`);
-    return { lines, text };
-  }
 
   const node = {
     url,
     adminUrl,
     client: connect(url),
     write: (file, text) => writeFileSync(join(cwd, file), text),
-    /** Runs a command, whose arguments are separated by spaces, and checks its exit code. */
-    flower: async (command, code) => (await run(command, code)).text,
-    json: async (command, code) => JSON.parse((await run(`${command} --output json`, code)).lines.join("\n")),
+    flower,
+    json,
     metrics: async () => (await fetch(`${adminUrl}/metrics`)).text(),
     /** Repeats an admin request until it succeeds and its response `fits`. */
-    admin: (route, body, fits = () => true) =>
-      eventually(async () => {
-        const response = await fetch(`${adminUrl}/v1/admin/${route}`, body && { method: "POST", body: JSON.stringify(body) });
-        const json = await response.json();
-        assert.ok(response.ok && fits(json), JSON.stringify(json));
-        return json;
-      }),
+    admin: (route, body, fits) => admin(node, route, body, { fits }),
     report: (fits) => node.admin("report", undefined, fits),
     archived: () => node.report(({ backup }) => backup.unarchivedMs === 0),
     ready: () => node.report(({ ready, role }) => ready && role === "leader"),
     start(more = {}) {
-      running = launch(t, "flower", args, { cwd, env: { FLOWER_MEMORY_LIMIT_BYTES: "512Mi", ...env, ...more } });
+      running = launch(t, "flower", [...serve, "--data=data", "--stop-grace-ms=100"], { cwd, env: { FLOWER_MEMORY_LIMIT_BYTES: "512Mi", ...env, ...more } });
     },
     pid: () => running.child.pid,
     kill: () => running.child.kill("SIGKILL") && running.closed,

@@ -9,8 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { launch, nodeAt } from "../../../../node/tests/launcher.mjs";
 import { reservePorts } from "../../../../node/tests/ports.mjs";
-import { eventually, openPage, screenshot, startBrowser, startDev, startFlower } from "./support.mjs";
+import { eventually, openPage, screenshot, startBrowser, startDev } from "./support.mjs";
 
 const APP = fileURLToPath(new URL("shop.js", import.meta.url));
 const FILES = fileURLToPath(new URL("../../../../node/console", import.meta.url));
@@ -485,7 +486,7 @@ test("two groups", async (t) => {
 
   await t.test("a silent member is shown as unreachable until it returns", async () => {
     await visit(page, "Overview");
-    const { pid } = dev.nodes.find(({ name }) => name === "g1-2");
+    const { pid } = dev.nodes().find(({ name }) => name === "g1-2");
     process.kill(pid, "SIGSTOP");
     try {
       await expectText(region(page, "Group 1"), /Degraded.*Unreachable/s);
@@ -499,16 +500,13 @@ test("two groups", async (t) => {
 });
 
 test("a node with tokens", async (t) => {
-  const [auth, port] = [join(scratch, "auth"), await reservePorts()];
+  const auth = join(scratch, "auth");
   const secret = (name) => `${name}+/&${"0123456789".repeat(4)}`;
   mkdirSync(auth, { mode: 0o700 });
   for (const name of ["client", "admin", "peer"]) writeFileSync(join(auth, name), secret(name), { mode: 0o600 });
-  const [address, adminUrl] = [`127.0.0.1:${port + 1}`, `http://127.0.0.1:${port + 2}`];
-  const flags = [`--client-port=${port}`, `--peer-port=${port + 1}`, `--admin-port=${port + 2}`, `--advertise=${address}`];
+  const { address, adminUrl, serve } = nodeAt(await reservePorts());
   const env = { FLOWER_STOP_GRACE_MS: "0", FLOWER_LIMIT_WALL_MS: "60000", FLOWER_MEMORY_LIMIT_BYTES: String(512 << 20) };
-  const node = startFlower(["serve", "--listen=127.0.0.1", "--data", join(scratch, "data"), "--auth-dir", auth, ...flags], { env });
-  node.child.stdout.resume();
-  t.after(node.stop);
+  launch(t, process.env.FLOWER, [...serve, "--data", join(scratch, "data"), "--auth-dir", auth], { env });
   const { admin, mutate } = client(adminUrl, { authorization: `Bearer ${secret("admin")}` });
   const { member } = await admin("identity");
   const { page, errors } = await openPage(browser);

@@ -1,70 +1,21 @@
 // Starts nodes and Chromium for the browser tests. `e2e/suites/browser/run` sets the environment.
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
-import { setTimeout as sleep } from "node:timers/promises";
+import { launchDev, TIMEOUT_MS } from "../../../../node/tests/launcher.mjs";
 import { reservePorts } from "../../../../node/tests/ports.mjs";
 
-/** How long to wait for something that must happen. Only a failing test takes this long. */
-const TIMEOUT_MS = 120_000;
+export { eventually } from "../../../../node/tests/launcher.mjs";
 
 /** Loads a package from node/tests/npm. */
 export const requireTool = createRequire(join(process.env.TOOLS, "package.json"));
 
-/** Repeats `check` until it does not throw, and returns its result. */
-export async function eventually(check) {
-  const deadline = Date.now() + TIMEOUT_MS;
-  while (true) {
-    try {
-      return await check();
-    } catch (error) {
-      if (Date.now() > deadline) throw error;
-      await sleep(100);
-    }
-  }
-}
-
-/** Starts `flower`. `log()` returns its standard error so far. */
-export function startFlower(args, { cwd, env } = {}) {
-  const child = spawn(process.env.FLOWER, args, { cwd, env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
-  const exited = once(child, "exit");
-  let log = "";
-  child.stderr.on("data", (chunk) => {
-    log += chunk;
-  });
-  const kill = () => child.kill();
-  process.once("exit", kill);
-  async function stop() {
-    process.off("exit", kill);
-    kill();
-    await exited;
-  }
-  return { child, exited, stop, log: () => log };
-}
-
-/** Starts `flower dev` and waits for its first deployment. `nodes` lists the processes of a cluster. */
+/** Starts `flower dev` and waits for its first deployment. */
 export async function startDev(app, { cwd, env, port: reserved, replicas = 1, groups = 1 } = {}) {
   const port = reserved ?? (await reservePorts());
-  const args = ["dev", app, "--output=json", `--port=${port}`, `--replicas=${replicas}`, `--groups=${groups}`];
+  const args = [app, `--port=${port}`, `--replicas=${replicas}`, `--groups=${groups}`];
   // On a loaded machine, a call can exceed the default time limit.
-  const { child, exited, stop, log } = startFlower(args, { cwd, env: { FLOWER_LIMIT_WALL_MS: "60000", ...env } });
-  const events = [];
-  const deployed = new Promise((resolve) => {
-    createInterface(child.stdout).on("line", (line) => {
-      events.push(JSON.parse(line));
-      if (["deployed", "refused"].includes(events.at(-1).event)) resolve();
-    });
-  });
-  await Promise.race([deployed, exited, sleep(2 * TIMEOUT_MS, null, { ref: false })]);
-  const named = (name) => events.filter(({ event }) => event === name);
-  if (named("deployed").length === 0) {
-    await stop();
-    throw new Error(`flower dev did not deploy ${app}: ${JSON.stringify(events)}\n${log()}`);
-  }
-  return { ...named("started")[0], nodes: named("node"), stop };
+  return launchDev(null, process.env.FLOWER, args, { cwd, env: { FLOWER_LIMIT_WALL_MS: "60000", ...env } });
 }
 
 /** Starts a Chromium that can reach only this computer. */

@@ -45,7 +45,7 @@ test("tracker", async (t) => {
     await flower("migrations", "--wait");
   });
 
-  const nodeUrls = () => nodes.map((node) => node.url);
+  const nodeUrls = () => nodes().map((node) => node.url);
   await runScenario(t, { url, nodeUrls, flower, visitors, chat, mail, model, setSecrets: configure, patiently: eventually });
 
   await step(t, "without a provider, the page offers only passwords", async () => {

@@ -4,14 +4,14 @@ import { randomUUID } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
+import { eventually, form, nodeAt } from "../../../../../node/tests/launcher.mjs";
 import { reservePorts } from "../../../../../node/tests/ports.mjs";
-import { eventually } from "../../chromium.mjs";
 import { root } from "../../tools.mjs";
 import { missingLines, parseSteps } from "../../tutorial/steps.mjs";
 import { Terminal } from "../../tutorial/terminal.mjs";
 
 /** @typedef {Record<string, string>} Variables */
-/** @typedef {{ url: string, adminUrl: string, token: string, cli: string, terminal: Terminal }} Node */
+/** @typedef {{ url: string, address: string, adminUrl: string, token: string, cli: string, terminal: Terminal }} Node */
 
 /** @type {(url: string, body: unknown, headers?: Variables) => Promise<Response>} */
 export const post = (url, body, headers) =>
@@ -100,13 +100,11 @@ export class Workspace {
   async serve(name, port, variables) {
     const auth = this.path(`${name}-auth`);
     for (const kind of ["client", "admin", "peer"]) this.write(`${auth}/${kind}`, randomUUID());
-    const addresses = `--listen 127.0.0.1 --client-port ${port} --peer-port ${port + 1} --admin-port ${port + 2} --advertise 127.0.0.1:${port + 1}`;
-    const terminal = this.start(`flower serve --data ${name} --auth-dir ${auth} --stop-grace-ms 0 ${addresses}`, variables);
-    const url = `http://127.0.0.1:${port}`;
-    const adminUrl = `http://127.0.0.1:${port + 2}`;
+    const { url, address, adminUrl, serve } = nodeAt(port);
+    const terminal = this.start(`flower ${serve.join(" ")} --data ${name} --auth-dir ${auth} --stop-grace-ms 0`, variables);
     await eventually(() => fetch(`${adminUrl}/livez`).catch(() => assert.fail(terminal.output)));
     const cli = `FLOWER_URL=${url} FLOWER_ADMIN_URL=${adminUrl} FLOWER_AUTH_DIR=${auth}`;
-    return { url, adminUrl, token: this.read(`${auth}/client`), cli, terminal };
+    return { url, address, adminUrl, token: this.read(`${auth}/client`), cli, terminal };
   }
 
   /**
@@ -114,20 +112,8 @@ export class Workspace {
    * @type {(app: string, variables?: Variables) => Promise<Node>}
    */
   async startProduction(app, variables) {
-    const port = await reservePorts();
-    const node = await this.serve("production", port, variables);
-    const headers = bearer(this.read("production-auth/admin"));
-    /** @type {(route: string, body?: object) => Promise<{ member?: string }>} */
-    const admin = (route, body) =>
-      eventually(async () => {
-        const url = `${node.adminUrl}/v1/admin/${route}`;
-        const response = await (body ? post(url, body, headers) : fetch(url, { headers }));
-        assert.ok(response.ok, await response.clone().text());
-        return response.json();
-      });
-    const { member } = await admin("identity");
-    await admin("bootstrap", { member, address: `127.0.0.1:${port + 1}`, fence: {}, cluster: "production", group: 0, size: 1 });
-    await admin("formed", {});
+    const node = await this.serve("production", await reservePorts(), variables);
+    await form([{ ...node, adminToken: this.read("production-auth/admin") }], "production");
     await this.run(`${node.cli} flower deploy ${app}`);
     return node;
   }
