@@ -44,12 +44,14 @@ use prometheus::IntCounter;
 use rand::{Rng, rngs::StdRng};
 
 use crate::{
+    capacity::Monitor,
+    cluster::Coordinator,
     env::Fut,
-    group::variables,
+    files::Files,
+    group::{Group, variables},
     metrics::Metrics,
     net::turns::Turns,
     partition::write::prepare::no_application,
-    service::Components,
     users::User,
     workers::{FinishedCall, Report},
 };
@@ -126,9 +128,18 @@ impl Invocation {
     }
 }
 
+/// The parts of a node that actions use.
+pub(crate) struct Node {
+    pub group: Arc<Group>,
+    pub cluster: Arc<Coordinator>,
+    pub capacity: Arc<Monitor>,
+    /// Present if the node has a file store.
+    pub files: Option<Arc<Files>>,
+}
+
 /// The actions of a node.
 pub(crate) struct Actions {
-    node: Arc<Components>,
+    node: Node,
     gateway: Box<dyn Gateway>,
     budget: Budget,
     pool: memory::Pool,
@@ -142,14 +153,10 @@ pub(crate) struct Actions {
 }
 
 impl Actions {
-    pub fn start(
-        node: &Arc<Components>,
-        gateway: Box<dyn Gateway>,
-        metrics: &Metrics,
-    ) -> Arc<Self> {
-        let group = &node.group;
+    pub fn start(node: Node, gateway: Box<dyn Gateway>, metrics: &Metrics) -> Arc<Self> {
+        let group = node.group.clone();
         let actions = Arc::new(Self {
-            node: node.clone(),
+            node,
             gateway,
             budget: Budget::new(
                 group.options.app.actions,
@@ -161,7 +168,7 @@ impl Actions {
             fetcher: fetch::Fetcher::new(&group.options.app, group.external.clone()),
             bundles: Mutex::default(),
             random: Mutex::new(group.env.seeds.child("actions").rng()),
-            call_turns: Turns::new(node.group.env.clock.clone(), calls::CONCURRENT_CALLS),
+            call_turns: Turns::new(group.env.clock.clone(), calls::CONCURRENT_CALLS),
             retry_mismatches: metrics.functions.retry_mismatches.clone(),
         });
         if !group.options.write.hold_jobs {

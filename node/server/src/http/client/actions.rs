@@ -173,7 +173,13 @@ impl Call {
 }
 
 impl Frontend {
-    pub(crate) fn start_actions(&self, node: &Arc<Components>) {
+    pub(crate) fn start_actions(&self, node: &Components) {
+        let node = crate::actions::Node {
+            group: node.group.clone(),
+            cluster: node.cluster.clone(),
+            capacity: node.capacity.clone(),
+            files: node.files.clone(),
+        };
         let actions = Actions::start(node, Box::new(self.clone()), &self.0.metrics);
         self.0.actions.get_or_init(|| Arc::downgrade(&actions));
         let tasks = self.0.env.tasks.clone();
