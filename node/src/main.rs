@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 
 #[cfg(feature = "mimalloc")]
-use flower_server::host::allocator::internal::Metered as Allocator;
+use flower_runtime::host::allocator::internal::Metered as Allocator;
 
 #[cfg(feature = "count-allocations")]
 #[global_allocator]
-static ALLOCATOR: flower_server::host::allocations::Counting<Allocator> =
-    flower_server::host::allocations::Counting(Allocator);
+static ALLOCATOR: flower_runtime::host::allocations::Counting<Allocator> =
+    flower_runtime::host::allocations::Counting(Allocator);
 
 /// Chosen with `cargo e2e bench allocator`.
 #[cfg(all(feature = "mimalloc", not(feature = "count-allocations")))]
@@ -29,7 +29,7 @@ static CONFIGURE_MEMORY: extern "C" fn() = {
         #[cfg(feature = "mimalloc")]
         // SAFETY: constructors run before any thread starts.
         unsafe {
-            flower_server::host::allocator::internal::purge_eagerly();
+            flower_runtime::host::allocator::internal::purge_eagerly();
         }
     }
     configure

@@ -7,7 +7,7 @@ use flower_engine::{
     Deadline, Limits, inspect,
     sequencer::{Command, Reply},
 };
-use flower_server::workers::Purpose;
+use flower_group::workers::Purpose;
 use serde_json::{Value, json};
 
 use crate::{

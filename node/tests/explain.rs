@@ -1,6 +1,6 @@
 //! `flower explain` on the cells and queries of the guides' example.
 
-use flower_server::config::ServeSettings;
+use flower_runtime::config::ServeSettings;
 use serde_json::{Value, json};
 
 use crate::{

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use flower_api::{admin::path, report::Role};
-use flower_server::config::ServeSettings;
+use flower_runtime::config::ServeSettings;
 use serde_json::{Value, json};
 
 use crate::support::{

@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-use flower_server::config::ServeSettings;
+use flower_runtime::config::ServeSettings;
 use flower_store::fuzz::SeededRng;
 use serde_json::json;
 use tokio::{

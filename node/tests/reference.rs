@@ -3,7 +3,8 @@
 
 use std::{fmt::Write as _, fs, path::PathBuf};
 
-use flower_server::{config, metrics};
+use flower_group::metrics;
+use flower_runtime::config;
 
 fn check(page: &str, expected: &str) {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))

@@ -4,7 +4,8 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::admin::{Preconditions, path};
-use flower_server::{config::ServeSettings, host::Host, users::tokens::Tokens};
+use flower_group::users::tokens::Tokens;
+use flower_runtime::{config::ServeSettings, host::Host};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 

@@ -11,13 +11,11 @@ use std::{
 };
 
 use flower_api::{limits::GIB, sizing};
-use flower_server::{
-    capacity::limits::Policy,
+use flower_group::{capacity::limits::Policy, users::tokens::Tokens, workers::Purpose};
+use flower_runtime::{
     config::{Config, RawSettings},
     env::Env,
     host::Host,
-    users::tokens::Tokens,
-    workers::Purpose,
 };
 use flower_store::RealDisk;
 use hyper::client::conn::http2;

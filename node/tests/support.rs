@@ -22,15 +22,14 @@ use flower_api::{
     report::{Identity, Report},
     wire::Problem,
 };
-use flower_server::{
+use flower_group::{metrics::Metrics, users::tokens::Tokens};
+use flower_raft::consensus::{ConsensusSettings, FixedSecrets, Timing, node::NodeSettings};
+use flower_runtime::{
     config::ServeSettings,
-    consensus::{ConsensusSettings, FixedSecrets, Timing, node::NodeSettings},
     env::Env,
     host::{Host, footprint::Meter},
-    metrics::Metrics,
-    server::run::{Parts, Running},
-    users::tokens::Tokens,
 };
+use flower_server::server::run::{Parts, Running};
 use flower_store::{DirSettings, RealDisk};
 use http::{HeaderMap, Method, Request, StatusCode, request::Builder};
 use http_body_util::{BodyExt, Full};

@@ -8,10 +8,10 @@ use std::{
 };
 
 use flower_api::limits::KIB;
-use flower_server::{
+use flower_group::users::tokens::Tokens;
+use flower_runtime::{
     config::{ServeSettings, WatchLimits},
     host::Host,
-    users::tokens::Tokens,
 };
 use http::Method;
 use serde_json::{Value, json};

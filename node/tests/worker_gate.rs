@@ -2,7 +2,7 @@
 
 use std::{sync::mpsc, time::Duration};
 
-use flower_server::workers::Purpose;
+use flower_group::workers::Purpose;
 use tokio::sync::oneshot;
 
 use crate::support::TestNode;

@@ -1,5 +1,14 @@
 //! The Kubernetes operator: a library with a thin binary. `controller` reconciles the four
 //! resources, and `runtime` is the process around it.
+//!
+//! Of Flower's crates it uses only the API types. It manages nodes through their admin port, and is
+//! not on the path of a call.
+//!
+//! ```text
+//! resource ──► validate ──► observe ──► plan (pure) ──► status, execute
+//!                              ▲                              │
+//!                              └── Kubernetes, node reports ◄─┘
+//! ```
 #![forbid(unsafe_code)]
 
 pub mod admin;

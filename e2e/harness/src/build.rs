@@ -13,26 +13,17 @@ use crate::run::show;
 pub enum Tests {
     /// Each crate's integration tests.
     Integration,
-    /// The server's unit tests, without optimization, which would take far longer than they run.
-    Server,
-    /// All other tests.
-    WithoutServer,
+    /// The unit tests too.
+    All,
 }
 
 impl Tests {
-    /// The sets that together hold every test once.
-    pub const ALL: [Self; 2] = [Self::WithoutServer, Self::Server];
-
     /// Cargo's arguments.
     pub fn args(self) -> String {
         let packages = packages().join(" ");
         match self {
             Self::Integration => format!("{packages} --test=it"),
-            // The harness enables the features of the shared build.
-            Self::Server => "-p flower-e2e -p flower-server --lib \
-                             --config=profile.test.package.flower-server.opt-level=0"
-                .into(),
-            Self::WithoutServer => format!("{packages} --exclude=flower-server"),
+            Self::All => packages,
         }
     }
 }
@@ -57,12 +48,10 @@ pub async fn integration_tests() -> Result<String> {
 /// Builds the programs, and then all tests at the lowest priority.
 pub async fn all_tests() -> Result<String> {
     programs().await?;
-    for tests in Tests::ALL {
-        let mut cargo = Command::new("nice");
-        cargo.args(["-n", "19", "cargo", "test", "--no-run"]);
-        cargo.args(tests.args().split(' ')).current_dir(root());
-        show(cargo).await?;
-    }
+    let mut cargo = Command::new("nice");
+    cargo.args(["-n", "19", "cargo", "test", "--no-run"]);
+    cargo.args(packages()).current_dir(root());
+    show(cargo).await?;
     Ok(String::new())
 }
 

@@ -101,11 +101,10 @@ impl Selection {
         })
     }
 
-    fn builds(self) -> &'static [Tests] {
+    fn build(self) -> Tests {
         match self {
-            Self::Default | Self::Ignored(_) | Self::FirstRelease => &[Tests::Integration],
-            Self::Quick | Self::Remainder | Self::FreshSeed => &Tests::ALL,
-            Self::Searches => &[Tests::WithoutServer],
+            Self::Default | Self::Ignored(_) | Self::FirstRelease => Tests::Integration,
+            Self::Quick | Self::Remainder | Self::FreshSeed | Self::Searches => Tests::All,
         }
     }
 
@@ -132,12 +131,10 @@ impl Selection {
 
     /// The arguments of each `cargo test` command. Its filters are coarser, so more tests may run.
     fn cargo_test_args(self) -> Vec<String> {
-        let [integration, server, others] =
-            [Tests::Integration, Tests::Server, Tests::WithoutServer].map(Tests::args);
+        let [integration, all] = [Tests::Integration, Tests::All].map(Tests::args);
         match self {
             Self::Quick => vec![
-                server,
-                format!("{others} --lib --bins"),
+                format!("{all} --lib --bins"),
                 format!("{integration} -- {}::", QUICK_MODULES.join(":: ")),
             ],
             // The harness enables the features of the shared build.
@@ -147,8 +144,8 @@ impl Selection {
                     prefixes.join(" ")
                 )
             })),
-            Self::Remainder | Self::FreshSeed => vec![server, format!("{others} --tests")],
-            Self::Searches => vec![format!("{others} --tests -- --ignored searches::")],
+            Self::Remainder | Self::FreshSeed => vec![format!("{all} --tests")],
+            Self::Searches => vec![format!("{all} --tests -- --ignored searches::")],
             Self::Ignored(name) => vec![format!("{integration} -- --ignored {name}")],
             Self::FirstRelease => Self::Ignored(FIRST_RELEASE).cargo_test_args(),
         }
@@ -179,12 +176,9 @@ async fn nextest(subcommand: &str) -> Result<String> {
 pub async fn list(selection: Option<Selection>) -> Result<BTreeSet<Listed>> {
     let args = selection.map_or("--run-ignored=all".to_owned(), Selection::nextest_args);
     let nextest = nextest("list").await?;
-    let mut tests = BTreeSet::new();
-    for build in selection.map_or(&Tests::ALL[..], Selection::builds) {
-        let line = format!("{nextest} --message-format=json {} {args}", build.args());
-        tests.extend(listed(&output(command(&line), None).await?)?);
-    }
-    Ok(tests)
+    let build = selection.map_or(Tests::All, Selection::build).args();
+    let line = format!("{nextest} --message-format=json {build} {args}");
+    listed(&output(command(&line), None).await?)
 }
 
 fn listed(json: &str) -> Result<BTreeSet<Listed>> {
@@ -244,33 +238,23 @@ pub async fn execute(name: &str, selection: Selection) -> Result<String> {
     };
     let args = selection.nextest_args();
     let log = target().join(format!("{name}.log"));
-    let mut whole = String::new();
-    let mut summaries = Vec::new();
-    let mut failures = Vec::new();
-    for build in selection.builds() {
-        let line = format!(
-            "{environment} {nextest} --test-threads={threads} {} {args}",
-            build.args()
-        );
-        let result = capture(command(&line), None).await?;
-        let printed = String::from_utf8_lossy(&result.stderr);
-        whole.push_str(&printed);
-        std::fs::write(&log, &whole).with_context(|| format!("writing {}", log.display()))?;
-        let ending = ending(&printed);
-        summaries.extend(ending.lines().next().map(str::to_owned));
-        if !result.status.success() {
-            let excerpt = last_lines(ending, FAILURE_LINES);
-            failures.push(format!("{excerpt}\nThe command was:\n{}", line.trim()));
-        }
-    }
-    let summary = summaries.join("; ");
+    let build = selection.build().args();
+    let line = format!("{environment} {nextest} --test-threads={threads} {build} {args}");
+    let result = capture(command(&line), None).await?;
+    let printed = String::from_utf8_lossy(&result.stderr);
+    std::fs::write(&log, &*printed).with_context(|| format!("writing {}", log.display()))?;
+    let ending = ending(&printed);
+    let summary = ending.lines().next().unwrap_or_default();
     ensure!(
-        failures.is_empty(),
-        "{summary}\n{}\nThe whole output is in {}",
-        failures.join("\n"),
+        result.status.success(),
+        "{summary}\n{}\nThe command was:\n{}\nThe whole output is in {}",
+        last_lines(ending, FAILURE_LINES),
+        line.trim(),
         log.display()
     );
-    Ok(format!("{summary}\n{}", figures(&whole)).trim().to_owned())
+    Ok(format!("{summary}\n{}", figures(&printed))
+        .trim()
+        .to_owned())
 }
 
 /// Nextest's summary and the failures that follow it; everything if it ran no test.

@@ -1,5 +1,6 @@
 //! Checks that the top-level modules of a crate import only from the layers below them, so that
-//! there are no cycles between them. Tests and hidden aliases may import from any layer.
+//! there are no cycles between them. Cargo keeps the order of the crates. Tests and hidden aliases
+//! may import from any layer.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,11 +17,14 @@ const CRATES: &[(&str, &str)] = &[
         "admin sequencer partition js jobs derived txn deploy data fair problem limits error \
          log_scope",
     ),
+    ("node/runtime/src", "net env memory host config log"),
     (
-        "node/server/src",
-        "server http actions service files cluster backup capacity group users partition \
-         consensus workers metrics net objects env memory host config log",
+        "node/group/src",
+        "capacity group users partition workers metrics",
     ),
+    ("node/backup/src", "backup objects"),
+    ("node/cluster/src", "files cluster"),
+    ("node/server/src", "released server http service"),
     (
         "node/server/src/http",
         // Every stage may use the two types in `http.rs`.

@@ -5,7 +5,7 @@ use std::{
     io::{self, Read},
 };
 
-use flower_server::host::text;
+use flower_runtime::host::text;
 use serde::de::IgnoredAny;
 
 use super::{Failure, print};

@@ -18,7 +18,7 @@ use flower_api::{
     internal::{request::Request, requests},
     report::Role,
 };
-use flower_server::backup::{
+use flower_backup::backup::{
     catalog::{self, Catalog, format_time, format_window},
     lineage,
 };
@@ -290,7 +290,7 @@ async fn timelines(store: &StoreArgs) -> anyhow::Result<Vec<Timeline>> {
                 });
             }
         }
-        let kept = flower_server::backup::kept::list(&root, &cluster).await?;
+        let kept = flower_backup::backup::kept::list(&root, &cluster).await?;
         match all.last_mut().filter(|last| last.cluster == cluster) {
             Some(last) => last.kept = kept,
             None if kept.is_empty() => {}

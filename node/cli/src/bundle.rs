@@ -18,7 +18,7 @@ use flower_engine::{
     js,
     lint::{self, LintReport},
 };
-use flower_server::config::CallLimits;
+use flower_runtime::config::CallLimits;
 
 use esbuild::Esbuild;
 
@@ -77,7 +77,7 @@ fn source(input: impl Read) -> io::Result<String> {
             "it exceeds the maximum bundle size of {limit} bytes"
         )));
     }
-    flower_server::host::text::decode(&bytes)
+    flower_runtime::host::text::decode(&bytes)
 }
 
 /// A bundle's declarations, and the problems found in it even though it loads. A gas limit ensures

@@ -14,7 +14,7 @@ use flower_engine::{
     jobs, js,
     lint::{self, LintReport},
 };
-use flower_server::config::CallLimits;
+use flower_runtime::config::CallLimits;
 use serde::Serialize;
 
 use super::{AdminTarget, Failure, Output, bundle, print};

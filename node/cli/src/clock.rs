@@ -5,7 +5,7 @@ use flower_api::{
     clock::{ClockRequest, ClockStatus},
     internal::{request::Request, requests},
 };
-use flower_server::backup::catalog::format_time;
+use flower_backup::backup::catalog::format_time;
 
 use crate::{AdminTarget, Failure, Output, print};
 

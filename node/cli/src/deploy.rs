@@ -16,7 +16,7 @@ use flower_engine::{
     deploy::{Difference, Impact, compare},
     jobs::expiry,
 };
-use flower_server::config::CallLimits;
+use flower_runtime::config::CallLimits;
 
 use crate::{
     AdminTarget, Failure, Output, admin_client::AdminClient, bundle, expiry::ExpiryGuard, poll,

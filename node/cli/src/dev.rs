@@ -17,14 +17,14 @@ use flower_api::{
     limits::MIB,
     report::{BuildInfo, Lifecycle, Report},
 };
-use flower_server::{
+use flower_runtime::{
     config::{self, BadSettings, Config, ProviderOptions, RawSettings, unknown_variables},
     host::{
         Host,
         cgroup::{Cgroup, memory_limit},
     },
-    server::{logging, run::Running},
 };
+use flower_server::server::{logging, run::Running};
 
 use crate::{
     DevArgs,
@@ -269,7 +269,7 @@ struct Dev {
     admin: Endpoint,
     peer: String,
     url: String,
-    limits: flower_server::config::CallLimits,
+    limits: flower_runtime::config::CallLimits,
     versions: Arc<Mutex<crate::versions::Versions>>,
 }
 

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use clap::Command;
-use flower_server::config::SETTINGS;
+use flower_runtime::config::SETTINGS;
 
 /// A heading and the names below it, separated by spaces.
 struct Group {

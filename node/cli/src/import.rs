@@ -19,7 +19,7 @@ use flower_api::{
     export::{Import, Imported, PAGE_BYTES, Step},
     wire::code,
 };
-use flower_server::host::text;
+use flower_runtime::host::text;
 use indicatif::ProgressBar;
 use serde::Serialize;
 

@@ -15,12 +15,10 @@ use flower_api::{
     backup::{Restored, Store, Target},
     limits::MIB,
 };
+use flower_backup::backup::{catalog, kept, lineage, plan::Plan, rejoin_timeline, store::Folder};
 use flower_engine::{internal::expired_in_group, partition::Partition};
-use flower_server::{
-    backup::{catalog, kept, lineage, plan::Plan, rejoin_timeline, store::Folder},
-    consensus::{Detached, Founder},
-    env::{Clock, Env, RealClock},
-};
+use flower_raft::consensus::{Detached, Founder};
+use flower_runtime::env::{Clock, Env, RealClock};
 use flower_store::{DataDir, DirSettings, FileName, OpenDir, Opened, RealDisk};
 use serde::Serialize;
 

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, builder::ArgPredicate};
 use flower_api::admin::Endpoint;
-use flower_server::{host::Host, users::tokens};
+use flower_group::users::tokens;
+use flower_runtime::host::Host;
 
 use super::{
     Failure,

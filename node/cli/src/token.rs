@@ -1,7 +1,7 @@
 //! `flower token`.
 
 use clap::Args;
-use flower_server::users::dev;
+use flower_group::users::dev;
 use serde_json::{Map, Value, json};
 
 use super::{Failure, Output, print};

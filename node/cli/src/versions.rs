@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flower_api::{admin::Endpoint, manifest::Manifest};
 use flower_engine::lint;
-use flower_server::config::CallLimits;
+use flower_runtime::config::CallLimits;
 
 use crate::{admin_client::AdminClient, bundle, print};
 

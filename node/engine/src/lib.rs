@@ -1,7 +1,14 @@
 //! Flower's database engine: records, indexes, derived values and JavaScript execution.
 //!
 //! Everything is a pure function of a [`View`], with time and randomness passed as arguments. The
-//! crate has no clock and does not depend on tokio, redb or openraft.
+//! crate has no clock and does not depend on tokio, redb or openraft. Of Flower's crates it uses
+//! only the API types.
+//!
+//! ```text
+//! command ──► sequencer ──► js: the handler ──► txn: reads and writes ──► data, derived, jobs
+//!                ▲                                │
+//!                └──── read set and patch ◄───────┘     validated patches ──► one log entry
+//! ```
 
 pub mod admin;
 pub mod data;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flower_api::wire::{Outcome, Problem, header};
 use flower_cli::client::Stream;
-use flower_server::net::dial::BufferedResponse;
+use flower_runtime::net::dial::BufferedResponse;
 use http::Method;
 use serde_json::{Value, json};
 

@@ -1,5 +1,5 @@
 // Records what ends a user's tokens and file links, in the transaction that causes it. Every node
-// follows the table; node/server/src/users/revocations.rs reads its rows.
+// follows the table; node/group/src/users/revocations.rs reads its rows.
 
 import { t, table } from "@flower/sdk";
 import { GRACE_MS } from "./rows.js";

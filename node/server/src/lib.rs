@@ -1,30 +1,21 @@
-//! The database server: runs the effects that the engine decides.
+//! The database server: the HTTP front end, and the assembly of a node from the crates below.
 //!
-//! Each module imports only those after it: `server`, `http`, `actions`, `service`, `files`,
-//! `cluster`, `backup`, `capacity`, `group`, `users`, `partition`, `consensus`, `workers`, `metrics`, `net`,
-//! `objects`, `env`, `memory`, `host`, `config`, `log`.
+//! Each crate uses only those after it: `flower-actions`, `flower-cluster`, `flower-backup`,
+//! `flower-group`, `flower-raft`, `flower-runtime`. They are implementation details. This crate
+//! re-exports those of their items that releases have offered, under the released paths.
+//!
+//! ```text
+//! server::run ──► service: starts Group, Backups, Coordinator, Files and Actions
+//!      │                                      ▲
+//!      └──► http: connection ──► access ──► client, admin ──► forward ──► another node
+//! ```
 
 #[macro_use]
-#[doc(hidden)]
-pub mod log;
+extern crate flower_runtime;
 
-mod actions;
-pub mod backup;
-pub mod capacity;
-mod cluster;
-pub mod config;
-pub mod consensus;
-pub mod env;
-mod files;
-pub mod group;
-pub mod host;
 pub mod http;
-mod memory;
-pub mod metrics;
-pub mod net;
-mod objects;
-pub mod partition;
+mod released;
 pub mod server;
 pub mod service;
-pub mod users;
-pub mod workers;
+
+pub use released::*;

@@ -17,25 +17,26 @@ use flower_api::{
     sizing::MemoryPlan,
     wire::{Problem, ReadClass},
 };
+use flower_cluster::cluster::DeployScope;
 use flower_engine::{
     partition::Partition,
     receipt::{IdempotencyKey, Scope},
     sequencer::Mark,
 };
-
-use crate::{
-    cluster::DeployScope,
-    config::{Options, ServeSettings},
-    consensus::Consensus,
-    env::{Env, Fatal, Mono},
+use flower_group::{
     group::{Group, KeyLookup, Pages, Tenant},
-    host::footprint::Meter,
     metrics::{Metrics, Observed},
     partition::{
         read::{Reader, query::Queries, watch::Watches},
         write::route::Router,
     },
     workers::Workers,
+};
+use flower_raft::consensus::Consensus;
+use flower_runtime::{
+    config::{Options, ServeSettings},
+    env::{Env, Fatal, Mono},
+    host::footprint::Meter,
 };
 
 pub(crate) use components::Components;

@@ -314,7 +314,7 @@ impl ObjectStore for Bucket {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use flower_server::config::BackupSettings;
+    use flower_runtime::config::BackupSettings;
     use rand::SeedableRng;
 
     use super::*;

@@ -14,7 +14,7 @@ use flower_api::{
     wire::Problem,
 };
 use flower_engine::partition::{Partition, catalog::State};
-use flower_server::config::BackupSettings;
+use flower_runtime::config::BackupSettings;
 use object_store::memory::InMemory;
 use serde_json::{Value, json};
 

@@ -14,8 +14,8 @@ use std::{
     time::Duration,
 };
 
-use flower_server::config::{Options, ServeSettings};
-use flower_server::env::{
+use flower_runtime::config::{Options, ServeSettings};
+use flower_runtime::env::{
     ByteStream, Clock, Env, External, Fut, Listener, Mono, Net, NoProbe, SeedTree, Tasks, ThreadId,
 };
 use flower_store::{FileName, SimDisk, internal::Access};

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use flower_server::{config::BackupSettings, env::SeedTree};
+use flower_runtime::{config::BackupSettings, env::SeedTree};
 use rand::{Rng, rngs::StdRng};
 
 use crate::{

@@ -10,7 +10,7 @@ mod tests;
 
 use std::{cell::Cell, collections::BTreeMap, rc::Rc, sync::mpsc, time::Duration};
 
-use flower_server::config::{BackupSettings, Options, RawSettings};
+use flower_runtime::config::{BackupSettings, Options, RawSettings};
 use flower_store::sabotage::{self, FeatureBug};
 use object_store::memory::InMemory;
 

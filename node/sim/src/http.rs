@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use flower_cli::client::{Chunks, Stream};
-use flower_server::{env::Net, net::dial::Dialer};
+use flower_runtime::{env::Net, net::dial::Dialer};
 use http::{Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use hyper_util::{
@@ -14,9 +14,9 @@ use hyper_util::{
 };
 
 pub use flower_load::target::NoAnswer;
-pub use flower_server::net::dial::BufferedResponse;
+pub use flower_runtime::net::dial::BufferedResponse;
 #[doc(hidden)]
-pub use flower_server::net::dial::BufferedResponse as Answer;
+pub use flower_runtime::net::dial::BufferedResponse as Answer;
 
 use crate::{
     audit::Audit,

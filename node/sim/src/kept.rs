@@ -6,15 +6,13 @@ use flower_api::{
     ClusterId, Revision,
     backup::{BackupStatus, Store, Target},
 };
-use flower_server::{
-    backup::{
-        catalog::format_time,
-        copy::prune::{Rules, prune},
-        kept,
-        store::Folder,
-    },
-    config::{BackupSettings, Options, RawSettings},
+use flower_backup::backup::{
+    catalog::format_time,
+    copy::prune::{Rules, prune},
+    kept,
+    store::Folder,
 };
+use flower_runtime::config::{BackupSettings, Options, RawSettings};
 use futures::{FutureExt, TryStreamExt};
 use object_store::{ObjectStore, ObjectStoreExt, memory::InMemory, path::Path};
 use rand::{Rng, SeedableRng, rngs::StdRng};

@@ -12,15 +12,16 @@ use std::{
 use flower_api::sizing::Workload;
 use flower_api::{GroupId, MemberId};
 use flower_engine::Limits;
-use flower_server::{
+use flower_group::{metrics::Metrics, users::tokens::Tokens};
+use flower_raft::consensus::{Consensus, ConsensusSettings, Timing, node::NodeSettings};
+use flower_runtime::{
     config::ServeSettings,
-    consensus::{Consensus, ConsensusSettings, Timing, node::NodeSettings},
     env::{Env, Fatal, SeedTree},
     host::{Host, footprint::Meter},
-    metrics::Metrics,
+};
+use flower_server::{
     server::run::{Parts, Running},
     service::Service,
-    users::tokens::Tokens,
 };
 use flower_store::{DirSettings, SimDisk};
 use tokio::sync::mpsc;

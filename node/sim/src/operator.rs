@@ -334,7 +334,7 @@ pub async fn send(admin: &SimAdmin, to: Ordinal, call: Sent) -> Result<(), Admin
 #[cfg(test)]
 mod tests {
     use flower_operator::controller::build::statefulset::statefulset;
-    use flower_server::config::{Config, RawSettings};
+    use flower_runtime::config::{Config, RawSettings};
     use serde_json::Value;
 
     use super::*;

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use flower_server::env::SeedTree;
+use flower_runtime::env::SeedTree;
 use rand::{Rng, rngs::StdRng, seq::SliceRandom};
 
 use flower_load::workload::Workload;

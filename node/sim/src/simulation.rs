@@ -9,8 +9,8 @@ use std::{
 };
 
 use flower_api::MemberId;
-use flower_server::config::{Options, RawSettings};
-use flower_server::{config::BackupSettings, env::SeedTree};
+use flower_runtime::config::{Options, RawSettings};
+use flower_runtime::{config::BackupSettings, env::SeedTree};
 use flower_store::internal::Latency;
 use flower_store::{Disk, FileName, SimDisk, sabotage};
 use rand::RngCore;

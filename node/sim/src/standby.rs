@@ -15,7 +15,7 @@ use flower_api::{
     wire::code,
 };
 use flower_load::target::AttemptResult;
-use flower_server::config::BackupSettings;
+use flower_runtime::config::BackupSettings;
 use flower_store::sabotage::{self, Fix};
 use futures::future::join_all;
 use object_store::memory::InMemory;

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use flower_server::env::{Job, SeedTree, ThreadGone, ThreadId, ThreadLocal, Threads};
+use flower_runtime::env::{Job, SeedTree, ThreadGone, ThreadId, ThreadLocal, Threads};
 use flower_store::{Disk, SimDisk};
 use rand::{Rng, rngs::StdRng};
 use tokio::sync::mpsc;

@@ -11,7 +11,7 @@ use std::{
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use flower_api::wire::header;
 use flower_load::target::AttemptResult;
-use flower_server::config::{JwtSettings, KeySource, UserSettings};
+use flower_runtime::config::{JwtSettings, KeySource, UserSettings};
 use http::Method;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use ring::hmac;

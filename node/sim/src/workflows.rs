@@ -10,7 +10,7 @@ mod tests;
 
 use std::{cell::Cell, collections::BTreeMap, rc::Rc, time::Duration};
 
-use flower_server::config::BackupSettings;
+use flower_runtime::config::BackupSettings;
 use flower_store::sabotage::{self, Fix};
 use object_store::memory::InMemory;
 

@@ -3,7 +3,7 @@
 use std::{cell::Cell, rc::Rc, time::Duration};
 
 use flower_api::admin::{AdminApi, Deploy};
-use flower_server::env::ThreadId;
+use flower_runtime::env::ThreadId;
 use flower_sim::{
     cluster::{Cluster, endpoint, preconditions},
     entropy,

@@ -6,7 +6,7 @@ use flower_api::{
     admin::{AdminApi, Deploy, OfMember},
     internal::catch_up::Rebuild,
 };
-use flower_server::env::ThreadId;
+use flower_runtime::env::ThreadId;
 use flower_sim::{
     cluster::{Cluster, endpoint, preconditions},
     entropy,

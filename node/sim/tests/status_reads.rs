@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flower_server::env::ThreadId;
+use flower_runtime::env::ThreadId;
 use flower_sim::{
     cluster::Cluster,
     entropy,

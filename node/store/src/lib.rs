@@ -3,7 +3,15 @@
 //! It is synchronous and starts no threads; readers use immutable views. The log (`raft.redb` and
 //! `raft.journal`) takes one sync per flush. The state (`state.redb`) is durable only at
 //! checkpoints, which wait for the log. The crate decides nothing by a clock, and does not depend
-//! on tokio or openraft.
+//! on tokio or openraft. It stores the engine's keys and patches, and reaches files through
+//! [`disk`], which the simulator replaces.
+//!
+//! ```text
+//! entry ──► log: raft.journal ──► raft.redb
+//! patch ──► write buffer ──► state.redb ──► checkpoint, snapshot
+//!                │               │
+//!                └──► view ◄── value cache, prefetching
+//! ```
 
 mod backend;
 pub mod compaction;

@@ -13,10 +13,10 @@ use flower_api::{
     backup::{BackupStatus, Store},
     report::Role,
 };
-use flower_server::{
+use flower_group::users::tokens::Tokens;
+use flower_runtime::{
     config::{BackupSettings, ServeSettings},
     env::{Clock, Env, Fut, Mono, RealClock},
-    users::tokens::Tokens,
 };
 use flower_store::RealDisk;
 use serde_json::{Value, json};

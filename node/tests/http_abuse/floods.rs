@@ -3,7 +3,7 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use flower_server::config::ServeSettings;
+use flower_runtime::config::ServeSettings;
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},

@@ -4,7 +4,8 @@
 use std::{net::SocketAddr, time::Duration};
 
 use flower_engine::Limits;
-use flower_server::{config::ServeSettings, workers::Purpose};
+use flower_group::workers::Purpose;
+use flower_runtime::config::ServeSettings;
 use http::StatusCode;
 use tokio::{io::AsyncWriteExt, net::TcpStream};
 

@@ -7,10 +7,8 @@ use flower_api::{
     admin::{Bootstrap, path},
     backup::{BackupStatus, Store},
 };
-use flower_server::{
-    config::{BackupSettings, ServeSettings},
-    users::tokens::Tokens,
-};
+use flower_group::users::tokens::Tokens;
+use flower_runtime::config::{BackupSettings, ServeSettings};
 use serde_json::{Value, json};
 
 use super::sample::{

@@ -6,10 +6,10 @@ use std::{
     sync::Arc,
 };
 
-use flower_server::{
+use flower_group::users::tokens::Tokens;
+use flower_runtime::{
     config::ServeSettings,
     env::{Clock, Env, Fut, Mono, RealClock},
-    users::tokens::Tokens,
 };
 use flower_store::RealDisk;
 use http::Method;

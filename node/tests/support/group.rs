@@ -6,7 +6,7 @@ use flower_api::{
     formation::{Addresses, Formation},
 };
 use flower_cli::admin_client::AdminClient;
-use flower_server::config::ServeSettings;
+use flower_runtime::config::ServeSettings;
 
 use super::{TestNode, no_preconditions, until};
 

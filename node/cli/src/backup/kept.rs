@@ -6,10 +6,8 @@ use flower_api::{
     backup::kept::{KeptSnapshot, PinSnapshot, ReleaseSnapshot},
     internal::{request::Request, requests},
 };
-use flower_server::{
-    backup::catalog::format_time,
-    env::{Clock, RealClock},
-};
+use flower_backup::backup::catalog::format_time;
+use flower_runtime::env::{Clock, RealClock};
 
 use super::{JobReport, complete, period::Period};
 use crate::{AdminTarget, Failure, Output, admin_client::AdminClient, print, restore::parse_time};

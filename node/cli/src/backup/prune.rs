@@ -2,13 +2,11 @@
 
 use clap::Args;
 use flower_api::ClusterId;
-use flower_server::{
-    backup::{
-        catalog::format_time,
-        copy::prune::{Pruned, Rules, prune},
-    },
-    env::{Clock, RealClock},
+use flower_backup::backup::{
+    catalog::format_time,
+    copy::prune::{Pruned, Rules, prune},
 };
+use flower_runtime::env::{Clock, RealClock};
 use serde::Serialize;
 
 use super::period::Period;

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use flower_server::{
+use flower_runtime::{
     env::{
         Fut,
         tls::{self, files},

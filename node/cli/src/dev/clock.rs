@@ -12,11 +12,9 @@ use flower_engine::{
         catalog::{List, Tenancy},
     },
 };
-use flower_server::{
-    consensus::Consensus,
-    env::{Clock, Env, Fut, Mono},
-    http::Frontend,
-};
+use flower_raft::consensus::Consensus;
+use flower_runtime::env::{Clock, Env, Fut, Mono};
+use flower_server::http::Frontend;
 use tokio::sync::{mpsc, watch};
 
 use super::reporter::Reporter;

@@ -2,7 +2,7 @@
 
 use std::{convert::Infallible, path::Path, process::Stdio, time::Duration};
 
-use flower_server::{config::Config, host::Host};
+use flower_runtime::{config::Config, host::Host};
 use futures::future::{join_all, try_join_all};
 use tokio::process::{Child, Command};
 

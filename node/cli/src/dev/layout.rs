@@ -6,7 +6,7 @@ use clap::{
     Args,
     builder::{PossibleValuesParser, TypedValueParser},
 };
-use flower_server::config::Ports;
+use flower_runtime::config::Ports;
 use serde::{Deserialize, Serialize};
 
 use crate::DevArgs;

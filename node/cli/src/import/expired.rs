@@ -13,7 +13,7 @@ use flower_api::{
     plain,
 };
 use flower_engine::internal::ExpiryRules;
-use flower_server::{
+use flower_runtime::{
     env::{Clock, RealClock},
     host::text,
 };

@@ -13,7 +13,7 @@ use flower_api::{
         RestorePhase, RestoreReport,
     },
 };
-use flower_server::backup::catalog::format_time;
+use flower_backup::backup::catalog::format_time;
 
 use crate::{
     Failure, Output, admin_client::AdminClient, poll, print, progress, restore::parse_time,

@@ -9,6 +9,7 @@ use flower_api::{
     backup::{Restored, Target},
     jobs::Kind,
 };
+use flower_backup::backup::{catalog, plan::Plan, store::Folder};
 use flower_engine::{
     Direction, Overlay, PatchBuilder, Space, View, deploy,
     export::{Exporter, Source},
@@ -20,10 +21,7 @@ use flower_engine::{
         restore::{OverdueJob, overdue_jobs},
     },
 };
-use flower_server::{
-    backup::{catalog, plan::Plan, store::Folder},
-    env::{Clock, Env, RealClock},
-};
+use flower_runtime::env::{Clock, Env, RealClock};
 use flower_store::RealDisk;
 use serde::Serialize;
 

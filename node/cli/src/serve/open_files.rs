@@ -1,7 +1,7 @@
 //! Raises the open-file limit and fits the connection limits to it, so that clients cannot use
 //! up the descriptors that probes, peers and storage need.
 
-use flower_server::{config::Config, warn};
+use flower_runtime::{config::Config, warn};
 
 /// Descriptors kept for the peer port (256 connections), outgoing connections and files.
 const RESERVED: u64 = 384;

@@ -10,16 +10,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use flower_server::{
+use flower_group::{metrics::Metrics, users::tokens::Tokens};
+use flower_raft::consensus::{ConsensusSettings, node::NodeSettings};
+use flower_runtime::{
     config::{RawSettings, ServeSettings, storage_checksums, storage_format},
-    consensus::{ConsensusSettings, node::NodeSettings},
     env::{Env, Fatal, tls::Tls},
-    info,
-    metrics::Metrics,
-    server::run::Parts,
-    users::tokens::Tokens,
-    warn,
+    info, warn,
 };
+use flower_server::server::run::Parts;
 use flower_store::{DirSettings, RealDisk};
 
 use super::Prepared;

@@ -1,6 +1,6 @@
 //! The two signals that ask a process to end.
 
-use flower_server::env::Fatal;
+use flower_runtime::env::Fatal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// SIGTERM and SIGINT.

@@ -5,7 +5,7 @@ use std::{collections::HashMap, fs::File, hash::BuildHasher, path::Path, time::D
 use clap::Args;
 use flower_api::{internal::expiry::ExpiredRows, limits, manifest::Table};
 use flower_engine::internal::ExpiryRule;
-use flower_server::env::{Clock, RealClock};
+use flower_runtime::env::{Clock, RealClock};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 

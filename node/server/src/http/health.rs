@@ -8,9 +8,10 @@ use std::{
 };
 
 use flower_api::report::Lifecycle;
+use flower_runtime::env::Fatal;
 
 use super::{Frontend, Stage};
-use crate::{env::Fatal, service::Components};
+use crate::service::Components;
 
 /// How often readiness is checked while the node is not ready, and while it is.
 const EVERY: Duration = Duration::from_millis(200);

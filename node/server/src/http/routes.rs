@@ -13,6 +13,8 @@ use flower_api::internal::request::{
     Logged::IfDenied,
     Route, post,
 };
+use flower_group::users::{dev, tokens::Api};
+use flower_runtime::env::Fut;
 use futures::FutureExt;
 use http::{Method, request::Parts};
 use tower::ServiceExt;
@@ -37,10 +39,6 @@ use super::{
         path::kind_of_call,
         problem::{malformed, method_not_allowed, not_found, respond},
     },
-};
-use crate::{
-    env::Fut,
-    users::{dev, tokens::Api},
 };
 
 /// The routes of the client API. The application defines their bodies and responses.

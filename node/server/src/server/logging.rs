@@ -9,6 +9,7 @@ mod throttle;
 use std::{io::IsTerminal, time::Duration};
 
 use flower_api::HEADER_LOG_TARGETS;
+use flower_runtime::{config::LogFormat, log::AUDIT};
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::{
     EnvFilter,
@@ -17,8 +18,6 @@ use tracing_subscriber::{
     layer::SubscriberExt,
     util::SubscriberInitExt,
 };
-
-use crate::{config::LogFormat, log::AUDIT};
 
 /// An invalid log filter.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

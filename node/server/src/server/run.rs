@@ -5,18 +5,22 @@ use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use flower_api::sizing::MemoryPlan;
 use flower_engine::internal::tracks_heap_pages;
+use flower_group::{
+    capacity::limits::{self, Policy},
+    group::Group,
+    metrics::Metrics,
+    users::tokens::{Api, Tokens},
+};
+use flower_raft::consensus::node::{Node, NodeSettings};
+use flower_runtime::{
+    config::{Options, ServeSettings},
+    env::{Env, Fatal, Fut},
+    host::{Host, footprint::Meter},
+};
 
 use crate::{
-    capacity::limits::{self, Policy},
-    config::{Options, ServeSettings},
-    consensus::node::{Node, NodeSettings},
-    env::{Env, Fatal, Fut},
-    group::Group,
-    host::{Host, footprint::Meter},
     http::Frontend,
-    metrics::Metrics,
     service::{Components, Service},
-    users::tokens::{Api, Tokens},
 };
 
 /// How long calls may still run once the ports are closing.

@@ -3,20 +3,18 @@
 use std::sync::Arc;
 
 use flower_api::sizing::MemoryPlan;
-
-use super::status::Status;
-use crate::{
-    backup::Backups,
-    capacity::Monitor,
+use flower_backup::backup::Backups;
+use flower_cluster::{
     cluster::{Coordinator, Deployer, background::lead_partitions},
     files::Files,
-    group::Group,
-    host::footprint::Meter,
-    partition::read::watch::Watches,
 };
+use flower_group::{capacity::Monitor, group::Group, partition::read::watch::Watches};
+use flower_runtime::host::footprint::Meter;
+
+use super::status::Status;
 
 /// The dependencies of HTTP handlers. None defaults to a partition: administering one takes a
-/// [`Tenant`](crate::group::Tenant).
+/// [`Tenant`](flower_group::group::Tenant).
 pub(crate) struct Components {
     pub group: Arc<Group>,
     pub cluster: Arc<Coordinator>,

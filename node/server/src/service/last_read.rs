@@ -3,9 +3,8 @@
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
+use flower_runtime::env::{Env, Fatal, ThreadId};
 use parking_lot::Mutex;
-
-use crate::env::{Env, Fatal, ThreadId};
 
 /// How long a status request waits for the disk.
 pub(super) const READ_LIMIT: Duration = Duration::from_millis(500);

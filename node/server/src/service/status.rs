@@ -12,22 +12,23 @@ use flower_api::{
     partitions::Partitioning,
     report::{DeploymentInfo, FeatureLevels, Footprint, Report, StoredOwner},
 };
+use flower_backup::backup::Backups;
+use flower_cluster::{cluster::Coordinator, files::Files};
 use flower_engine::{Space, View, ViewError, deploy, jobs, key::meta};
+use flower_group::{
+    capacity::Monitor,
+    group::{Group, builds, clock::commit_lead_ms},
+    metrics::{CacheUse, Clocks, FileUse, Metrics, Observed},
+    partition::{read::watch::Watches, write::prepare},
+};
+use flower_runtime::{
+    env::{Fatal, Tasks},
+    host::footprint::Meter,
+};
 use flower_store::{FileName, StateStats, StateView};
 use futures::future::join;
 
 use super::{last_read::LastRead, outline::OutlineCache, variables::VariableSurvey};
-use crate::{
-    backup::Backups,
-    capacity::Monitor,
-    cluster::Coordinator,
-    env::{Fatal, Tasks},
-    files::Files,
-    group::{Group, builds, clock::commit_lead_ms},
-    host::footprint::Meter,
-    metrics::{CacheUse, Clocks, FileUse, Metrics, Observed},
-    partition::{read::watch::Watches, write::prepare},
-};
 
 /// The sources of the node's report.
 pub(crate) struct Status {

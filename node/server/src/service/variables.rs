@@ -4,13 +4,13 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::report::VariableStatus;
 use flower_engine::{View, ViewError, deploy, partition};
-use parking_lot::Mutex;
-
-use super::last_read::{LastRead, READ_LIMIT};
-use crate::group::{
+use flower_group::group::{
     Group,
     variables::{Declarations, declarations},
 };
+use parking_lot::Mutex;
+
+use super::last_read::{LastRead, READ_LIMIT};
 
 /// Partitions on an earlier bundle that one report examines.
 const PARTITIONS: usize = 1_000;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{ClusterId, GroupId};
-use flower_server::backup::{
+use flower_backup::backup::{
     catalog::{self, Catalog},
     store::Folder,
 };

@@ -17,7 +17,7 @@ use std::{
 
 use flower_api::wire::header;
 use flower_load::target::AttemptResult;
-use flower_server::env::{ByteStream, Fut, Listener, Net};
+use flower_runtime::env::{ByteStream, Fut, Listener, Net};
 use futures::future::join_all;
 use http::Method;
 use rand::{Rng, rngs::StdRng};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flower_server::env::SeedTree;
+use flower_runtime::env::SeedTree;
 use flower_store::{FileName, internal::Access};
 use rand::{Rng, rngs::StdRng, seq::SliceRandom};
 

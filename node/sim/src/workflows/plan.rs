@@ -1,6 +1,6 @@
 //! What the administrator does in a run, in order. Pure.
 
-use flower_server::env::SeedTree;
+use flower_runtime::env::SeedTree;
 use rand::{Rng, rngs::StdRng};
 
 use crate::plan::pick;

@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use flower_server::env::{External, Fut, RequestBody, ResponseBody, VariableValues};
+use flower_runtime::env::{External, Fut, RequestBody, ResponseBody, VariableValues};
 use flower_store::sabotage::reach;
 use futures::{StreamExt, stream};
 use http::{Request, Response, StatusCode};

@@ -7,7 +7,7 @@ use std::{
 
 use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 use encoding_rs_io::DecodeReaderBytesBuilder;
-use flower_server::host::text;
+use flower_runtime::host::text;
 use indicatif::ProgressBar;
 
 use super::Invalid;

@@ -4,11 +4,13 @@ use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
 use axum::response::Response;
 use flower_api::internal::wrapped;
+use flower_group::users::grants::Grant;
+use flower_runtime::{log::AUDIT, net::admission::Admission};
 use http::{Method, StatusCode, Uri};
 use parking_lot::Mutex;
 use serde::Deserialize;
 
-use crate::{http::wire::names, log::AUDIT, net::admission::Admission, users::grants::Grant};
+use crate::http::wire::names;
 
 /// The lines per second for requests without a valid token.
 const UNAUTHENTICATED_RATE: u64 = 10;

@@ -9,6 +9,15 @@ use flower_api::{
     wire::Problem,
 };
 use flower_engine::partition::{Partition, internal::predecessor_ms};
+use flower_group::{
+    partition::read::watch::Allowed,
+    users::{
+        ClaimRules, Issuer, User, dev, outdated,
+        quota::Quotas,
+        tokens::{Api, Tokens, bearer},
+    },
+};
+use flower_runtime::{config::UserSettings, env::Env};
 use flower_store::sabotage::{FeatureBug, is_injected};
 use http::{HeaderMap, HeaderName, HeaderValue, header::AUTHORIZATION, request::Parts};
 
@@ -17,19 +26,9 @@ use super::{
     hop::{self, Credentials},
     rules::RuleCache,
 };
-use crate::{
-    config::UserSettings,
-    env::Env,
-    http::{
-        Frontend,
-        wire::problem::{malformed, only},
-    },
-    partition::read::watch::Allowed,
-    users::{
-        ClaimRules, Issuer, User, dev, outdated,
-        quota::Quotas,
-        tokens::{Api, Tokens, bearer},
-    },
+use crate::http::{
+    Frontend,
+    wire::problem::{malformed, only},
 };
 
 /// The admin port serves the client routes under this prefix.

@@ -2,9 +2,8 @@
 //! block cross-origin access.
 
 use axum::{body::Body, extract::Request, middleware::Next, response::Response};
+use flower_runtime::config::CorsOrigins;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
-
-use crate::config::CorsOrigins;
 
 const METHODS: &str = "GET, POST, PATCH";
 const HEADERS: &str = "authorization, content-type, idempotency-key, if-none-match, \

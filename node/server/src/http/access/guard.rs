@@ -13,6 +13,11 @@ use flower_api::{
     plain,
     wire::Problem,
 };
+use flower_group::users::{
+    grants::{Grant, Role},
+    tokens::{Api, Tokens, named},
+};
+use flower_runtime::env::Fut;
 use http::{Extensions, Uri, header::AUTHORIZATION, request::Parts};
 use parking_lot::Mutex;
 
@@ -21,18 +26,11 @@ use super::{
     hop::Credentials,
     policy::{self, RouteMatch},
 };
-use crate::{
-    env::Fut,
-    http::{
-        Frontend,
-        wire::{
-            names,
-            problem::{malformed, only, respond, set_text},
-        },
-    },
-    users::{
-        grants::{Grant, Role},
-        tokens::{Api, Tokens, named},
+use crate::http::{
+    Frontend,
+    wire::{
+        names,
+        problem::{malformed, only, respond, set_text},
     },
 };
 

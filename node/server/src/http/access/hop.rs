@@ -1,11 +1,10 @@
 //! Credentials between nodes. The node that admits a request wraps its `Authorization` header,
 //! so that the next node knows its port and source and does not count it a second time.
 
+use flower_group::users::tokens::{Api, Tokens};
 use hmac::{Hmac, Mac};
 use http::HeaderValue;
 use sha2::Sha256;
-
-use crate::users::tokens::{Api, Tokens};
 
 pub(crate) const SCHEME: &str = "Flower-Hop ";
 const SIGNATURE_DIGITS: usize = 64;

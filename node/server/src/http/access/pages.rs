@@ -7,9 +7,9 @@
 use std::net::IpAddr;
 
 use flower_api::wire::{Problem, code};
+use flower_group::users::tokens::Api;
+use flower_runtime::config::CorsOrigins;
 use http::{header, uri::Authority};
-
-use crate::{config::CorsOrigins, users::tokens::Api};
 
 /// The `Origin` and `Host` policy of a port without tokens.
 #[derive(Debug, Clone)]

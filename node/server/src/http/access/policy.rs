@@ -11,12 +11,11 @@ use flower_api::{
     wire::Problem,
 };
 use flower_engine::partition::Partition;
-use http::Method;
-
-use crate::users::{
+use flower_group::users::{
     grants::{Grant, Role},
     tokens::Api,
 };
+use http::Method;
 
 /// The routes of both ports that need a token, by the path at which they are served.
 #[derive(Default)]

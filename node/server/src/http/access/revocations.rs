@@ -6,19 +6,18 @@ use std::{io, path::PathBuf, sync::OnceLock, time::Duration};
 
 use flower_api::{access::forbidden, wire::Problem};
 use flower_engine::partition::Partition;
-use parking_lot::RwLock;
-use tokio::sync::{Mutex, Notify, watch};
-
-use crate::{
-    env::{Env, Fut},
-    http::Frontend,
+use flower_group::{
     metrics::RevocationMetrics,
-    service::Components,
     users::{
         User, outdated,
         revocations::{Kind, PAGE_ROWS, Position, Revocations},
     },
 };
+use flower_runtime::env::{Env, Fut};
+use parking_lot::RwLock;
+use tokio::sync::{Mutex, Notify, watch};
+
+use crate::{http::Frontend, service::Components};
 use file::RevocationFile;
 
 const INTERVAL: Duration = Duration::from_millis(400);

@@ -66,7 +66,7 @@ impl Rules {
                 && manifest.functions.contains_key("authRead"),
             has_revocations: manifest
                 .tables
-                .contains_key(crate::users::revocations::TABLE),
+                .contains_key(flower_group::users::revocations::TABLE),
         }
     }
 

@@ -4,14 +4,12 @@ use flower_api::internal::{
     request::{Allowed, Logged, Request, Route, post},
     requests,
 };
+use flower_backup::backup::{Mode, lineage, standby};
+use flower_cluster::files::{Depth, Files};
+use flower_group::group::clock;
 
 use super::call::AdminCall;
-use crate::{
-    backup::{Mode, lineage, standby},
-    files::{Depth, Files},
-    group::clock,
-    http::table::Table,
-};
+use crate::http::table::Table;
 
 /// A question from the follower of another group of a standby.
 struct InspectFollower;

@@ -15,6 +15,16 @@ use flower_api::{
     wire::Problem,
 };
 use flower_engine::partition::Partition;
+use flower_group::{
+    group::Tenant,
+    partition::{self, write::route::Origin},
+    users::tokens::Api,
+};
+use flower_runtime::{
+    config::ServeSettings,
+    env::{Fut, Mono},
+    memory::Owner,
+};
 use futures::{FutureExt, TryFutureExt};
 use http::{StatusCode, header::AUTHORIZATION, request::Parts};
 use serde::Serialize;
@@ -22,9 +32,6 @@ use serde_json::value::RawValue;
 
 use super::summary::Summary;
 use crate::{
-    config::ServeSettings,
-    env::{Fut, Mono},
-    group::Tenant,
     http::{
         Frontend,
         access::guard::Authorized,
@@ -37,10 +44,7 @@ use crate::{
             problem::{respond, set_text},
         },
     },
-    memory::Owner,
-    partition::{self, write::route::Origin},
     service::Components,
-    users::tokens::Api,
 };
 
 /// A large request is in memory as text, parsed, as a patch and as a log entry.

@@ -14,6 +14,8 @@ use flower_api::{
     },
     report::Report,
 };
+use flower_cluster::cluster::groups::unavailable;
+use flower_group::partition::write::route::admin_address;
 use futures::future::join_all;
 use http::{HeaderName, Method, header};
 use serde::{Deserialize, Serialize};
@@ -23,11 +25,7 @@ use super::{
     call::{AdminCall, Result},
     probes,
 };
-use crate::{
-    cluster::groups::unavailable,
-    http::{forward::relay::Relay, table::Table, wire::problem::malformed},
-    partition::write::route::admin_address,
-};
+use crate::http::{forward::relay::Relay, table::Table, wire::problem::malformed};
 
 macro_rules! embed {
     ($($name:literal),* $(,)?) => {

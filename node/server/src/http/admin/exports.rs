@@ -13,6 +13,8 @@ use flower_api::{
     internal::requests,
     limits,
 };
+use flower_cluster::cluster::admission;
+use flower_group::group::Contents;
 use futures::FutureExt;
 use http::header::CONTENT_TYPE;
 use serde::Deserialize;
@@ -21,11 +23,7 @@ use super::{
     call::{AdminCall, Result},
     summary::Summary,
 };
-use crate::{
-    cluster::admission,
-    group::Contents,
-    http::{table::Table, wire::problem::malformed},
-};
+use crate::http::{table::Table, wire::problem::malformed};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -8,13 +8,13 @@ use flower_api::{
     internal::requests,
     logs::{Filter, PATH, Page},
 };
+use flower_group::partition::write::route::admin_address;
 use futures::future::join_all;
 use http::Method;
 
 use super::call::{AdminCall, Result};
 use crate::{
     http::{forward::relay::Relay, table::Table, wire::problem::malformed},
-    partition::write::route::admin_address,
     service::Components,
 };
 

@@ -11,16 +11,14 @@ use flower_api::{
     wire::{self, Problem},
 };
 use flower_engine::sequencer::Mark;
+use flower_group::group::Group;
+use flower_raft::consensus::Copied;
 
 use super::{
     call::{AdminCall, Result},
     capacity::addressed,
 };
-use crate::{
-    consensus::Copied,
-    group::Group,
-    http::{Frontend, table::Table},
-};
+use crate::http::{Frontend, table::Table};
 
 pub(super) fn routes(table: &mut Table) {
     table.add(requests::Bootstrap, async |call, body| {

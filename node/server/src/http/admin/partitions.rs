@@ -8,6 +8,7 @@ use flower_api::{
     },
     partitions::{Quota, RestoreReport},
 };
+use flower_cluster::cluster::{Loss, RestoreAction, changes, rpc};
 use flower_engine::partition::Partition;
 use futures::FutureExt;
 
@@ -15,10 +16,7 @@ use super::{
     call::{AdminCall, Result, json},
     summary::Summary,
 };
-use crate::{
-    cluster::{Loss, RestoreAction, changes, rpc},
-    http::{table::Table, wire::problem::malformed},
-};
+use crate::http::{table::Table, wire::problem::malformed};
 
 /// Carries the requests between groups. Those that change something are logged.
 const BETWEEN_GROUPS: Route = post(rpc::PATH, Allowed::Nodes)

@@ -2,11 +2,11 @@
 
 use axum::{body::Body, extract::State, response::Response};
 use flower_api::{backup::BackupStatus, internal::requests, report::Report};
+use flower_cluster::cluster::roster;
 use http::{HeaderValue, StatusCode, header as standard};
 
 use super::call::Result;
 use crate::{
-    cluster::roster,
     http::{
         Frontend, Readiness, Stage,
         table::Table,
@@ -96,7 +96,7 @@ async fn metrics(State(frontend): State<Frontend>) -> Response {
                 .metrics
                 .exposition_with(&report, &observed, clocks, &tenants);
             #[cfg(feature = "count-allocations")]
-            let exposition = exposition + &crate::host::allocations::metric();
+            let exposition = exposition + &flower_runtime::host::allocations::metric();
             *response.body_mut() = Body::from(exposition);
             let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
             response.headers_mut().insert(standard::CONTENT_TYPE, kind);

@@ -1,16 +1,14 @@
 //! Admin routes for deployments, rollbacks and canaries.
 
 use flower_api::internal::requests;
+use flower_cluster::cluster::{
+    DeployScope,
+    canaries::{inspect_canaries, stop_canaries},
+};
 use http::Uri;
 
 use super::call::Result;
-use crate::{
-    cluster::{
-        DeployScope,
-        canaries::{inspect_canaries, stop_canaries},
-    },
-    http::{table::Table, wire::problem::malformed},
-};
+use crate::http::{table::Table, wire::problem::malformed};
 
 pub(super) fn routes(table: &mut Table) {
     table.add(requests::Deploy, async |call, body| {

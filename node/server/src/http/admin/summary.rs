@@ -17,12 +17,14 @@ use flower_api::{
     },
     wire::{Outcome, Problem},
 };
+use flower_cluster::cluster::changes;
+use flower_runtime::env::Fut;
 use http::Uri;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::call::{AdminCall, Result};
-use crate::{cluster::changes, env::Fut, http::access::audit::Details};
+use crate::http::access::audit::Details;
 
 /// The most elements of one list.
 const MAX_ITEMS: usize = 20;

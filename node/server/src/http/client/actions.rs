@@ -10,11 +10,17 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
+use flower_actions::actions::{
+    Actions, Gateway, Invocation,
+    endpoint::{Reply, Transport},
+};
 use flower_api::{
     access::Caller,
     wire::{Problem, code},
 };
 use flower_engine::partition::Partition;
+use flower_group::users::User;
+use flower_runtime::{env::Fut, net::permit::MemoryPermit};
 use futures::{FutureExt, StreamExt};
 use http::StatusCode;
 
@@ -24,11 +30,6 @@ use super::{
     mutation, query,
 };
 use crate::{
-    actions::{
-        Actions, Gateway, Invocation,
-        endpoint::{Reply, Transport},
-    },
-    env::Fut,
     http::{
         Frontend,
         connection::unread::Streamed,
@@ -40,9 +41,7 @@ use crate::{
             problem::{malformed, not_ready, set_unique},
         },
     },
-    net::permit::MemoryPermit,
     service::Components,
-    users::User,
 };
 
 /// The size limit of an envelope without its body.
@@ -174,7 +173,7 @@ impl Call {
 
 impl Frontend {
     pub(crate) fn start_actions(&self, node: &Components) {
-        let node = crate::actions::Node {
+        let node = flower_actions::actions::Node {
             group: node.group.clone(),
             cluster: node.cluster.clone(),
             capacity: node.capacity.clone(),

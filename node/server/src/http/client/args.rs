@@ -2,17 +2,15 @@
 
 use axum::body::Body;
 use flower_api::wire::Problem;
+use flower_runtime::net::permit::MemoryPermit;
 use http_body::Body as _;
 use serde_json::Value;
 
 use super::calls::Call;
-use crate::{
-    http::wire::{
-        body,
-        path::decode,
-        problem::{malformed, too_large},
-    },
-    net::permit::MemoryPermit,
+use crate::http::wire::{
+    body,
+    path::decode,
+    problem::{malformed, too_large},
 };
 
 const NO_ARGUMENTS: &str = "{}";

@@ -15,6 +15,7 @@ use flower_api::{
     wire::{Problem, header},
 };
 use flower_engine::receipt::IdempotencyKey;
+use flower_group::{partition::write::prepare::cancel::CANCELLED, users::tokens::Api};
 use futures::FutureExt;
 use http::{HeaderValue, StatusCode, header as standard, request::Parts};
 use serde::Deserialize;
@@ -24,17 +25,13 @@ use super::{
     calls::{HandlerResult, function_name, json},
     mutation,
 };
-use crate::{
-    http::{
-        Frontend,
-        wire::{
-            body::{self, Bound},
-            names,
-            problem::{malformed, respond, set_text},
-        },
+use crate::http::{
+    Frontend,
+    wire::{
+        body::{self, Bound},
+        names,
+        problem::{malformed, respond, set_text},
     },
-    partition::write::prepare::cancel::CANCELLED,
-    users::tokens::Api,
 };
 
 const MAX_CALLS: usize = 100;

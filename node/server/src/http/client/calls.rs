@@ -17,6 +17,15 @@ use flower_api::{
     wire::{Outcome, Problem, code, header},
 };
 use flower_engine::{LogScope, TraceContext, partition::Partition};
+use flower_group::{
+    metrics::{CallKind, CallOutcome},
+    partition::write::route::Origin,
+    users::tokens::Api,
+};
+use flower_runtime::{
+    env::Mono,
+    net::{dial, otlp, permit::MemoryPermit},
+};
 use futures::StreamExt;
 use http::{
     HeaderMap, HeaderName, HeaderValue, StatusCode, Version,
@@ -27,7 +36,6 @@ use tracing::Span;
 
 use super::reuse::ReuseCheck;
 use crate::{
-    env::Mono,
     http::{
         Frontend, Readiness, Stage,
         access::callers::Identity,
@@ -40,11 +48,7 @@ use crate::{
             problem::{malformed, only, respond},
         },
     },
-    metrics::{CallKind, CallOutcome},
-    net::{dial, otlp, permit::MemoryPermit},
-    partition::write::route::Origin,
     service::Components,
-    users::tokens::Api,
 };
 
 /// The maximum length of a function name.
@@ -408,7 +412,7 @@ fn prepare(
         .path()
         .strip_prefix("/v1/p/")
         .and_then(first_segment);
-    let partition = crate::partition::parse(segments.unwrap_or_default().0)?;
+    let partition = flower_group::partition::parse(segments.unwrap_or_default().0)?;
     identity.check_partition(frontend, &partition)?;
     let mut deadline = frontend.deadline();
     let left = parts.headers.get(names::DEADLINE_MS);

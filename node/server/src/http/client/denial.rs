@@ -6,12 +6,10 @@ use flower_api::{
     watch::Open,
     wire::Problem,
 };
+use flower_group::partition::write::prepare::{cancel, no_application};
 
 use super::calls::Call;
-use crate::{
-    http::{access::rules::UserRequest, wire::body},
-    partition::write::prepare::{cancel, no_application},
-};
+use crate::http::{access::rules::UserRequest, wire::body};
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
 

@@ -8,8 +8,14 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
+use flower_actions::actions::{
+    endpoint::upload_too_large,
+    wire::{self, WireBody, WireResponse},
+};
 use flower_api::wire::{Problem, code};
+use flower_cluster::files::media;
 use flower_engine::partition::Partition;
+use flower_runtime::net::otlp::{self, Span};
 use http::{HeaderValue, Method, StatusCode, Version, header, request::Parts};
 use reqwest::Url;
 use serde_json::json;
@@ -19,23 +25,15 @@ use super::{
     calls::{close_if_last, function_name},
     mounts::{self, Route},
 };
-use crate::{
-    actions::{
-        endpoint::upload_too_large,
-        wire::{self, WireBody, WireResponse},
+use crate::http::{
+    Frontend,
+    connection::{plaintext::Plaintext, unread::Streamed},
+    wire::{
+        body::{Bound, read_reserved},
+        envelope::{self, STREAMS, UPLOAD_BYTES, Upload, lost},
+        names,
+        problem::{malformed, respond, set_text},
     },
-    files::media,
-    http::{
-        Frontend,
-        connection::{plaintext::Plaintext, unread::Streamed},
-        wire::{
-            body::{Bound, read_reserved},
-            envelope::{self, STREAMS, UPLOAD_BYTES, Upload, lost},
-            names,
-            problem::{malformed, respond, set_text},
-        },
-    },
-    net::otlp::{self, Span},
 };
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
@@ -118,7 +116,7 @@ async fn call(
         ))
     };
     let partition = function_name(&route.name)
-        .and(crate::partition::parse(&route.partition))
+        .and(flower_group::partition::parse(&route.partition))
         .map_err(|_| unknown())?;
     frontend.admit_anonymous(parts)?;
     if route.name == "auth" && !partition.is_root() {

@@ -7,18 +7,18 @@ use axum::{
     extract::Request,
     response::Response,
 };
+use flower_actions::actions;
 use flower_api::{
     files::code,
     wire::{Problem, header as own},
 };
+use flower_cluster::files::{File, FileCaller, Files, Gateway, Rows, Upload, grant};
 use flower_engine::receipt::IdempotencyKey;
 use futures::{StreamExt, TryStreamExt};
 use http::{HeaderName, HeaderValue, Method, StatusCode, Version, header, request::Parts};
 
 use super::calls::{HandlerResult, json};
 use crate::{
-    actions,
-    files::{File, FileCaller, Files, Gateway, Rows, Upload, grant},
     http::{
         Frontend,
         access::callers::Identity,
@@ -123,7 +123,7 @@ impl<'a> FileCall<'a> {
             rows: Rows {
                 gateway: frontend.file_gateway(),
                 env: frontend.0.env.clone(),
-                partition: crate::partition::parse(segment(3))?,
+                partition: flower_group::partition::parse(segment(3))?,
                 request_id: Some(id.clone()),
             },
             kind: segment(5).to_owned(),

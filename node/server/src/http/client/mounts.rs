@@ -40,7 +40,9 @@ impl Route {
             for wanted in template.split('/') {
                 let segment = segments.next()?;
                 match wanted {
-                    PARTITION if crate::partition::parse(segment).is_ok() => partition = segment,
+                    PARTITION if flower_group::partition::parse(segment).is_ok() => {
+                        partition = segment
+                    }
                     _ if wanted == segment && wanted != PARTITION => {}
                     _ => return None,
                 }

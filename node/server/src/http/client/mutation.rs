@@ -17,6 +17,15 @@ use flower_engine::{
     receipt::{Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
     sequencer::{Mutation, Reply},
 };
+use flower_group::{
+    group::KeyLookup,
+    metrics::CallKind,
+    partition::write::{
+        prepare::cancel,
+        route::{Routed, unexpected_reply},
+    },
+};
+use flower_runtime::net::{dial, scoped::scoped};
 use futures::FutureExt;
 use http::{HeaderValue, StatusCode};
 use serde::Serialize;
@@ -27,22 +36,13 @@ use super::{
     calls::{Call, HandlerResult, json, passed_on, serve},
     denial::no_receipts,
 };
-use crate::{
-    group::KeyLookup,
-    http::{
-        Frontend,
-        access::rules::UserRequest,
-        forward::proxy,
-        wire::{
-            body, names,
-            problem::{malformed, respond, set, set_text, set_unique},
-        },
-    },
-    metrics::CallKind,
-    net::{dial, scoped::scoped},
-    partition::write::{
-        prepare::cancel,
-        route::{Routed, unexpected_reply},
+use crate::http::{
+    Frontend,
+    access::rules::UserRequest,
+    forward::proxy,
+    wire::{
+        body, names,
+        problem::{malformed, respond, set, set_text, set_unique},
     },
 };
 
@@ -222,7 +222,7 @@ async fn run_receipt(call: Call, _: Body) -> HandlerResult {
     origin.deadline = node.group.consensus.health().limit_wait(origin.deadline);
     let deadline = origin.deadline;
     let (leader, lookup_key) = (node.clone(), key.clone());
-    let here = move || -> crate::env::Fut<'static, _> {
+    let here = move || -> flower_runtime::env::Fut<'static, _> {
         let (node, scope, key) = (leader.clone(), scope.clone(), lookup_key.clone());
         Box::pin(async move { node.group.receipt(&scope, &key, deadline).await })
     };

@@ -13,24 +13,24 @@ use flower_api::{
     logs::Kind,
     wire::{Problem, ReadClass},
 };
+use flower_group::{
+    metrics::CallKind,
+    partition::read::query::{Key, canonical, is_canonical, is_named},
+    workers::{FinishedCall, Observer, Report},
+};
+use flower_runtime::net::scoped::scoped;
 use http::{HeaderValue, StatusCode, header as standard};
 
 use super::{
     args,
     calls::{Call, HandlerResult, json, serve},
 };
-use crate::{
-    http::{
-        Frontend,
-        wire::{
-            names,
-            problem::{malformed, set, set_text, set_unique},
-        },
+use crate::http::{
+    Frontend,
+    wire::{
+        names,
+        problem::{malformed, set, set_text, set_unique},
     },
-    metrics::CallKind,
-    net::scoped::scoped,
-    partition::read::query::{Key, canonical, is_canonical, is_named},
-    workers::{FinishedCall, Observer, Report},
 };
 
 const LOCAL: HeaderValue = HeaderValue::from_static("local");

@@ -8,12 +8,10 @@ use flower_api::{
     access::{Caller, forbidden},
     wire::Problem,
 };
+use flower_cluster::cluster::roster;
 
 use super::calls::{function_name, json};
-use crate::{
-    cluster::roster,
-    http::{Frontend, wire::problem::respond},
-};
+use crate::http::{Frontend, wire::problem::respond};
 
 pub(crate) async fn due(State(frontend): State<Frontend>, request: Request) -> Response {
     let (parts, _) = request.into_parts();

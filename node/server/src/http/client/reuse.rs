@@ -3,13 +3,11 @@
 
 use axum::response::Response;
 use flower_api::wire::Problem;
+use flower_cluster::files::grant::PREDECESSOR_MS;
 use flower_engine::partition::Partition;
 
 use super::calls::Call;
-use crate::{
-    files::grant::PREDECESSOR_MS,
-    http::{Frontend, wire::names},
-};
+use crate::http::{Frontend, wire::names};
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
 

@@ -4,16 +4,14 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use flower_api::wire::Problem;
+use flower_runtime::net::otlp::{self, Span, SpanKind, TRACESTATE};
 use http::{Method, request::Parts};
 
 use super::{calls::Call, mounts::Route};
-use crate::{
-    http::{
-        Frontend,
-        forward::proxy::PROXIED_BY,
-        wire::{names, path::kind_of_call},
-    },
-    net::otlp::{self, Span, SpanKind, TRACESTATE},
+use crate::http::{
+    Frontend,
+    forward::proxy::PROXIED_BY,
+    wire::{names, path::kind_of_call},
 };
 
 impl Call {

@@ -1,4 +1,4 @@
-//! `POST /watch` and `PATCH /watch/{id}`. Validates the requests; `crate::partition::read::watch`
+//! `POST /watch` and `PATCH /watch/{id}`. Validates the requests; `flower_group::partition::read::watch`
 //! produces the events.
 
 use std::{sync::Arc, time::Duration};
@@ -15,6 +15,11 @@ use flower_api::{
     watch::{Change, Open, Patched, Query, WatchId},
     wire::{Problem, ReadClass, code, header},
 };
+use flower_group::partition::read::{
+    query::canonical,
+    shared::{hub::WatchedQuery, key::Key},
+    watch::{self, Allowed, WatchRequest},
+};
 use http::{HeaderValue, Method, StatusCode, header as standard};
 
 use super::{
@@ -22,19 +27,12 @@ use super::{
     calls::{Call, HandlerResult, json, passed_on, serve},
     reuse::ReuseCheck,
 };
-use crate::{
-    http::{
-        Frontend,
-        access::rules,
-        wire::{
-            body,
-            problem::{malformed, respond, set},
-        },
-    },
-    partition::read::{
-        query::canonical,
-        shared::{hub::WatchedQuery, key::Key},
-        watch::{self, Allowed, WatchRequest},
+use crate::http::{
+    Frontend,
+    access::rules,
+    wire::{
+        body,
+        problem::{malformed, respond, set},
     },
 };
 

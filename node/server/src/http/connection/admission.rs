@@ -15,13 +15,11 @@ use std::{
 
 use axum::response::Response;
 use flower_api::wire::{Problem, code};
+use flower_runtime::env::{Clock, Mono};
 use http::{Request, header::AUTHORIZATION};
 use parking_lot::Mutex;
 
-use crate::{
-    env::{Clock, Mono},
-    http::wire::{path::kind_of_call, problem::Overloaded},
-};
+use crate::http::wire::{path::kind_of_call, problem::Overloaded};
 use overload::{Ending, Overload};
 use shares::{Account, Shares};
 

@@ -12,12 +12,11 @@ use std::{
 
 use axum::{body::Body, response::Response};
 use bytes::Bytes;
+use flower_runtime::env::{Clock, Mono};
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http_body::{Frame, SizeHint};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-
-use crate::env::{Clock, Mono};
 
 /// The grace period for a new connection's first request.
 pub(super) const ARRIVAL: Duration = Duration::from_millis(250);

@@ -14,10 +14,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use flower_runtime::env::{Env, Fut, Mono};
 use hyper::rt::{Sleep, Timer};
 use parking_lot::Mutex;
-
-use crate::env::{Env, Fut, Mono};
 
 /// Time allowed for a request head, and for the first bytes of a connection.
 pub(crate) const HEADER_LIMIT: Duration = Duration::from_secs(10);

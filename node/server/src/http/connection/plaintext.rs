@@ -10,8 +10,8 @@ use flower_api::{
     tls::{self, Mode},
     wire::Problem,
 };
-
-use crate::{env::tls::Tls, users::tokens::Api};
+use flower_group::users::tokens::Api;
+use flower_runtime::env::tls::Tls;
 
 /// A plaintext connection. Its requests carry this as an extension.
 #[derive(Clone)]

@@ -18,17 +18,17 @@ use std::{
 };
 
 use axum::{body::Body, response::Response};
+use flower_group::users::tokens::Api;
+use flower_runtime::{
+    config::ServeSettings,
+    env::{Env, Fatal, Fut, Listener},
+    net::lifetime,
+};
 use http::Request;
 use parking_lot::Mutex;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::unread::Unread;
-use crate::{
-    config::ServeSettings,
-    env::{Env, Fatal, Fut, Listener},
-    net::lifetime,
-    users::tokens::Api,
-};
 use port::Port;
 use release::{Release, Tie};
 use serving::{Connection, Usage};

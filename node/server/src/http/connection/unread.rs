@@ -19,6 +19,10 @@ use axum::{body::Body, response::Response};
 use bytes::Bytes;
 use flower_api::wire::{Problem, code, header};
 use flower_engine::partition::Partition;
+use flower_runtime::{
+    env::{Clock, Mono},
+    memory::{self, Owner, Reservation},
+};
 use futures::FutureExt;
 use http::{HeaderMap, Request, Uri, header as standard};
 use http_body::{Frame, SizeHint};
@@ -27,14 +31,10 @@ use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    env::{Clock, Mono},
-    http::wire::{
-        names,
-        path::{kind_of_call, partition_of},
-        problem::respond,
-    },
-    memory::{self, Owner, Reservation},
+use crate::http::wire::{
+    names,
+    path::{kind_of_call, partition_of},
+    problem::respond,
 };
 
 /// Responses are written in slices of this size. Taking the next one shows that the client reads.

@@ -11,14 +11,22 @@ use flower_api::{
     partitions::{GROUP_HEADER, code},
     wire::{self, Problem, header},
 };
+use flower_cluster::cluster::groups::{Contact, unavailable};
 use flower_engine::{fair::Account, partition::Partition};
+use flower_group::{
+    metrics::CallOutcome,
+    partition::write::route::{mark_response_uncertain, mark_uncertain},
+    users::tokens::Api,
+};
+use flower_runtime::{
+    env::{Env, Mono},
+    net::{dial::BufferedResponse, forward::NoAnswer, otlp},
+};
 use futures::{Stream, StreamExt};
 use http::{HeaderMap, HeaderName, Request, StatusCode, header as standard, request::Parts};
 use http_body_util::{BodyExt, Full, Limited};
 
 use crate::{
-    cluster::groups::{Contact, unavailable},
-    env::{Env, Mono},
     http::{
         Frontend, Readiness,
         wire::{
@@ -28,11 +36,7 @@ use crate::{
             problem::{not_ready, set},
         },
     },
-    metrics::CallOutcome,
-    net::{dial::BufferedResponse, forward::NoAnswer, otlp},
-    partition::write::route::{mark_response_uncertain, mark_uncertain},
     service::Components,
-    users::tokens::Api,
 };
 
 pub(crate) use names::PROXIED_BY;

@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use flower_api::wire::{Problem, code};
+use flower_runtime::env::Mono;
 use http::{HeaderValue, Method, header};
 use http_body_util::Full;
 use serde_json::Value;
 
-use crate::{env::Mono, service::Components};
+use crate::service::Components;
 
 /// Calls other nodes with the caller's own credentials.
 pub(crate) struct Relay<'a> {

@@ -9,15 +9,15 @@ use flower_api::{
     wire::{Problem, code},
 };
 use flower_engine::partition::Partition;
-use http_body::Body as _;
-use serde::de::DeserializeOwned;
-
-use super::problem::{malformed, too_large};
-use crate::{
+use flower_runtime::{
     env::{Env, Mono},
     memory::{Owner, Reservation},
     net::{forward::SMALL_BYTES, permit::MemoryPermit},
 };
+use http_body::Body as _;
+use serde::de::DeserializeOwned;
+
+use super::problem::{malformed, too_large};
 
 /// A body's size limit, with the names used in its error message.
 #[derive(Debug, Clone, Copy)]

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
+use flower_actions::actions::{endpoint::Reply, streams::Source, wire::WireResponse};
 use flower_api::wire::Problem;
+use flower_runtime::env::ResponseBody;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use http::{HeaderName, Request};
 use parking_lot::Mutex;
@@ -17,10 +19,6 @@ use serde_json::json;
 use tokio::sync::oneshot;
 
 use super::problem::internal;
-use crate::{
-    actions::{endpoint::Reply, streams::Source, wire::WireResponse},
-    env::ResponseBody,
-};
 
 /// Says that the response may be streamed. Without it, the body is collected.
 pub(crate) const STREAMS: HeaderName = HeaderName::from_static("flower-streams");

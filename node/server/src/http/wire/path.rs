@@ -12,7 +12,7 @@ pub(crate) fn kind_of_call(path: &str) -> Option<&str> {
 /// The partition in the path of a call.
 pub(crate) fn partition_of(path: &str) -> Option<Partition> {
     let (name, _) = first_segment(path.strip_prefix("/v1/p/")?)?;
-    crate::partition::parse(&decode(name)?).ok()
+    flower_group::partition::parse(&decode(name)?).ok()
 }
 
 /// `split_once('/')`, but several times faster for the short segments of a path.

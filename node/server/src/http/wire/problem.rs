@@ -7,7 +7,7 @@ use flower_api::wire::{Problem, code, header};
 use http::header::{AsHeaderName, IntoHeaderName};
 use http::{HeaderValue, StatusCode, header as standard};
 
-pub(crate) use crate::net::problem::malformed;
+pub(crate) use flower_runtime::net::problem::malformed;
 
 /// Marks a response with the code `overloaded`.
 #[derive(Clone, Copy)]

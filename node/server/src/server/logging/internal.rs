@@ -2,13 +2,12 @@
 
 use std::{io, time::Duration};
 
-use tracing::Metadata;
-use tracing_subscriber::fmt::{MakeWriter, writer::BoxMakeWriter};
-
-use crate::{
+use flower_runtime::{
     config::LogFormat,
     log::queue::{Dropped, QUEUE, Source},
 };
+use tracing::Metadata;
+use tracing_subscriber::fmt::{MakeWriter, writer::BoxMakeWriter};
 
 /// How long a process that is ending waits for the reader of its log.
 const FLUSH_LIMIT: Duration = Duration::from_secs(3);

@@ -6,10 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{
-    env::{Env, ThreadId},
-    users::revocations::Revocations,
-};
+use flower_group::users::revocations::Revocations;
+use flower_runtime::env::{Env, ThreadId};
 
 const NAME: &str = "revocations.bin";
 

@@ -6,8 +6,9 @@
 
 use std::time::Duration;
 
+use flower_runtime::env::Mono;
+
 use super::Kind;
-use crate::env::Mono;
 
 /// A sample lasts at least this long, and without a limit, for at least this many calls.
 const SAMPLE_TIME: Duration = Duration::from_millis(100);

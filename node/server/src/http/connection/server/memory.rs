@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use flower_api::{limits::KIB, wire::Problem};
-use parking_lot::Mutex;
-
-use crate::{
+use flower_group::users::tokens::Api;
+use flower_runtime::{
     env::Env,
     memory::{Account, Owner, Reservation},
-    users::tokens::Api,
 };
+use parking_lot::Mutex;
 
 /// A connection's task and buffers.
 const CONNECTION_BYTES: u64 = 20 * KIB;

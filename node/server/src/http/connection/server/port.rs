@@ -12,18 +12,18 @@ use std::{
     time::Duration,
 };
 
+use flower_group::users::tokens::Api;
+use flower_runtime::{
+    env::{ByteStream, Env, Listener, Mono},
+    memory::Owner,
+};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::memory::ConnectionMemory;
-use crate::{
-    env::{ByteStream, Env, Listener, Mono},
-    http::connection::{
-        admission::Admission,
-        connection_table::{ARRIVAL, ConnectionTable},
-    },
-    memory::Owner,
-    users::tokens::Api,
+use crate::http::connection::{
+    admission::Admission,
+    connection_table::{ARRIVAL, ConnectionTable},
 };
 
 /// How often to look for an idle connection to evict while the table is full.

@@ -7,12 +7,10 @@ use std::{
 };
 
 use axum::response::Response;
+use flower_runtime::env::{Env, Mono};
 use tokio::sync::{Notify, watch};
 
-use crate::{
-    env::{Env, Mono},
-    http::wire::problem::GroupUnavailable,
-};
+use crate::http::wire::problem::GroupUnavailable;
 
 /// A connection whose calls succeed lives this long, so that `local` reads stay cheap while a whole
 /// group has no quorum.

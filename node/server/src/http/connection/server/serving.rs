@@ -13,6 +13,7 @@ use std::{
 };
 
 use axum::{body::Body, response::Response};
+use flower_runtime::env::{ByteStream, Fut, Mono, tls::Accepted};
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http::{HeaderMap, HeaderValue, Request, Version, header};
 use http_body_util::BodyExt;
@@ -31,18 +32,15 @@ use super::{
     timed_stream::TimedStream,
     watches::{self, Permit, Shared},
 };
-use crate::{
-    env::{ByteStream, Fut, Mono, tls::Accepted},
-    http::{
-        connection::{
-            admission::Refusal,
-            connection_table::ConnectionSlot,
-            head_timer::{HEADER_LIMIT, HeadTimer},
-            plaintext::Plaintext,
-            unread::{Reader, RequestKind, refused},
-        },
-        wire::names::{FORWARDED_BY, PROXIED_BY},
+use crate::http::{
+    connection::{
+        admission::Refusal,
+        connection_table::ConnectionSlot,
+        head_timer::{HEADER_LIMIT, HeadTimer},
+        plaintext::Plaintext,
+        unread::{Reader, RequestKind, refused},
     },
+    wire::names::{FORWARDED_BY, PROXIED_BY},
 };
 
 /// Concurrent streams per HTTP/2 connection.

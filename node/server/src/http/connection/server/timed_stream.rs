@@ -7,12 +7,10 @@ use std::{
     time::Duration,
 };
 
+use flower_runtime::env::{ByteStream, Env, Fut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::{
-    env::{ByteStream, Env, Fut},
-    http::connection::head_timer::{HEADER_LIMIT, HeadTimer},
-};
+use crate::http::connection::head_timer::{HEADER_LIMIT, HeadTimer};
 
 /// How long input is discarded after closing a connection. Closing with unread bytes sends a reset,
 /// which can overtake the error response.

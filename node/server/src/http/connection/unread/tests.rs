@@ -1,9 +1,9 @@
 //! Tests of eviction, rejection and accounting for unread responses.
 
+use flower_runtime::env::Fut;
 use http_body::Body as _;
 
 use super::*;
-use crate::env::Fut;
 
 /// A clock that moves only when the test advances it.
 #[derive(Default)]

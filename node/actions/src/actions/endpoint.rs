@@ -1,0 +1,236 @@
+//! The link between a running action and the client that waits for it, and the response of an endpoint.
+
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use flower_api::wire::{Problem, code};
+use flower_engine::js::action::Failed;
+use flower_runtime::env::ResponseBody;
+use futures::StreamExt;
+use parking_lot::Mutex;
+use serde::Deserialize;
+use serde_json::json;
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    broken,
+    fetch::Fetcher,
+    requests::{Context, HostResult},
+    streams::{self, Source, Writer},
+    wire::{WireBody, WireResponse},
+};
+
+/// Error code, for the logs: an endpoint threw after its client had left.
+const DISCONNECTED: &str = "client-disconnected";
+const MAX_HEAD_BYTES: usize = 32 << 10;
+/// A streamed body is copied in slices of this size, so that a slow client holds little.
+const SLICE_BYTES: usize = 32 << 10;
+
+/// The JSON of a result or a response, and the body of a response that is streamed.
+pub struct Reply {
+    pub json: String,
+    pub body: Option<ResponseBody>,
+}
+
+/// How an endpoint reaches its client.
+#[derive(Default)]
+pub struct Transport {
+    /// The request's body, if it is streamed.
+    pub upload: Option<Source>,
+    /// How long a client may read nothing of a streamed response; `None` if it cannot get one.
+    pub stall_timeout: Option<Duration>,
+}
+
+/// The state that an action shares with the request that started it.
+#[derive(Default)]
+pub(super) struct Link {
+    reply: Mutex<Option<oneshot::Sender<Result<Reply, Failed>>>>,
+    transport: Mutex<Transport>,
+    /// Cancelled if the client leaves before the response is complete.
+    pub disconnected: CancellationToken,
+    /// The limit that the request's body has exceeded.
+    exceeded: Arc<OnceLock<u64>>,
+}
+
+impl Link {
+    pub fn new(transport: Transport, reply: oneshot::Sender<Result<Reply, Failed>>) -> Self {
+        Self {
+            reply: Mutex::new(Some(reply)),
+            transport: Mutex::new(transport),
+            ..Self::default()
+        }
+    }
+
+    /// Answers the client, unless it has been answered or has left.
+    pub fn reply(&self, reply: Result<Reply, Failed>) {
+        if let Some(sender) = self.reply.lock().take() {
+            drop(sender.send(reply));
+        }
+    }
+
+    /// Takes the request's streamed body, which fails beyond `limit` bytes.
+    pub fn take_upload(&self, limit: u64) -> Option<Source> {
+        let Source { chunks, length } = self.transport.lock().upload.take()?;
+        let (exceeded, mut received) = (self.exceeded.clone(), 0);
+        let disconnected = self.disconnected.clone();
+        let chunks = chunks.map(move |chunk| {
+            let chunk = chunk.inspect_err(|_| disconnected.cancel())?;
+            received += chunk.len() as u64;
+            match received > limit {
+                true => Err(upload_too_large(*exceeded.get_or_init(|| limit)).detail),
+                false => Ok(chunk),
+            }
+        });
+        Some(Source {
+            chunks: chunks.boxed(),
+            length,
+        })
+    }
+
+    /// Blames the client for the exception of an endpoint if it has left or has sent too much, so
+    /// that no client can raise the rate of server errors.
+    pub fn explain(&self, mut failed: Failed) -> Failed {
+        if let Some(limit) = self.exceeded.get() {
+            failed.problem = upload_too_large(*limit);
+            failed.thrown = None;
+        } else if self.disconnected.is_cancelled() && failed.problem.code == code::INTERNAL {
+            let detail = "the client left before the request and its response were complete";
+            *failed.problem = Problem::new(499, DISCONNECTED, "Client disconnected", detail);
+        }
+        failed
+    }
+}
+
+pub fn upload_too_large(limit: u64) -> Box<Problem> {
+    let detail = format!("the request body exceeds the endpoint's maxBodyBytes of {limit}");
+    Box::new(Problem::new(413, code::TOO_LARGE, "Too large", detail))
+}
+
+/// The failure to report for an endpoint's response, if its status is that of a server error.
+pub(super) fn server_error(response: &str) -> Option<Problem> {
+    #[derive(Deserialize)]
+    struct Head {
+        status: u16,
+    }
+    let Head { status } = serde_json::from_str(response).ok()?;
+    let detail = || format!("the endpoint responded with status {status}");
+    (status >= 500).then(|| {
+        Problem::new(
+            status,
+            &format!("status-{status}"),
+            "Server error",
+            detail(),
+        )
+    })
+}
+
+/// Passes on the JSON of an endpoint's response if it is within the limits.
+pub(super) fn check_response(
+    fetcher: &Fetcher,
+    name: &str,
+    json: String,
+) -> Result<String, Failed> {
+    let response: WireResponse =
+        serde_json::from_str(&json).map_err(|_| broken(name, "its response is invalid".into()))?;
+    let fields = response.headers.iter();
+    let head: usize = fields
+        .map(|(name, value)| name.len() + value.len() + 4)
+        .sum();
+    let body = response.body.and_then(WireBody::into_whole);
+    fetcher
+        .check_size(
+            "the body of its response",
+            body.map_or(0, |body| body.len()),
+        )
+        .map_err(|why| broken(name, why))?;
+    match head > MAX_HEAD_BYTES {
+        true => Err(broken(
+            name,
+            "the headers of its response exceed 32 KiB".into(),
+        )),
+        false => Ok(json),
+    }
+}
+
+/// Sends a response while the endpoint goes on. Returns false if the client left before its end.
+pub(super) async fn respond(
+    context: &Context,
+    mut response: WireResponse,
+) -> Result<HostResult, Failed> {
+    let (link, name) = (&context.link, &context.call.name);
+    let checked = |response: &WireResponse| {
+        check_response(&context.actions.fetcher, name, json!(response).to_string())
+    };
+    let exception = |why: String| Ok(Err(json!({ "message": why })));
+    let stall_timeout = link.transport.lock().stall_timeout;
+    if matches!(response.body, Some(WireBody::Stream(_) | WireBody::Pipe(_))) {
+        let source = match context.streams.take(response.body.take()) {
+            Ok(source) => source,
+            Err(why) => return exception(why),
+        };
+        if let Some(stall_timeout) = stall_timeout {
+            (response.body, response.length) = (Some(WireBody::Stream(0)), source.length);
+            let (writer, reader) = streams::pipe();
+            let (json, body) = (checked(&response)?, Some(reader));
+            link.reply(Ok(Reply { json, body }));
+            let relayed = relay(context, source, &writer, stall_timeout).await;
+            match relayed {
+                Ok(true) => writer.finish(Ok(())),
+                Ok(false) => link.disconnected.cancel(),
+                Err(why) => return exception(why),
+            }
+            return Ok(Ok((!link.disconnected.is_cancelled()).into()));
+        }
+        match streams::collect(context, source).await {
+            Ok(bytes) => response.body = WireBody::of(&bytes),
+            Err(why) => return exception(why),
+        }
+    }
+    let json = checked(&response)?;
+    link.reply(Ok(Reply { json, body: None }));
+    Ok(Ok(true.into()))
+}
+
+/// Copies a body as fast as the client reads it. Returns false if that leaves or stalls.
+async fn relay(
+    context: &Context,
+    source: Source,
+    writer: &Writer,
+    stall_timeout: Duration,
+) -> Result<bool, String> {
+    let mut left = source.length;
+    let mut chunks = match source.length {
+        Some(length) => source.with_length(length).chunks,
+        None => source.chunks,
+    };
+    loop {
+        let chunk = tokio::select! {
+            biased;
+            chunk = chunks.next() => chunk,
+            () = writer.closed() => return Ok(false),
+        };
+        let Some(chunk) = chunk.transpose()? else {
+            return Ok(true);
+        };
+        left = left.map(|left| left - chunk.len() as u64);
+        let reserved = context.memory.reserve_now(chunk.len());
+        let _memory = reserved.map_err(|why| why.detail)?;
+        for slice in chunk.chunks(SLICE_BYTES) {
+            writer.write(Bytes::copy_from_slice(slice), &context.memory)?;
+            let env = &context.actions.node.group.env;
+            match env.within(stall_timeout, writer.writable()).await {
+                Some(true) => {}
+                // A client that has counted the last byte need not wait for the end.
+                Some(false) => return Ok(left == Some(0)),
+                None => {
+                    context.warn("its response was aborted, because the client stopped reading");
+                    return Ok(false);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,264 @@
+//! Hashes passwords with Argon2id, and also verifies imported bcrypt and scrypt hashes. Operations run
+//! one at a time, on a thread that runs nothing else.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use argon2::{
+    ARGON2ID_IDENT, Argon2, Params, PasswordHash, PasswordHasher, PasswordVerifier,
+    password_hash::Error,
+};
+use flower_api::{
+    limits::KIB,
+    sizing::ActionPlan,
+    wire::{Problem, code},
+};
+use flower_engine::partition::Partition;
+use flower_runtime::{env::ThreadId, host::release_free_memory, memory::Owner};
+use parking_lot::Mutex;
+use rand::Rng;
+use serde::Deserialize;
+use serde_json::Value;
+use subtle::ConstantTimeEq;
+use tokio::sync::Semaphore;
+
+use super::{budget::overloaded, requests::Context, stopping};
+
+/// Its number is above those of the threads that run JavaScript.
+const THREAD: ThreadId = ThreadId::Worker(200);
+/// Operations that run or wait. A named partition leaves half of the places to the others.
+const MAX_QUEUE: usize = 128;
+/// With [`ActionPlan::PASSWORD_BYTES`] of memory, this is the smallest of OWASP's equivalent choices.
+const PASSES: u32 = 5;
+/// The limit on a stored hash's memory in KiB times its passes: about seven new hashes.
+const MAX_WORK: u64 = 4 * 64 * 1_024;
+const MAX_LANES: u32 = 16;
+const MIN_OUTPUT_BYTES: usize = 16;
+/// Each step doubles the time. This takes about a second.
+const MAX_BCRYPT_COST: u32 = 14;
+/// better-auth's parameters, which its hashes do not state.
+const SCRYPT_LOG_N: u8 = 14;
+const SCRYPT_R: u32 = 16;
+const SCRYPT_BYTES: u64 = (128 * SCRYPT_R as u64) << SCRYPT_LOG_N;
+
+/// A hash whose cost is within the limits.
+enum StoredHash {
+    Argon2 {
+        hash: Box<PasswordHash>,
+        kib: u64,
+    },
+    Bcrypt(String),
+    /// The salt is used as text, although it has only hexadecimal digits.
+    Scrypt {
+        salt: String,
+        key: [u8; 64],
+    },
+}
+
+/// A request of `ctx.hashPassword`, or with `hash`, of `ctx.verifyPassword`.
+#[derive(Deserialize)]
+pub(super) struct Operation {
+    #[serde(rename = "data")]
+    password: String,
+    hash: Option<String>,
+}
+
+/// The queue of a node's password thread.
+pub(super) struct Passwords {
+    state: Arc<Mutex<State>>,
+    /// Operations wait here, not in the thread's own queue, so that a cancelled one is never run.
+    turn: Arc<Semaphore>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The operations of each partition that has any.
+    queued: BTreeMap<Partition, usize>,
+}
+
+/// A place in the queue.
+struct QueueSlot {
+    state: Arc<Mutex<State>>,
+    partition: Partition,
+}
+
+impl Default for Passwords {
+    fn default() -> Self {
+        Self {
+            state: Arc::default(),
+            turn: Arc::new(Semaphore::new(1)),
+        }
+    }
+}
+
+impl Passwords {
+    fn enqueue(&self, partition: &Partition) -> Result<QueueSlot, Box<Problem>> {
+        let mut state = self.state.lock();
+        let own = state.queued.get(partition).copied().unwrap_or(0);
+        let total: usize = state.queued.values().sum();
+        if total >= MAX_QUEUE || own >= MAX_QUEUE / 2 && !partition.is_root() {
+            let detail = format!("{total} passwords are waiting to be hashed; retry shortly");
+            return Err(Box::new(overloaded(detail)));
+        }
+        state.queued.insert(partition.clone(), own + 1);
+        Ok(QueueSlot {
+            state: self.state.clone(),
+            partition: partition.clone(),
+        })
+    }
+}
+
+impl Drop for QueueSlot {
+    fn drop(&mut self) {
+        let queued = &mut self.state.lock().queued;
+        if let Some(own) = queued.remove(&self.partition).filter(|own| *own > 1) {
+            queued.insert(self.partition.clone(), own - 1);
+        }
+    }
+}
+
+/// Returns the new hash, or whether the password matches.
+pub(super) async fn perform(
+    context: &Context,
+    Operation { password, hash }: Operation,
+) -> Result<Value, Box<Problem>> {
+    let (actions, partition) = (&context.actions, &context.call.partition);
+    let (passwords, group) = (&actions.passwords, &actions.node.group);
+    let planned = actions.plan().password_bytes();
+    let stored = hash.map(|hash| StoredHash::parse(&hash, planned.max(SCRYPT_BYTES)));
+    let stored = stored.transpose().map_err(invalid_hash)?;
+    let bytes = stored
+        .as_ref()
+        .map_or(ActionPlan::PASSWORD_BYTES, StoredHash::bytes);
+    let is_large = bytes > ActionPlan::PASSWORD_BYTES;
+    let salt: [u8; 16] = actions.random.lock().random();
+    let place = passwords.enqueue(partition)?;
+    let turn = passwords.turn.clone().acquire_owned().await;
+    let env = &group.env;
+    let memory = match is_large {
+        true => env.reserve_memory(Owner::Passwords, None, bytes).await?,
+        false => env.memory().charge(Owner::Passwords, bytes),
+    };
+    let clock = group.env.clock.clone();
+    let work = move || {
+        let _turn = turn;
+        let begun = clock.mono();
+        let result = match &stored {
+            Some(hash) => hash.verify(password.as_bytes()).map(Value::from),
+            None => new_hash(&password, &salt).map(Value::from),
+        };
+        // The allocator might keep this memory.
+        if is_large {
+            release_free_memory();
+        }
+        drop((place, memory));
+        (result, clock.mono() - begun)
+    };
+    let (result, time) = (group.env.run_on(THREAD, work).await).map_err(|_| stopping())?;
+    group.workers.meters().charge(partition.name(), time);
+    result.map_err(|why| {
+        let detail = format!("cannot hash the password: {why}");
+        Box::new(Problem::new(500, code::INTERNAL, "Internal error", detail))
+    })
+}
+
+fn new_hash(password: &str, salt: &[u8]) -> anyhow::Result<String> {
+    let params = Params::new((ActionPlan::PASSWORD_BYTES / KIB) as u32, PASSES, 1, None)?;
+    let hash = Argon2::from(params).hash_password_with_salt(password.as_bytes(), salt)?;
+    Ok(hash.to_string())
+}
+
+impl StoredHash {
+    /// An error never quotes the text, which may be a password that was passed in its place.
+    fn parse(text: &str, max_bytes: u64) -> Result<Self, String> {
+        let hash = match text.as_bytes() {
+            [b'$', b'2', b'a' | b'b' | b'y', ..] => parse_bcrypt(text)?,
+            [b'$', ..] => parse_argon2(text)?,
+            _ => parse_scrypt(text).ok_or_else(malformed)?,
+        };
+        if hash.bytes() > max_bytes {
+            return Err(format!(
+                "it needs {} KiB of memory, and this node allows {} KiB; a higher memory limit \
+                 allows up to {} KiB",
+                hash.bytes() / KIB,
+                max_bytes / KIB,
+                ActionPlan::MAX_PASSWORD_BYTES / KIB
+            ));
+        }
+        Ok(hash)
+    }
+
+    /// The memory that verifying takes.
+    fn bytes(&self) -> u64 {
+        match self {
+            Self::Argon2 { kib, .. } => kib * KIB,
+            Self::Bcrypt(_) => 4 * KIB,
+            Self::Scrypt { .. } => SCRYPT_BYTES,
+        }
+    }
+
+    fn verify(&self, password: &[u8]) -> anyhow::Result<bool> {
+        match self {
+            Self::Argon2 { hash, .. } => match Argon2::default().verify_password(password, &**hash)
+            {
+                Ok(()) => Ok(true),
+                Err(Error::PasswordInvalid) => Ok(false),
+                Err(other) => Err(other.into()),
+            },
+            Self::Bcrypt(hash) => bcrypt::verify(password, hash).map_err(anyhow::Error::msg),
+            Self::Scrypt { salt, key } => {
+                let params = scrypt::Params::new(SCRYPT_LOG_N, SCRYPT_R, 1)?;
+                let mut derived = [0; 64];
+                scrypt::scrypt(password, salt.as_bytes(), &params, &mut derived)?;
+                Ok(derived[..].ct_eq(&key[..]).into())
+            }
+        }
+    }
+}
+
+fn malformed() -> String {
+    "it must be Argon2id ($argon2id$v=19$m=…,t=…,p=…$SALT$HASH), bcrypt ($2a$…, $2b$… or $2y$…) \
+     or better-auth's scrypt (SALT:HASH)"
+        .to_owned()
+}
+
+fn parse_bcrypt(text: &str) -> Result<StoredHash, String> {
+    let parts: bcrypt::HashParts = text.parse().map_err(|_| malformed())?;
+    match parts.get_cost() {
+        4..=MAX_BCRYPT_COST => Ok(StoredHash::Bcrypt(text.to_owned())),
+        _ => Err(format!("bcrypt's cost must be from 4 to {MAX_BCRYPT_COST}")),
+    }
+}
+
+fn parse_scrypt(text: &str) -> Option<StoredHash> {
+    let (salt, key) = text.split_once(':')?;
+    hex::decode_to_slice(salt, &mut [0; 16]).ok()?;
+    Some(StoredHash::Scrypt {
+        salt: salt.to_owned(),
+        key: hex::decode(key).ok()?.try_into().ok()?,
+    })
+}
+
+fn parse_argon2(text: &str) -> Result<StoredHash, String> {
+    let hash = PasswordHash::new(text).map_err(|_| malformed())?;
+    let params = Params::try_from(&hash).map_err(|_| malformed())?;
+    // The library would fill in defaults, and report a mismatch for every password.
+    let has_params = hash.params.iter().count() == 3
+        && ["m", "t", "p"].map(|name| hash.params.get(name).is_some()) == [true; 3];
+    let has_output = params.output_len() >= Some(MIN_OUTPUT_BYTES);
+    if hash.algorithm != ARGON2ID_IDENT || hash.version != Some(19) || !has_params || !has_output {
+        return Err(malformed());
+    }
+    let (kib, passes) = (u64::from(params.m_cost()), u64::from(params.t_cost()));
+    if kib * passes > MAX_WORK || params.p_cost() > MAX_LANES {
+        return Err(format!(
+            "m times t may be at most {MAX_WORK}, and p at most {MAX_LANES}"
+        ));
+    }
+    let hash = Box::new(hash);
+    Ok(StoredHash::Argon2 { hash, kib })
+}
+
+fn invalid_hash(why: String) -> Box<Problem> {
+    let detail = format!("cannot verify a password against this hash: {why}");
+    Box::new(Problem::new(400, "invalid-hash", "Invalid hash", detail))
+}

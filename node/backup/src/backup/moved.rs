@@ -1,0 +1,125 @@
+//! `moved.json`, which tells standbys and restores that a cluster has gone on without an archive.
+//!
+//! Only a request clears it. A leader that still writes to the archive proves nothing, because the
+//! members of a cluster change their settings one by one.
+
+use std::{sync::Arc, time::Duration};
+
+use anyhow::{Result, ensure};
+use flower_api::{
+    ClusterId, backup,
+    internal::moved::{MarkMoved, Moved},
+    wire::Problem,
+};
+use parking_lot::Mutex;
+
+use super::{
+    Archive, Backups,
+    base::Base,
+    catalog::Document,
+    format,
+    origin::{Origin, Ownership},
+    store::Folder,
+};
+
+const DOCUMENT: &str = "moved.json";
+/// How long a store that is down delays the move to another, or a standby's promotion.
+pub(super) const STORE_LIMIT: Duration = Duration::from_secs(3);
+
+/// The mark of a cluster's archive. A corrupt document counts as one.
+pub(super) async fn read(root: &Folder, cluster: &ClusterId) -> Result<Option<Moved>> {
+    let folder = root.child(&cluster.0);
+    if folder.modified_ms(DOCUMENT).await?.is_none() {
+        return Ok(None);
+    }
+    Ok(
+        match Document::<Option<Moved>>::read(&folder, DOCUMENT).await? {
+            Document::Found(moved, _) => moved,
+            Document::Missing(_) => None,
+            Document::Corrupt(_) => Some(Moved::default()),
+        },
+    )
+}
+
+impl Backups {
+    /// Sets or clears the mark, for all groups.
+    pub async fn mark_moved(&self, call: MarkMoved) -> Result<(), Problem> {
+        let env = &self.archive()?.env;
+        let leader = self.required_leader()?;
+        let why = match env
+            .within(STORE_LIMIT, leader.moved.write(call.moved))
+            .await
+        {
+            Some(Ok(())) => return Ok(()),
+            Some(Err(error)) => format!("{error:#}"),
+            None => format!("the backup store does not respond within {STORE_LIMIT:?}"),
+        };
+        let title = "Backup store unavailable";
+        Err(Problem::new(502, backup::STORE_UNAVAILABLE, title, why).retryable())
+    }
+}
+
+/// A leader's access to the mark of its own archive.
+pub(super) struct MovedMark {
+    archive: Arc<Archive>,
+    ownership: Arc<Ownership>,
+    known: Mutex<Option<Moved>>,
+    /// Keeps an earlier read from replacing what a write has made known.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl MovedMark {
+    pub fn new(base: &Base) -> Self {
+        Self {
+            archive: base.archive.clone(),
+            ownership: base.ownership.clone(),
+            known: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
+        }
+    }
+
+    pub fn get(&self) -> Option<Moved> {
+        self.known.lock().clone()
+    }
+
+    /// Another leader may set or clear the mark. The archiver reports a failing store.
+    pub async fn run(&self) {
+        let Archive { env, settings, .. } = &*self.archive;
+        loop {
+            let _ = env.within(STORE_LIMIT, self.refresh()).await;
+            env.tick(settings.heartbeat()).await;
+        }
+    }
+
+    async fn refresh(&self) -> Result<()> {
+        let _turn = self.turn.lock().await;
+        let root = self.archive.root().await?;
+        let moved = read(&root, &self.archive.cluster()?).await?;
+        if moved.is_some() {
+            self.check_owner().await?;
+        }
+        *self.known.lock() = moved;
+        Ok(())
+    }
+
+    async fn write(&self, moved: Option<Moved>) -> Result<()> {
+        let _turn = self.turn.lock().await;
+        self.check_owner().await?;
+        let root = self.archive.root().await?;
+        let folder = root.child(&self.archive.cluster()?.0);
+        folder.put(DOCUMENT, format::encode(&moved)?).await?;
+        *self.known.lock() = moved;
+        Ok(())
+    }
+
+    /// A cluster that leaves because another with its id owns the archive must not mark that one's.
+    async fn check_owner(&self) -> Result<()> {
+        let stored = Origin::read(&self.archive.group().await?).await?;
+        let origins = stored.zip(self.ownership.origin()?);
+        ensure!(
+            origins.is_some_and(|(stored, own)| stored.has_same_owner(&own)),
+            "the backup store holds no archive of this cluster, so there is none to mark"
+        );
+        Ok(())
+    }
+}

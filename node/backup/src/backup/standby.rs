@@ -1,0 +1,213 @@
+//! A standby cluster: a restore that keeps replaying its source's log until it is promoted.
+//!
+//! One empty node of each group holds the state in `state.redb.incoming`. It runs neither Raft nor
+//! application code. The followers keep their states [in order](ordering), so that a promotion can
+//! take them as they are, even if the archive is gone by then.
+
+mod decide;
+mod follower;
+mod ordering;
+mod peers;
+mod reader;
+mod replica;
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
+
+use anyhow::Result;
+use flower_api::{
+    admin::code,
+    backup::{
+        Restore, Restored, Target,
+        standby::{Follow, FollowerStatus},
+    },
+    internal::moved::Moved,
+    partitions::MAX_GROUPS,
+    wire::{self, Problem},
+};
+use flower_group::{group::Group, users::tokens::Tokens};
+use flower_runtime::env::{Env, ThreadId};
+use parking_lot::Mutex;
+use tokio::sync::{OwnedMutexGuard, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::{Backups, download::Guarded};
+use follower::Follower;
+pub use peers::{Inspection, InspectionRequest, PATH as INSPECT_PATH};
+use replica::Replica;
+
+/// The state that a follower shares with the admin API.
+pub(super) struct Standby {
+    env: Env,
+    call: watch::Sender<Follow>,
+    status: Mutex<FollowerStatus>,
+    /// Whether the error in the status is that another standby has precedence.
+    has_rival: AtomicBool,
+    /// The mark of the archive that the replica has its state from.
+    source_moved: Mutex<Option<Moved>>,
+    /// Locked only on the disk thread.
+    replica: Arc<Mutex<Option<Replica>>>,
+    stop: CancellationToken,
+    stopped: CancellationToken,
+}
+
+impl Standby {
+    /// Runs `work` on the disk thread.
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Option<Replica>) -> T + Send + 'static,
+    ) -> Result<T> {
+        let replica = self.replica.clone();
+        let locked = move || work(&mut replica.lock());
+        Ok(self.env.run_on(ThreadId::Backup, locked).await?)
+    }
+
+    fn status(&self) -> FollowerStatus {
+        let mut status = self.status.lock().clone();
+        let now_ms = self.env.clock.wall_ms();
+        status.lag_ms = status.time_ms.map(|ms| now_ms.saturating_sub(ms));
+        if let Some(moved) = &*self.source_moved.lock() {
+            status.warnings.push(format!(
+                "the source {moved}; a promotion lacks its later writes, and does not stop it"
+            ));
+        }
+        status
+    }
+}
+
+impl Backups {
+    /// Starts, updates or polls this node's follower.
+    pub fn follow(
+        &self,
+        group: &Group,
+        tokens: &Arc<Tokens>,
+        call: Follow,
+    ) -> Result<FollowerStatus, Problem> {
+        let refused = |code, why: String| Problem::new(409, code, "Standby refused", why);
+        let me = group.consensus.me();
+        if call.group != me.group {
+            let why = format!("this node is in group {}", me.group);
+            return Err(refused(code::WRONG_MEMBER, why));
+        }
+        check(&call)
+            .map_err(|why| Problem::new(400, wire::code::INVALID_ARGS, "Invalid request", why))?;
+        let restore = self.restore.lock();
+        let is_restoring = restore.as_ref().is_some_and(|(_, job)| job.is_running());
+        if is_restoring || me.cluster().is_some() || group.consensus.view().installed().is_some() {
+            let why = "this node has data or is restoring some; a standby needs an empty node";
+            return Err(refused(code::ALREADY_INITIALIZED, why.into()));
+        }
+        let mut slot = self.standby.lock();
+        let standby = slot.get_or_insert_with(|| {
+            let standby = Arc::new(Standby {
+                env: group.env.clone(),
+                call: watch::Sender::new(call.clone()),
+                status: Mutex::default(),
+                has_rival: false.into(),
+                source_moved: Mutex::default(),
+                replica: Arc::default(),
+                stop: CancellationToken::new(),
+                stopped: CancellationToken::new(),
+            });
+            let follower = Follower::new(&standby, &group.consensus, tokens);
+            group.env.tasks.spawn_brief("standby", follower.run());
+            standby
+        });
+        if *standby.call.borrow() != call {
+            // Under the lock, so that the follower cannot publish a cut for the previous request.
+            let mut status = standby.status.lock();
+            status.cut = None;
+            standby.call.send_replace(call);
+        }
+        Ok(standby.status())
+    }
+
+    pub(super) fn follower_status(&self) -> Option<FollowerStatus> {
+        self.standby.lock().as_ref().map(|one| one.status())
+    }
+
+    pub(super) fn source_moved(&self) -> Option<Moved> {
+        let standby = self.standby.lock().clone()?;
+        standby.source_moved.lock().clone()
+    }
+
+    /// Responds to another group's follower.
+    pub async fn inspect_follower(
+        &self,
+        question: InspectionRequest,
+    ) -> Result<Inspection, Problem> {
+        let standby = self.standby.lock().clone();
+        let standby = standby.filter(|one| question.is_for(&one.call.borrow()));
+        let inspection = match standby {
+            Some(standby) => {
+                let inspect =
+                    move |replica: &mut Option<Replica>| question.respond(replica.as_mut()?);
+                standby.on_disk(inspect).await.ok().flatten()
+            }
+            None => None,
+        };
+        inspection.ok_or_else(|| {
+            let why = "it has not loaded a snapshot of the same source";
+            Problem::new(503, wire::code::NOT_READY, "Not ready", why).retryable()
+        })
+    }
+
+    /// Why this node's follower must not be promoted at `target`. Without one, as after a restart,
+    /// the state comes from the archive.
+    pub(super) fn promotion_obstacle(&self, target: Target) -> Option<String> {
+        let standby = self.standby.lock().clone()?;
+        let status = standby.status();
+        if standby.has_rival.load(Relaxed) {
+            return status.error;
+        }
+        let revision = status.revision?;
+        let has_stopped = standby.call.borrow().promotion.is_some();
+        (!has_stopped || target != Target::Revision(revision)).then(|| {
+            format!(
+                "the follower is at revision {revision}; ask all followers for a promotion until \
+                 they return the same cut, and promote each at its revision there"
+            )
+        })
+    }
+
+    /// Stops the follower, if there is one. Returns its state if that is the one to restore.
+    pub(super) async fn stop_following(
+        &self,
+        call: &Restore,
+    ) -> Result<Option<(Guarded<OwnedMutexGuard<()>>, Restored)>> {
+        let Some(standby) = self.standby.lock().take() else {
+            return Ok(None);
+        };
+        standby.stop.cancel();
+        standby.stopped.cancelled().await;
+        let (source, target) = (call.source.clone(), call.target);
+        let take = move |slot: &mut Option<Replica>| {
+            let is_wanted = |replica: &Replica| {
+                source.as_ref() == Some(&replica.source)
+                    && target == Target::Revision(replica.revision())
+            };
+            slot.take()
+                .filter(is_wanted)
+                .map(Replica::finish)
+                .transpose()
+        };
+        standby.on_disk(take).await?
+    }
+}
+
+fn check(call: &Follow) -> Result<(), String> {
+    call.store.check()?;
+    let is_address = |text: &String| {
+        let parsed = text.parse::<http::uri::Authority>();
+        !text.contains('@') && parsed.is_ok_and(|at| at.port().is_some())
+    };
+    let counts = call.group.0 as usize + 1..=MAX_GROUPS as usize;
+    match counts.contains(&call.followers.len()) && call.followers.iter().all(is_address) {
+        true => Ok(()),
+        false => Err(format!(
+            "followers must list one host:port for each group, and at most {MAX_GROUPS}"
+        )),
+    }
+}

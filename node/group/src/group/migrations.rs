@@ -1,0 +1,80 @@
+//! The progress and the dry runs of a partition's migrations.
+
+use flower_api::{
+    Revision,
+    migrations::{DryRun, DryRunPage, Gaps, NOT_STARTED, Status},
+    wire::{Problem, ReadClass},
+};
+use flower_engine::{CallError, Deadline, Stamp, admin::dry_run, partition::catch_up};
+use flower_runtime::env::Mono;
+use flower_store::sabotage::{Fix, is_reverted};
+
+use super::Tenant;
+use crate::{
+    partition::{
+        read::shared::evaluation::{read_stamp, unreadable},
+        write::prepare::bad_bundle,
+    },
+    workers::Isolates,
+};
+
+impl Tenant<'_> {
+    pub async fn migrations(&self, deadline: Mono) -> Result<Vec<Status>, Box<Problem>> {
+        let reader = &self.group.reader;
+        let group = reader
+            .view_of(&self.partition, ReadClass::Fresh, deadline)
+            .await?;
+        let statuses = catch_up::statuses(&*group, &self.partition);
+        let mut statuses = self.group.stored(statuses)?;
+        if is_reverted(Fix::SkippedTenantUnfinished) {
+            statuses.retain(|one| one.progress.until.as_deref() != Some(NOT_STARTED));
+        }
+        Ok(statuses)
+    }
+
+    pub async fn migration_gaps(&self, deadline: Mono) -> Result<Gaps, Box<Problem>> {
+        let reader = &self.group.reader;
+        let group = reader
+            .view_of(&self.partition, ReadClass::Fresh, deadline)
+            .await?;
+        let missing = catch_up::missing_migrations(&*group, &self.partition);
+        let unordered = catch_up::unordered_migrations(&*group, &self.partition.within(&*group));
+        Ok(Gaps {
+            missing: self.group.stored(missing)?,
+            unordered: self.group.stored(unordered)?,
+        })
+    }
+
+    pub async fn dry_run(&self, call: DryRun, deadline: Mono) -> Result<DryRunPage, Box<Problem>> {
+        let (view, revision) = self.view(ReadClass::Fresh, deadline).await?;
+        let (env, limits) = (&self.group.env, *self.group.workers.limits());
+        let stamp = Stamp {
+            revision: Revision(revision.0 + 1),
+            ..read_stamp(env, "dry run", revision)
+        };
+        let work = move |isolates: &mut Isolates, deadline: &Deadline| {
+            let manifest = isolates.inspect_stored(&call.source, deadline);
+            let manifest =
+                manifest.map_err(|why| CallError::Refused(bad_bundle(&why.problems.join("; "))))?;
+            let (source, limits, entropy) = (&call.source, &limits, isolates.entropy());
+            dry_run::DryRun {
+                view,
+                source,
+                manifest,
+                limits,
+                stamp,
+                entropy,
+            }
+            .page(call.from, deadline)
+        };
+        let page = self
+            .group
+            .workers
+            .explain("dry run", deadline, work)
+            .await?;
+        page.map_err(|error| match error {
+            CallError::Storage(error) => unreadable(&env.tasks, &error),
+            CallError::Refused(problem) | CallError::Fault(problem) => Box::new(problem),
+        })
+    }
+}

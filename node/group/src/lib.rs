@@ -1,0 +1,28 @@
+//! One Raft group as a node serves it: mutations, queries and watches, and the workers that run them.
+//!
+//! It uses `flower-raft`, `flower-runtime` and the engine, and knows no other group. It also owns
+//! the node's metrics, the authentication of callers, and the sizes of the caches.
+//!
+//! ```text
+//! mutation ──► route ──► sequencer ──► workers ──► proposer ──► Raft
+//!                                         ▲                      │ applied
+//! query ──► read index ──► cache ──miss───┘                      ▼
+//! watch ◄── hub ◄───────── evaluate again ◄── read sets ◄── written keys
+//! ```
+//!
+//! [`group::Group`] starts both paths, which are in [`partition`].
+//!
+//! This crate is an implementation detail. Its API is not offered, and may change in any release;
+//! `flower-server` re-exports the paths that are.
+
+#![allow(missing_docs, reason = "most public items only serve the crates above")]
+
+#[macro_use]
+extern crate flower_runtime;
+
+pub mod capacity;
+pub mod group;
+pub mod metrics;
+pub mod partition;
+pub mod users;
+pub mod workers;

@@ -1,0 +1,279 @@
+//! The settings of `flower serve`. One table defines the flags, the environment variables and the
+//! reference page, and their values are validated into [`Config`]. The caller passes in the
+//! environment.
+
+use std::{net::IpAddr, path::PathBuf};
+
+use flower_api::{
+    GroupId,
+    limits::{self, GIB, MIB},
+    sizing::{self, CachePolicy, Profile, Workload},
+};
+
+mod archive;
+mod backup;
+mod budgets;
+mod cors;
+mod environment;
+mod files;
+mod given;
+mod options;
+mod serve;
+mod table;
+pub(crate) mod traces;
+mod users;
+mod value;
+
+pub use archive::ArchiveOptions;
+pub use backup::{BackupSettings, Schedule};
+pub use budgets::{CallLimits, WatchLimits};
+use budgets::{call_limits, watch_limits};
+pub use cors::CorsOrigins;
+pub use environment::{CLI_VARIABLES, unknown_variables};
+pub use files::FileSettings;
+pub use given::RawSettings;
+use given::Source;
+pub use options::{AppOptions, Options, WriteOptions, storage_checksums, storage_format};
+pub use serve::ServeSettings;
+pub use table::{SETTINGS, Setting};
+pub use users::{JwtSettings, KeySource, ProviderOptions, UserSettings};
+
+#[doc(hidden)]
+pub use RawSettings as Given;
+
+/// Validation errors, one human-readable line each.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}", .0.join("\n"))]
+pub struct BadSettings(pub Vec<String>);
+
+/// The three ports of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ports {
+    /// Client API.
+    pub client: u16,
+    /// Peers.
+    pub peer: u16,
+    /// Admin API, health, metrics.
+    pub admin: u16,
+}
+
+/// The log format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogFormat {
+    /// One JSON object per line.
+    Json,
+    /// Human-readable text.
+    Text,
+}
+
+/// A node's validated settings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Config {
+    /// The data directory.
+    pub data: PathBuf,
+    /// The node's name in reports and logs.
+    pub name: String,
+    /// Raft group.
+    pub group: GroupId,
+    /// `host:port` under which peers reach this node.
+    pub advertise: String,
+    /// Address to listen on.
+    pub listen: IpAddr,
+    /// Ports to listen on.
+    pub ports: Ports,
+    /// Directory of the tokens; without one the node listens on loopback only.
+    pub auth_dir: Option<PathBuf>,
+    /// Directory of the TLS files; `None` turns TLS off.
+    pub tls_dir: Option<PathBuf>,
+    /// Backups; `None` turns them off.
+    pub backup: Option<BackupSettings>,
+    /// How caches are sized.
+    pub cache: CachePolicy,
+    /// The memory profile.
+    pub profile: Profile,
+    /// Memory limit that replaces the one of the cgroup, bytes.
+    pub memory_limit_bytes: Option<u64>,
+    /// Log size at which a compaction point is set and the log is purged.
+    pub snapshot_after_log_bytes: u64,
+    /// How long receipts are kept, in milliseconds.
+    pub receipt_retention_ms: u64,
+    /// JavaScript workers.
+    pub workers: u32,
+    /// `workers` was not set, and follows the CPU limit.
+    pub auto_workers: bool,
+    /// Limit on outgoing snapshot transfers, in bytes per second.
+    pub snapshot_bandwidth_bytes: u64,
+    /// The log format.
+    pub log_format: LogFormat,
+    /// The log filter, in the syntax of `tracing_subscriber::EnvFilter`.
+    pub log_filter: String,
+    /// Whether error responses include the exception.
+    pub error_details: bool,
+    /// Whether `flower dev` runs this node. Not a setting.
+    pub dev: bool,
+    /// Whether this group belongs to a cluster of several.
+    pub join_cluster: bool,
+    /// How long a stopping node keeps serving, in milliseconds.
+    pub stop_grace_ms: u64,
+    /// How long an idle HTTP/1.1 connection stays open, in milliseconds.
+    pub http_idle_timeout_ms: u64,
+    /// Memory for recently written keys; `None` uses a share of the memory limit.
+    pub recent_bytes: Option<u64>,
+    /// The query cache size; `None` uses a share of the memory limit.
+    pub query_cache_bytes: Option<u64>,
+    /// Limits on watches.
+    pub watches: WatchLimits,
+    /// Origins allowed by CORS.
+    pub cors: CorsOrigins,
+    /// End users and anonymous callers.
+    pub users: UserSettings,
+    /// Limits on calls.
+    pub limits: CallLimits,
+}
+
+impl Config {
+    /// The inputs to the memory plan other than the limit.
+    pub fn workload(&self) -> Workload {
+        Workload {
+            workers: self.workers,
+            heap_bytes: self.limits.heap,
+            recent_bytes: self.recent_bytes,
+            query_cache_bytes: self.query_cache_bytes,
+        }
+    }
+
+    /// Validates `given`. `host` is the host name, which is the default for FLOWER_NAME.
+    ///
+    /// # Errors
+    /// All invalid settings, each with its name, its value and the allowed values.
+    pub fn from_given(given: &RawSettings, host: &str) -> Result<Self, BadSettings> {
+        let profile = Profile::named(given.0.get("profile").map(|(name, _)| name.as_str()));
+        let defaults = profile.defaults().iter();
+        let given = given
+            .clone()
+            .or(defaults.map(|(flag, value)| (*flag, (*value).to_owned())));
+        let mut read = value::Reader::new(&given);
+        read.one_of("profile", &["standard", "small"]);
+        let name = read.text("name").unwrap_or_else(|| host.to_owned());
+        let ports = ports(&mut read);
+        let advertise = read
+            .address("advertise")
+            .unwrap_or_else(|| value::bracketed(format!("{name}:{}", ports.peer)));
+        let listen = read.ip("listen");
+        let auth_dir = read.text("auth-dir").map(PathBuf::from);
+        if auth_dir.is_none() && !listen.is_loopback() {
+            read.wrong(format!(
+                "FLOWER_AUTH_DIR is not set and FLOWER_LISTEN is {listen}: a node without tokens \
+                 may listen on loopback only; set FLOWER_AUTH_DIR to a directory with the files \
+                 client, admin and peer, or FLOWER_LISTEN to 127.0.0.1 or ::1"
+            ));
+        }
+        let workers = read
+            .text("workers")
+            .map(|_| read.number("workers", sizing::WORKERS) as u32);
+        let config = Self {
+            data: read.text("data").unwrap_or_default().into(),
+            name,
+            group: GroupId(read.number("group", 0..=63) as u32),
+            advertise,
+            listen,
+            ports,
+            auth_dir,
+            tls_dir: read.text("tls-dir").map(PathBuf::from),
+            backup: backup::read(&mut read),
+            profile,
+            cache: cache(&mut read),
+            memory_limit_bytes: read.bytes_if_given("memory-limit-bytes", 16 * MIB..=1024 * GIB),
+            snapshot_after_log_bytes: read
+                .bytes("snapshot-after-log-bytes", limits::SNAPSHOT_AFTER_LOG),
+            receipt_retention_ms: read.number("receipt-retention-ms", limits::RECEIPT_RETENTION),
+            workers: workers.unwrap_or(Workload::default().workers),
+            auto_workers: workers.is_none(),
+            snapshot_bandwidth_bytes: read.bytes(
+                "snapshot-bandwidth",
+                flower_api::capacity::SNAPSHOT_BANDWIDTH,
+            ),
+            log_format: read.log_format(),
+            log_filter: read.text("log").unwrap_or_default(),
+            error_details: read.one_of("error-details", &["off", "on"]) == "on",
+            dev: false,
+            join_cluster: read.one_of("join-cluster", &["false", "true"]) == "true",
+            stop_grace_ms: read.number("stop-grace-ms", 0..=600_000),
+            http_idle_timeout_ms: read.number("http-idle-timeout-ms", 1_000..=86_400_000),
+            recent_bytes: read.bytes_if_given("recent-writes-bytes", sizing::RECENT),
+            query_cache_bytes: read.bytes_if_given("query-cache-bytes", sizing::QUERY_CACHE),
+            watches: watch_limits(&mut read),
+            cors: cors(&mut read),
+            users: users::read(&mut read),
+            limits: call_limits(&mut read),
+        };
+        WriteOptions::read(&mut read);
+        AppOptions::read(&mut read);
+        files::read(&mut read);
+        archive::read(&mut read);
+        options::read_log_retention(&mut read);
+        options::read_connection_age(&mut read);
+        options::read_rebalance_http2(&mut read);
+        options::read_storage_format(&mut read);
+        options::read_storage_checksums(&mut read);
+        read.finish(config)
+    }
+}
+
+fn ports(read: &mut value::Reader<'_>) -> Ports {
+    let mut port = |name| read.number(name, 1..=65_535) as u16;
+    let ports = Ports {
+        client: port("client-port"),
+        peer: port("peer-port"),
+        admin: port("admin-port"),
+    };
+    if ports.client == ports.peer || ports.peer == ports.admin || ports.client == ports.admin {
+        read.wrong(format!(
+            "FLOWER_CLIENT_PORT {}, FLOWER_PEER_PORT {} and FLOWER_ADMIN_PORT {} must differ",
+            ports.client, ports.peer, ports.admin
+        ));
+    }
+    ports
+}
+
+fn cache(read: &mut value::Reader<'_>) -> CachePolicy {
+    let mode = read.one_of("cache-mode", &["auto", "fixed"]);
+    let headroom_percent = read.number("headroom-percent", sizing::HEADROOM) as u8;
+    let pages = read.bytes_if_given("page-cache-bytes", sizing::PAGE_CACHE);
+    let values = read.bytes_if_given("value-cache-bytes", sizing::VALUE_CACHE);
+    match (mode, pages, values) {
+        ("fixed", Some(page_cache_bytes), Some(value_cache_bytes)) => CachePolicy::Fixed {
+            page_cache_bytes,
+            value_cache_bytes,
+            headroom_percent,
+        },
+        ("fixed", _, _) => {
+            read.wrong(
+                "FLOWER_CACHE_MODE is 'fixed', which needs both FLOWER_PAGE_CACHE_BYTES and \
+                 FLOWER_VALUE_CACHE_BYTES"
+                    .to_owned(),
+            );
+            CachePolicy::default()
+        }
+        (_, None, None) => CachePolicy::Auto { headroom_percent },
+        _ => {
+            read.wrong(
+                "FLOWER_PAGE_CACHE_BYTES and FLOWER_VALUE_CACHE_BYTES have no effect while \
+                 FLOWER_CACHE_MODE is 'auto'; remove them or set FLOWER_CACHE_MODE to 'fixed'"
+                    .to_owned(),
+            );
+            CachePolicy::default()
+        }
+    }
+}
+
+fn cors(read: &mut value::Reader<'_>) -> CorsOrigins {
+    let text = read.text("cors-origins").unwrap_or_default();
+    text.parse().unwrap_or_else(|why: String| {
+        read.wrong(format!("FLOWER_CORS_ORIGINS: {why}"));
+        CorsOrigins::default()
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,125 @@
+//! The `FLOWER_BACKUP_*` settings.
+
+use std::{str::FromStr, time::Duration};
+
+use croner::{
+    Cron,
+    parser::{CronParser, Year},
+};
+use flower_api::backup::Store;
+use jiff::{Timestamp, tz::TimeZone};
+
+use super::value::Reader;
+
+const MAX_RETENTION_MS: u64 = 100 * 365 * 86_400_000;
+
+/// Where and when a group is backed up.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BackupSettings {
+    /// The archive.
+    pub store: Store,
+    /// When snapshots are taken.
+    pub schedule: Schedule,
+    /// When restore drills run.
+    pub drill_schedule: Option<Schedule>,
+    /// How far back a restore can go, in milliseconds.
+    pub retention_ms: u64,
+    /// How often the log is archived.
+    pub interval: Duration,
+}
+
+impl BackupSettings {
+    /// How often an idle group rewrites its head, to extend the window.
+    #[doc(hidden)]
+    pub fn heartbeat(&self) -> Duration {
+        Duration::from_secs(60).clamp(5 * self.interval, 30 * self.interval)
+    }
+
+    /// How often the leader checks that the archive is still there.
+    #[doc(hidden)]
+    pub fn probe_interval(&self) -> Duration {
+        Duration::from_secs(20).min(10 * self.interval)
+    }
+}
+
+/// A cron expression in UTC.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Schedule(Box<Cron>);
+
+impl Schedule {
+    /// Whether a run is due. The first one is due at once, and missed runs count as one.
+    #[doc(hidden)]
+    pub fn is_due(&self, last_ms: Option<u64>, now_ms: u64) -> bool {
+        last_ms.is_none_or(|last| self.next(last).is_some_and(|next| next <= now_ms))
+    }
+
+    #[doc(hidden)]
+    pub fn next(&self, after_ms: u64) -> Option<u64> {
+        let after = Timestamp::from_second((after_ms / 1_000) as i64).ok()?;
+        let next = self
+            .0
+            .find_next_occurrence(&after.to_zoned(TimeZone::UTC), false);
+        Some(next.ok()?.timestamp().as_millisecond() as u64)
+    }
+}
+
+impl FromStr for Schedule {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parser = CronParser::builder().year(Year::Disallowed).build();
+        let schedule = Self(Box::new(parser.parse(text).map_err(|why| {
+            format!(
+                "invalid schedule '{text:.64}' ({why}); expected 'minute hour day month \
+                 weekday', as in '0 2 * * *'"
+            )
+        })?));
+        match schedule.next(0) {
+            Some(_) => Ok(schedule),
+            None => Err(format!("the schedule '{text:.64}' matches no date")),
+        }
+    }
+}
+
+pub(super) fn store(read: &mut Reader<'_>) -> Store {
+    Store {
+        url: read.text("backup-url").unwrap_or_default(),
+        endpoint: read.text("backup-endpoint"),
+        region: read.text("backup-region"),
+        credentials_dir: read.text("backup-credentials-dir"),
+        workload_identity: read.one_of("backup-workload-identity", &["false", "true"]) == "true",
+        keys_file: read.text("backup-keys-file"),
+    }
+}
+
+pub(super) fn read(read: &mut Reader<'_>) -> Option<BackupSettings> {
+    let store = store(read);
+    let snapshots = schedule(read, "backup-schedule", "FLOWER_BACKUP_SCHEDULE");
+    let drills = schedule(
+        read,
+        "backup-drill-schedule",
+        "FLOWER_BACKUP_DRILL_SCHEDULE",
+    );
+    let retention_ms = read.number("backup-retention-ms", 1_000..=MAX_RETENTION_MS);
+    let interval = Duration::from_millis(read.number("backup-interval-ms", 100..=3_600_000));
+    if store == Store::default() && drills.is_none() {
+        return None;
+    }
+    if let Err(why) = store.check() {
+        read.wrong(format!("{why} [settings: FLOWER_BACKUP_*]"));
+    }
+    Some(BackupSettings {
+        store,
+        schedule: snapshots?,
+        drill_schedule: drills,
+        retention_ms,
+        interval,
+    })
+}
+
+fn schedule(read: &mut Reader<'_>, flag: &str, variable: &str) -> Option<Schedule> {
+    let parsed = read.text(flag)?.parse();
+    parsed
+        .map_err(|why| read.wrong(format!("{variable}: {why}")))
+        .ok()
+}

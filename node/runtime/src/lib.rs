@@ -1,0 +1,28 @@
+//! The base of a node: its settings, its effects, its memory account and its log macros.
+//!
+//! It uses the API types, the engine and the store, and knows nothing of Raft or of requests. The
+//! crates above reach the outside world only through [`env::Env`], which the simulator replaces.
+//!
+//! ```text
+//! flags, variables ──► config ──► settings of every layer
+//!
+//!                            ┌──► clock, randomness, threads, tasks, network, disk
+//! crates above ──► env::Env ─┤
+//!                            └──► memory::Account ◄── the cgroup's limit, read by `host`
+//! ```
+//!
+//! `net` has outgoing HTTP, and the limits on concurrency and rates that the layers share.
+//!
+//! This crate is an implementation detail. Its API is not offered, and may change in any release;
+//! `flower-server` re-exports the paths that are.
+
+#![allow(missing_docs, reason = "most public items only serve the crates above")]
+
+#[macro_use]
+pub mod log;
+
+pub mod config;
+pub mod env;
+pub mod host;
+pub mod memory;
+pub mod net;
