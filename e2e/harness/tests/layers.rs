@@ -27,8 +27,7 @@ const CRATES: &[(&str, &str)] = &[
     ("node/server/src", "released server http service"),
     (
         "node/server/src/http",
-        // Every stage may use the two types in `http.rs`.
-        "routes admin client table forward access connection wire health Frontend Stage",
+        "routes admin client table forward access health connection context wire",
     ),
     (
         "operator/src",

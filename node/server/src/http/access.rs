@@ -10,3 +10,35 @@ pub(super) mod pages;
 pub(super) mod policy;
 pub(super) mod revocations;
 pub(super) mod rules;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::context::Context;
+use audit::Throttle;
+use callers::Callers;
+use policy::Policy;
+use revocations::RevocationFeed;
+
+/// The state for authenticating, authorizing and auditing the requests of both ports.
+pub(crate) struct Access {
+    context: Arc<Context>,
+    callers: Callers,
+    policy: Policy,
+    audit_throttle: Mutex<Throttle>,
+    pub revocations: RevocationFeed,
+}
+
+impl Access {
+    pub fn start(context: &Arc<Context>, policy: Policy) -> Self {
+        let env = &context.env;
+        Self {
+            context: context.clone(),
+            callers: Callers::start(env, &context.settings.users, &context.tokens),
+            policy,
+            audit_throttle: Mutex::new(Throttle::new()),
+            revocations: RevocationFeed::new(env, &context.metrics.revocations),
+        }
+    }
+}

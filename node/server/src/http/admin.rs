@@ -17,8 +17,35 @@ mod probes;
 mod staging;
 mod summary;
 
-use super::table::Table;
+use std::sync::{Arc, OnceLock};
+
+use flower_raft::consensus::Copied;
+
+use super::{client::ClientPort, context::Context, health::Health};
 pub(super) use call::{finish, json};
+
+type Table = super::table::Table<Arc<AdminPort>>;
+
+/// The state of the admin API's handlers.
+pub(crate) struct AdminPort {
+    context: Arc<Context>,
+    health: Arc<Health>,
+    /// The admin port also serves the client routes.
+    pub client: Arc<ClientPort>,
+    /// Present if the node started on a copy, which enables the fork route.
+    pub copied: OnceLock<Arc<Copied>>,
+}
+
+impl AdminPort {
+    pub fn new(client: &Arc<ClientPort>) -> Self {
+        Self {
+            context: client.context.clone(),
+            health: client.health.clone(),
+            client: client.clone(),
+            copied: OnceLock::new(),
+        }
+    }
+}
 
 pub(super) fn routes(table: &mut Table) {
     backup::routes(table);

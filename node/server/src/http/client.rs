@@ -14,3 +14,49 @@ pub(super) mod queues;
 mod reuse;
 pub(super) mod traces;
 pub(super) mod watch;
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use flower_actions::actions::Actions;
+use flower_runtime::net::otlp::Tracer;
+
+use super::{access::Access, context::Context, health::Health};
+use crate::service::Service;
+
+/// The state of the client API's handlers.
+pub(crate) struct ClientPort {
+    pub context: Arc<Context>,
+    pub access: Arc<Access>,
+    pub health: Arc<Health>,
+    /// Weak, because the actions call back into these handlers. A task owns them.
+    actions: OnceLock<Weak<Actions>>,
+    tracer: OnceLock<Arc<Tracer>>,
+}
+
+impl ClientPort {
+    pub fn new(context: &Arc<Context>, access: &Arc<Access>, health: &Arc<Health>) -> Self {
+        Self {
+            context: context.clone(),
+            access: access.clone(),
+            health: health.clone(),
+            actions: OnceLock::new(),
+            tracer: OnceLock::new(),
+        }
+    }
+
+    /// Starts the work that makes calls of its own: actions, and the sweeps of files.
+    pub fn start(self: &Arc<Self>, service: &Service) {
+        if let Some(tracer) = service.workers.observer().tracer() {
+            self.tracer.get_or_init(|| tracer.clone());
+        }
+        actions::start(self, &service.components);
+        if let Some(files) = service.components.files.clone() {
+            let sweeps = files.keep_sweeping(files::gateway(self));
+            self.context.env.tasks.spawn("file sweep", sweeps);
+        }
+    }
+
+    pub fn actions(&self) -> Option<Arc<Actions>> {
+        self.actions.get()?.upgrade()
+    }
+}

@@ -3,14 +3,22 @@
 //! responds.
 
 use std::{
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
+use arc_swap::ArcSwap;
 use flower_api::report::Lifecycle;
-use flower_runtime::env::Fatal;
+use flower_runtime::env::{Fatal, Mono};
+use tokio::sync::Mutex;
 
-use super::{Frontend, Stage};
+use super::{
+    connection::server::Release,
+    context::{Context, Stage},
+};
 use crate::service::Components;
 
 /// How often readiness is checked while the node is not ready, and while it is.
@@ -47,24 +55,47 @@ fn differ(one: &Readiness, other: &Readiness) -> bool {
     words(one) != words(other)
 }
 
-impl Frontend {
+/// The node's readiness, and the part of its shutdown in which it still serves.
+pub(crate) struct Health {
+    context: Arc<Context>,
+    release: Arc<Release>,
+    pub verdict: ArcSwap<Readiness>,
+    pub leaving: AtomicBool,
+    /// The end of the stop grace period, once that has begun.
+    stops_at: Mutex<Option<Mono>>,
+}
+
+impl Health {
+    pub fn start(context: &Arc<Context>, release: Arc<Release>) -> Arc<Self> {
+        let health = Arc::new(Self {
+            context: context.clone(),
+            release,
+            verdict: ArcSwap::from_pointee(Readiness::NotReady("opening its data".into())),
+            leaving: AtomicBool::new(false),
+            stops_at: Mutex::new(None),
+        });
+        context
+            .env
+            .tasks
+            .spawn("readiness", health.clone().track_readiness());
+        health
+    }
+
     /// Updates the verdict until the node stops.
-    pub(crate) async fn track_readiness(self) -> Result<(), Fatal> {
-        let inner = &self.0;
+    async fn track_readiness(self: Arc<Self>) -> Result<(), Fatal> {
         loop {
-            let ready = **inner.verdict.load() == Readiness::Ready;
+            let ready = **self.verdict.load() == Readiness::Ready;
             tokio::select! {
-                () = inner.env.tick(if ready { READY_EVERY } else { EVERY }) => {}
-                () = inner.env.tasks.stopping() => return Ok(()),
+                () = self.context.env.tick(if ready { READY_EVERY } else { EVERY }) => {}
+                () = self.context.env.tasks.stopping() => return Ok(()),
             }
             self.update_readiness();
         }
     }
 
     pub(crate) fn update_readiness(&self) {
-        let inner = &self.0;
-        let last = inner.verdict.load_full();
-        let why = match &**inner.stage.load() {
+        let last = self.verdict.load_full();
+        let why = match &**self.context.stage.load() {
             Stage::Opening => Some("opening its data".into()),
             Stage::Broken(identity) if identity.copy.is_some() => {
                 Some("its data is a copy from another address".into())
@@ -77,7 +108,7 @@ impl Frontend {
             info!(verdict = ?next, "readiness");
         }
         if next != *last {
-            inner.verdict.store(Arc::new(next));
+            self.verdict.store(Arc::new(next));
         }
     }
 
@@ -85,7 +116,7 @@ impl Frontend {
     fn follow_health(&self, node: &Components) -> Option<String> {
         let consensus = &node.group.consensus;
         let verdict = consensus.health().check();
-        if self.0.connections.release.set(verdict.releases_clients) {
+        if self.release.set(verdict.releases_clients) {
             // Those that open from now on have shown that their group can be reached.
             node.watches.end_proxied();
         }
@@ -93,7 +124,7 @@ impl Frontend {
             node.watches.end_own();
         }
         let is_member = consensus.lifecycle() == Lifecycle::Member;
-        if self.0.leaving.load(Relaxed) {
+        if self.leaving.load(Relaxed) {
             Some("shutting down".into())
         } else if verdict.fault.is_none() && is_member && node.cluster.awaits_addresses() {
             Some("waiting for group 0 to register this group".into())
@@ -102,21 +133,47 @@ impl Frontend {
         }
     }
 
+    /// See `Frontend::prepare_stop`.
+    pub async fn prepare_stop(&self) {
+        let clock = &self.context.env.clock;
+        let mut stops_at = self.stops_at.lock().await;
+        if stops_at.is_none() {
+            self.leave().await;
+        }
+        let end = *stops_at.get_or_insert(clock.mono() + self.context.settings.stop_grace);
+        clock.sleep_until(end).await;
+    }
+
+    async fn leave(&self) {
+        if let Some(node) = self.context.running() {
+            // If all nodes are stopping, no successor will archive the last writes.
+            node.backups.flush().await;
+            match node.group.consensus.hand_over().await {
+                Ok(Some(member)) => info!(%member, "leadership transferred"),
+                Ok(None) => {}
+                // The others will elect a leader anyway, only more slowly.
+                Err(problem) => warn!(%problem, "leadership transfer failed"),
+            }
+        }
+        self.leaving.store(true, Relaxed);
+        self.update_readiness();
+    }
+
     /// The last verdict.
     pub fn verdict(&self) -> Readiness {
-        Readiness::clone(&self.0.verdict.load())
+        Readiness::clone(&self.verdict.load())
     }
 
     /// Whether the core responds. A node that is opening, repairing or installing counts as alive.
     pub(crate) async fn is_alive(&self) -> Result<(), String> {
-        if let Some(fatal) = self.0.env.tasks.failure() {
+        if let Some(fatal) = self.context.env.tasks.failure() {
             return Err(fatal.to_string());
         }
-        let Some(node) = self.running() else {
+        let Some(node) = self.context.running() else {
             return Ok(());
         };
         let probe = node.group.router.writer().in_flight(bytes::Bytes::new());
-        match self.0.env.within(ALIVE_LIMIT, probe).await {
+        match self.context.env.within(ALIVE_LIMIT, probe).await {
             Some(_) => Ok(()),
             None => Err(format!(
                 "the Raft core did not respond within {ALIVE_LIMIT:?}"

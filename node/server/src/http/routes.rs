@@ -1,5 +1,7 @@
 //! The routes of both ports.
 
+use std::{net::SocketAddr, sync::Arc};
+
 use axum::{
     Router,
     body::Body,
@@ -20,19 +22,22 @@ use http::{Method, request::Parts};
 use tower::ServiceExt;
 
 use super::{
-    Frontend,
-    access::{cors, policy::Policy},
-    admin,
+    access::{callers, cors, pages, policy::Policy},
+    admin::{self, AdminPort},
     client::{
+        ClientPort,
         actions::action,
         batch,
         calls::{self, close_if_last},
+        endpoints,
         files::{self, FileOperation},
         mutation::{mutation, receipt},
         query::query,
         queues::due,
         watch,
     },
+    connection::{plaintext::Plaintext, server::Handler},
+    context::Context,
     table::Table,
     wire::{
         body,
@@ -42,10 +47,9 @@ use super::{
 };
 
 /// The routes of the client API. The application defines their bodies and responses.
-fn client_routes(table: &mut Table) {
+fn client_routes(table: &mut Table<Arc<ClientPort>>) {
     let get = |path, allowed| Route::new("GET", path, allowed);
-    let file =
-        |step| move |State(frontend), request: Request| files::serve(frontend, request, step);
+    let file = |step| move |State(port), request: Request| files::serve(port, request, step);
     table.public("/", calls::readiness);
     table.public("/readyz", calls::readiness);
     table.route(get("/v1/p/{partition}/q/{name}", AllRoles), query);
@@ -69,18 +73,11 @@ fn client_routes(table: &mut Table) {
     table.route(get("/v1/queues/{name}/due", Clients).logged(IfDenied), due);
 }
 
-fn table(api: Api) -> (Router<Frontend>, Policy) {
-    let mut table = Table::default();
-    match api {
-        Api::Client => client_routes(&mut table),
-        Api::Admin => admin::routes(&mut table),
-    }
-    table.finish()
-}
-
 /// The policy of both ports. The test of roles calls each route that is logged here.
 pub(super) fn policy() -> Policy {
-    let routes = [Api::Client, Api::Admin].map(|api| table(api).1.0).concat();
+    let (_, client) = Table::build(client_routes);
+    let (_, admin) = Table::build(admin::routes);
+    let routes = [client.0, admin.0].concat();
     for (path, route) in &routes {
         debug!(method = route.method, path, allowed = ?route.allowed, logged = ?route.logged, "route");
     }
@@ -88,35 +85,37 @@ pub(super) fn policy() -> Policy {
 }
 
 /// The routes of one API, without middleware.
-pub(super) fn router(api: Api, frontend: Frontend) -> Router {
-    let (mut router, _) = table(api);
-    if api == Api::Client && frontend.0.tokens.are_off() {
-        router = router.route("/v1/dev/token", routing::post(dev_token));
-    }
-    let (other, hint) = match api {
-        Api::Client => (
-            "/v1/admin/",
-            "this is the client port; use the admin port (7702 by default)",
-        ),
-        Api::Admin => (
-            "/v1/p/",
-            "this is the admin port; use the client port (7700 by default)",
-        ),
+fn router(api: Api, admin: &Arc<AdminPort>) -> Router {
+    let context = &admin.client.context;
+    let (router, other, hint) = match api {
+        Api::Client => {
+            let (mut router, _) = Table::build(client_routes);
+            if context.tokens.are_off() {
+                router = router.route("/v1/dev/token", routing::post(dev_token));
+            }
+            let hint = "this is the client port; use the admin port (7702 by default)";
+            (router.with_state(admin.client.clone()), "/v1/admin/", hint)
+        }
+        Api::Admin => {
+            let (router, _) = Table::build(admin::routes);
+            let hint = "this is the admin port; use the client port (7700 by default)";
+            (router.with_state(admin.clone()), "/v1/p/", hint)
+        }
     };
-    let unknown = move |State(frontend): State<Frontend>, parts: Parts| async move {
+    let unknown = move |State(context): State<Arc<Context>>, parts: Parts| async move {
         let problem = not_found(parts.uri.path(), other, hint);
-        respond(problem, &frontend.request_id(&parts))
+        respond(problem, &context.request_id(&parts))
     };
     router
         .fallback(unknown)
         .method_not_allowed_fallback(wrong_method)
-        .with_state(frontend)
+        .with_state(context.clone())
 }
 
-pub(super) fn client_port(frontend: Frontend) -> Router {
-    let origins = frontend.0.settings.cors.clone();
-    let leaving = middleware::from_fn_with_state(frontend.clone(), calls::last_response);
-    let routes = router(Api::Client, frontend).layer(leaving);
+fn client_router(admin: &Arc<AdminPort>) -> Router {
+    let origins = admin.client.context.settings.cors.clone();
+    let leaving = middleware::from_fn_with_state(admin.client.clone(), calls::last_response);
+    let routes = router(Api::Client, admin).layer(leaving);
     match origins.is_none() {
         true => routes,
         false => routes.layer(middleware::from_fn(move |request, next| {
@@ -125,40 +124,94 @@ pub(super) fn client_port(frontend: Frontend) -> Router {
     }
 }
 
+/// Serves the requests of the port of `api`, which listens on `bound`.
+pub(super) fn handler(admin: &Arc<AdminPort>, api: Api, bound: SocketAddr) -> Handler {
+    let client = admin.client.clone();
+    let (router, admin_calls) = match api {
+        Api::Client => (client_router(admin), None),
+        Api::Admin => (router(api, admin), Some(router(Api::Client, admin))),
+    };
+    // Without tokens, the Host and Origin headers keep foreign web pages out.
+    let gate = client.context.tokens.are_off().then(|| pages::Gate {
+        api,
+        origins: client.context.settings.cors.clone(),
+        loopback: bound.ip().to_canonical().is_loopback(),
+    });
+    let plain = api == Api::Client && client.context.settings.cors.is_none();
+    Arc::new(move |mut request, peer| {
+        let ClientPort {
+            context, access, ..
+        } = &*client;
+        let plaintext = request.extensions().get::<Plaintext>();
+        if let Some(problem) = plaintext.and_then(|p| p.refusal(request.uri().path())) {
+            let id = context.request_id(&request.into_parts().0);
+            return Box::pin(std::future::ready(respond(problem, &id)));
+        }
+        if let Some(Err(problem)) = gate.as_ref().map(|gate| gate.check(&request)) {
+            let id = context.request_id(&request.into_parts().0);
+            return Box::pin(std::future::ready(respond(*problem, &id)));
+        }
+        let serve = |request| dispatch(plain.then_some(&client), &router, request);
+        match &admin_calls {
+            Some(routes) if callers::rewrite_admin_call(&mut request) => {
+                let serve = |request| dispatch(None, routes, request);
+                access.guard(Api::Client, request, peer, serve)
+            }
+            Some(_) => access.guard(api, request, peer, serve),
+            // Never on the admin port, which is the console's origin.
+            None if let Some(route) = endpoints::route(&client, request.uri().path()) => {
+                Box::pin(endpoints::serve(client.clone(), route, request, peer))
+            }
+            None => {
+                let header = request.headers().get(http::header::AUTHORIZATION);
+                let header = header.map_or(&[][..], http::HeaderValue::as_bytes);
+                if access.needs_guard(header) {
+                    return access.guard(api, request, peer, serve);
+                }
+                // Only anonymous callers are limited by address. Others skip the allocation.
+                if access.is_anonymous(header) {
+                    request.extensions_mut().insert(peer);
+                }
+                serve(request)
+            }
+        }
+    })
+}
+
 /// Routes a request. On a port without middleware, given as `plain`, queries and mutations go
 /// straight to their handlers: the router costs as much as a cache hit.
-pub(super) fn dispatch(
-    plain: Option<&Frontend>,
+fn dispatch(
+    plain: Option<&Arc<ClientPort>>,
     router: &Router,
     request: Request,
 ) -> Fut<'static, Response> {
     let route = kind_of_call(request.uri().path());
     let version = request.version();
     match (plain.cloned(), route, request.method()) {
-        (Some(frontend), Some("q"), &Method::GET | &Method::POST) => {
-            let response = query(State(frontend.clone()), request);
-            Box::pin(response.map(move |response| close_if_last(&frontend, version, response)))
+        (Some(port), Some("q"), &Method::GET | &Method::POST) => {
+            let response = query(State(port.clone()), request);
+            Box::pin(response.map(move |response| close_if_last(&port, version, response)))
         }
-        (Some(frontend), Some("m"), &Method::POST) => {
-            let response = mutation(State(frontend.clone()), request);
-            Box::pin(response.map(move |response| close_if_last(&frontend, version, response)))
+        (Some(port), Some("m"), &Method::POST) => {
+            let response = mutation(State(port.clone()), request);
+            Box::pin(response.map(move |response| close_if_last(&port, version, response)))
         }
         _ => Box::pin(router.clone().oneshot(request).map(|Ok(response)| response)),
     }
 }
 
-async fn wrong_method(State(frontend): State<Frontend>, parts: Parts) -> Response {
+async fn wrong_method(State(context): State<Arc<Context>>, parts: Parts) -> Response {
     let problem = method_not_allowed(&parts.method, parts.uri.path());
-    respond(problem, &frontend.request_id(&parts))
+    respond(problem, &context.request_id(&parts))
 }
 
 /// Issues a test token. Only a node without authentication has this route.
-async fn dev_token(State(frontend): State<Frontend>, parts: Parts, body: Body) -> Response {
-    let env = &frontend.0.env;
-    let claims = body::read(env, body, body::BODY, frontend.deadline()).await;
+async fn dev_token(State(port): State<Arc<ClientPort>>, parts: Parts, body: Body) -> Response {
+    let env = &port.context.env;
+    let claims = body::read(env, body, body::BODY, port.context.deadline()).await;
     let response = claims.and_then(|claims| {
         let token = dev::issue(body::json(&claims)?, env.clock.wall_ms()).map_err(malformed)?;
         Ok(admin::json(&serde_json::json!({ "token": token })))
     });
-    admin::finish(response, &frontend.request_id(&parts))
+    admin::finish(response, &port.context.request_id(&parts))
 }

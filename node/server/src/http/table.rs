@@ -10,17 +10,27 @@ use flower_api::{
     partitions::path::scoped,
 };
 
-use super::{Frontend, access::policy::Policy};
+use super::access::policy::Policy;
 
-#[derive(Default)]
-pub(super) struct Table {
-    router: Router<Frontend>,
+/// The routes of handlers whose state is `S`.
+pub(super) struct Table<S> {
+    router: Router<S>,
     policy: Policy,
 }
 
-impl Table {
+impl<S: Clone + Send + Sync + 'static> Table<S> {
+    /// Returns the router and the policy of the routes that `add` adds.
+    pub fn build(add: fn(&mut Self)) -> (Router<S>, Policy) {
+        let mut table = Self {
+            router: Router::new(),
+            policy: Policy::default(),
+        };
+        add(&mut table);
+        (table.router, table.policy)
+    }
+
     /// Adds a route that needs a token.
-    pub fn route<T: 'static>(&mut self, route: Route, handler: impl Handler<T, Frontend>) {
+    pub fn route<T: 'static>(&mut self, route: Route, handler: impl Handler<T, S>) {
         let method = match route.method {
             "GET" => MethodFilter::GET,
             "PATCH" => MethodFilter::PATCH,
@@ -35,11 +45,7 @@ impl Table {
     }
 
     /// Adds a page that anyone may get.
-    pub fn public<T: 'static>(&mut self, path: &str, handler: impl Handler<T, Frontend>) {
+    pub fn public<T: 'static>(&mut self, path: &str, handler: impl Handler<T, S>) {
         self.router = std::mem::take(&mut self.router).route(path, get(handler));
-    }
-
-    pub fn finish(self) -> (Router<Frontend>, Policy) {
-        (self.router, self.policy)
     }
 }

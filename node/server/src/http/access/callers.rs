@@ -27,7 +27,7 @@ use super::{
     rules::RuleCache,
 };
 use crate::http::{
-    Frontend,
+    access::Access,
     wire::problem::{malformed, only},
 };
 
@@ -151,12 +151,12 @@ impl Identity {
         }
     }
 
-    pub fn check_partition(&self, frontend: &Frontend, partition: &Partition) -> Result<()> {
+    pub fn check_partition(&self, access: &Access, partition: &Partition) -> Result<()> {
         match self.0.as_deref() {
             Some((Role::User(_, user), _))
                 if user.partitions.iter().all(|name| name != partition.name()) =>
             {
-                let claim = &frontend.0.settings.users.partition_claim;
+                let claim = &access.context.settings.users.partition_claim;
                 let hint = match user.partitions.first() {
                     Some(name) if Partition::new(name).is_ok() => {
                         format!("; it grants '{:.200}'", user.partitions.join("', '"))
@@ -178,23 +178,23 @@ impl Identity {
     }
 
     /// The `Authorization` header for forwarding the request to another node.
-    pub fn forwarded(&self, frontend: &Frontend, parts: &Parts) -> Option<HeaderValue> {
+    pub fn forwarded(&self, access: &Access, parts: &Parts) -> Option<HeaderValue> {
         match self.0.as_deref() {
             None => parts.headers.get(AUTHORIZATION).cloned(),
             Some((Role::Token(token), _)) if token.port == Api::Client => {
                 parts.headers.get(AUTHORIZATION).cloned()
             }
-            Some((_, credentials)) => credentials.wrap(&frontend.0.tokens),
+            Some((_, credentials)) => credentials.wrap(&access.context.tokens),
         }
     }
 
     /// Counts a watch against the quota, and returns the check that precedes each of its updates.
-    pub fn admit_watch(&self, frontend: &Frontend, parts: &Parts) -> Result<Allowed> {
+    pub fn admit_watch(&self, access: &Arc<Access>, parts: &Parts) -> Result<Allowed> {
         let permit = self
             .quota()
-            .map(|caller| frontend.quotas().watch(caller))
+            .map(|caller| access.quotas().watch(caller))
             .transpose()?;
-        let (frontend, identity) = (frontend.clone(), self.clone());
+        let (access, identity) = (access.clone(), self.clone());
         let header = parts
             .headers
             .get(AUTHORIZATION)
@@ -203,16 +203,14 @@ impl Identity {
         Ok(Arc::new(move || {
             let _held = &permit;
             match identity.0.as_deref() {
-                None => {
-                    frontend.check_token(Api::Client, header.as_ref().map(HeaderValue::as_bytes))
-                }
+                None => access.check_token(Api::Client, header.as_ref().map(HeaderValue::as_bytes)),
                 Some((Role::Token(token) | Role::AsUser(token, _), given)) => {
-                    token.check_current(&frontend.0.tokens, given.header.as_bytes())
+                    token.check_current(&access.context.tokens, given.header.as_bytes())
                 }
                 Some((Role::Anonymous | Role::Action(_), _)) => Ok(()),
                 Some((Role::User(issuer, user), _)) => {
-                    issuer.check_current(&frontend.0.env, user)?;
-                    frontend.0.revocations.check_token(user)
+                    issuer.check_current(&access.context.env, user)?;
+                    access.revocations.check_token(user)
                 }
             }
         }))
@@ -236,17 +234,21 @@ pub(crate) fn rewrite_admin_call(request: &mut Request) -> bool {
     true
 }
 
-impl Frontend {
+impl Access {
     pub(crate) async fn identify(&self, parts: &Parts) -> Result<Identity> {
         let header = only(&parts.headers, &AUTHORIZATION)?.map(HeaderValue::as_bytes);
         let api = parts.extensions.get().copied().unwrap_or(Api::Client);
-        let service = match self.0.tokens.are_off() {
+        let service = match self.context.tokens.are_off() {
             true => header.is_none_or(|header| {
                 !self.is_anonymous(header)
                     && !header.starts_with(hop::SCHEME.as_bytes())
                     && !resembles_jwt(header)
             }),
-            false => self.0.tokens.authenticate(Api::Client, header).is_ok(),
+            false => self
+                .context
+                .tokens
+                .authenticate(Api::Client, header)
+                .is_ok(),
         };
         match service && api == Api::Client {
             true => Ok(Identity(None)),
@@ -256,7 +258,7 @@ impl Frontend {
 
     async fn admit(&self, api: Api, header: &[u8], parts: &Parts) -> Result<Identity> {
         let header = String::from_utf8_lossy(header).trim().to_owned();
-        let unwrapped = Credentials::unwrap(&header, &self.0.tokens);
+        let unwrapped = Credentials::unwrap(&header, &self.context.tokens);
         let counted = unwrapped.is_some();
         let credentials = unwrapped.unwrap_or_else(|| Credentials {
             api,
@@ -273,7 +275,7 @@ impl Frontend {
         let identity = Identity(Some(Box::new((role, credentials))));
         if let Some(caller) = identity.quota().filter(|_| !counted) {
             self.quotas()
-                .request(caller, self.0.env.clock.mono().ms())?;
+                .request(caller, self.context.env.clock.mono().ms())?;
         }
         Ok(identity)
     }
@@ -309,7 +311,7 @@ impl Frontend {
             return Ok(Role::Token(token));
         }
         if bearer(header).is_some_and(is_jwt) {
-            let problem = unauthenticated(match self.0.tokens.are_off() {
+            let problem = unauthenticated(match self.context.tokens.are_off() {
                 true => {
                     "the token is not a test token; get one from `flower token`, or configure \
                          an identity provider"
@@ -337,7 +339,7 @@ impl Frontend {
         };
         headers.extend(
             credentials
-                .wrap(&self.0.tokens)
+                .wrap(&self.context.tokens)
                 .map(|value| (AUTHORIZATION, value)),
         );
     }
@@ -345,15 +347,15 @@ impl Frontend {
     /// Counts a request against the rate limit of its address.
     pub(crate) fn admit_anonymous(&self, parts: &Parts) -> Result<()> {
         self.quotas()
-            .request(&self.source(parts), self.0.env.clock.mono().ms())
+            .request(&self.source(parts), self.context.env.clock.mono().ms())
     }
 
     async fn verify(&self, issuer: &Issuer, token: &[u8]) -> Result<Arc<User>> {
-        let user = issuer.authenticate(&self.0.env, token).await?;
+        let user = issuer.authenticate(&self.context.env, token).await?;
         if user.seen.is_some() {
-            self.0.revocations.loaded().await;
+            self.revocations.loaded().await;
         }
-        self.0.revocations.check_token(&user).map(|()| user)
+        self.revocations.check_token(&user).map(|()| user)
     }
 
     /// The user whose token is in a header, if it is valid and grants `partition`.
@@ -382,7 +384,7 @@ impl Frontend {
         partition: &Partition,
         issued_ms: Option<u64>,
     ) -> Result<Option<u64>> {
-        let group = &self.node()?.group;
+        let group = &self.context.node()?.group;
         let deleted_ms = group.stored(predecessor_ms(&*group.consensus.view(), partition))?;
         match issued_ms.is_some() && issued_ms <= deleted_ms {
             true => Err(outdated(&format!(
@@ -394,25 +396,22 @@ impl Frontend {
 
     pub(crate) fn claims_grant(&self, claims: &str, partition: &Partition) -> bool {
         let claims = serde_json::from_str(claims).unwrap_or_default();
-        let granted = self.0.callers.claims.partitions(&claims);
+        let granted = self.callers.claims.partitions(&claims);
         granted.is_ok_and(|names| names.iter().any(|name| name == partition.name()))
     }
 
     pub(crate) fn is_anonymous(&self, header: &[u8]) -> bool {
         let explicit = header.eq_ignore_ascii_case(ANONYMOUS.as_bytes());
-        match self.0.tokens.are_off() {
+        match self.context.tokens.are_off() {
             true => explicit,
-            false => self.0.settings.users.anonymous && (explicit || header.is_empty()),
+            false => self.context.settings.users.anonymous && (explicit || header.is_empty()),
         }
     }
 
     /// The issuer that must verify the bearer token, and the token.
     fn issuer_of<'a>(&self, header: &'a [u8]) -> Option<(&Arc<Issuer>, &'a [u8])> {
-        let (callers, token) = (
-            &self.0.callers,
-            bearer(header).filter(|token| is_jwt(token))?,
-        );
-        let issuer = match self.0.tokens.are_off() && dev::is_test_token(token) {
+        let (callers, token) = (&self.callers, bearer(header).filter(|token| is_jwt(token))?);
+        let issuer = match self.context.tokens.are_off() && dev::is_test_token(token) {
             true => callers
                 .dev
                 .get_or_init(|| Issuer::dev(callers.claims.clone())),
@@ -422,17 +421,16 @@ impl Frontend {
     }
 
     fn check_token(&self, api: Api, header: Option<&[u8]>) -> Result<()> {
-        let checked = self.0.tokens.authenticate(api, header);
+        let checked = self.context.tokens.authenticate(api, header);
         checked
             .map(drop)
             .map_err(|why| Box::new(unauthenticated(why.to_string())))
     }
 
     fn quotas(&self) -> &Quotas {
-        self.0
-            .callers
+        self.callers
             .quotas
-            .get_or_init(|| Quotas::new(&self.0.settings.users))
+            .get_or_init(|| Quotas::new(&self.context.settings.users))
     }
 }
 

@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use http::{HeaderMap, HeaderName, header::FORWARDED, request::Parts};
 
-use crate::http::Frontend;
+use crate::http::access::Access;
 
-impl Frontend {
+impl Access {
     /// The name under which an anonymous client is limited: its IPv4 address or IPv6 /64 network.
     pub(crate) fn source(&self, parts: &Parts) -> String {
         let Some(peer) = parts.extensions.get::<IpAddr>() else {
@@ -29,21 +29,25 @@ impl Frontend {
     }
 
     fn reported_address(&self, parts: &Parts) -> Option<IpAddr> {
-        let name = self.0.settings.users.address_header.as_ref()?;
-        reported(&parts.headers, name, self.0.tokens.provider().address_hops)
+        let name = self.context.settings.users.address_header.as_ref()?;
+        reported(
+            &parts.headers,
+            name,
+            self.context.tokens.provider().address_hops,
+        )
     }
 
     fn note_fallback(&self, peer: IpAddr) {
-        let Some(header) = &self.0.settings.users.address_header else {
+        let Some(header) = &self.context.settings.users.address_header else {
             return;
         };
-        let fallbacks = &self.0.metrics.address_fallbacks;
+        let fallbacks = &self.context.metrics.address_fallbacks;
         let requests = fallbacks.get() + 1;
         fallbacks.inc();
         if requests.is_power_of_two() {
             warn!(
                 %header,
-                hops = self.0.tokens.provider().address_hops,
+                hops = self.context.tokens.provider().address_hops,
                 %peer,
                 requests,
                 "the client address header is missing, invalid or has too few values, so clients \

@@ -27,7 +27,7 @@ use super::{
     policy::{self, RouteMatch},
 };
 use crate::http::{
-    Frontend,
+    access::Access,
     wire::{
         names,
         problem::{malformed, only, respond, set_text},
@@ -111,10 +111,10 @@ fn find_grant(tokens: &Tokens, port: Api, header: Option<&[u8]>) -> Result<Arc<G
     grant.map_err(|why| unauthenticated(why.to_string()).into())
 }
 
-impl Frontend {
+impl Access {
     /// Whether a request on the client port needs [`Self::guard`], given its `Authorization` header.
     pub(crate) fn needs_guard(&self, header: &[u8]) -> bool {
-        let tokens = &self.0.tokens;
+        let tokens = &self.context.tokens;
         Credentials::is_from_admin_port(header)
             || named(header).is_some() && tokens.authenticate(Api::Client, Some(header)).is_err()
     }
@@ -128,26 +128,26 @@ impl Frontend {
         serve: impl FnOnce(Request) -> Fut<'static, Response>,
     ) -> Fut<'static, Response> {
         let (mut parts, body) = request.into_parts();
-        let Some(matched) = self.0.policy.find(api, &parts.method, parts.uri.path()) else {
+        let Some(matched) = self.policy.find(api, &parts.method, parts.uri.path()) else {
             // Without its token, the request reaches only public routes and the 404 and 405 responses.
             parts.headers.remove(AUTHORIZATION);
             return serve(Request::from_parts(parts, body));
         };
-        let id = self.request_id(&parts);
+        let id = self.context.request_id(&parts);
         set_text(&mut parts.headers, names::REQUEST_ID, &id);
         let mut entry = Entry::new(&parts, peer, id.clone());
         let details = entry.details.clone();
         details.lock().partition.add(matched.partition.as_deref());
         let presented = self.presented_grant(api, &parts);
         match &presented {
-            _ if self.0.tokens.are_off() => {}
+            _ if self.context.tokens.are_off() => {}
             Ok((grant, _)) => {
                 entry.is_logged = matched.is_logged(grant);
                 entry.grant = Some(grant.clone());
             }
             Err(_) => {
-                let now_ms = self.0.env.clock.mono().ms();
-                self.0.audit_throttle.lock().apply(&mut entry, now_ms);
+                let now_ms = self.context.env.clock.mono().ms();
+                self.audit_throttle.lock().apply(&mut entry, now_ms);
             }
         }
         let authorized = presented.and_then(|(grant, port)| {
@@ -176,7 +176,7 @@ impl Frontend {
 
     /// The grant of a request's token, and the port on which the token was presented.
     fn presented_grant(&self, api: Api, parts: &Parts) -> Result<(Arc<Grant>, Api)> {
-        let tokens = &self.0.tokens;
+        let tokens = &self.context.tokens;
         let header = only(&parts.headers, &AUTHORIZATION)?;
         let port = parts.extensions.get().copied().unwrap_or(api);
         let wrapped = header

@@ -2,7 +2,12 @@
 
 mod file;
 
-use std::{io, path::PathBuf, sync::OnceLock, time::Duration};
+use std::{
+    io,
+    path::PathBuf,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use flower_api::{access::forbidden, wire::Problem};
 use flower_engine::partition::Partition;
@@ -13,11 +18,11 @@ use flower_group::{
         revocations::{Kind, PAGE_ROWS, Position, Revocations},
     },
 };
-use flower_runtime::env::{Env, Fut};
+use flower_runtime::env::Env;
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, Notify, watch};
 
-use crate::{http::Frontend, service::Components};
+use crate::{http::access::Access, service::Components};
 use file::RevocationFile;
 
 const INTERVAL: Duration = Duration::from_millis(400);
@@ -192,71 +197,68 @@ impl RevocationFeed {
             }
         }
     }
-}
 
-impl Frontend {
     /// Reads the revocations that were saved in this directory, and saves later ones there.
-    pub(crate) async fn open_revocations(&self, directory: PathBuf) {
-        let feed = &self.0.revocations;
-        let file = feed
+    pub async fn open(&self, directory: PathBuf) {
+        let file = self
             .file
-            .get_or_init(|| RevocationFile::new(&feed.env, directory));
+            .get_or_init(|| RevocationFile::new(&self.env, directory));
         match file.read().await {
-            Ok(copy) => *feed.copy.write() = copy,
+            Ok(copy) => *self.copy.write() = copy,
             Err(error) => {
                 warn!(%error, "cannot read the saved revocations; none apply until group 0 responds")
             }
         }
-        *feed.saved.lock().await = feed.last();
+        *self.saved.lock().await = self.last();
     }
 
-    /// Saves the latest revocations before the node stops.
-    pub(crate) async fn save_revocations(&self) {
-        let feed = &self.0.revocations;
-        if let Some(Err(error)) = feed.env.within(PATIENCE, feed.save()).await {
+    pub async fn save_before_stop(&self) {
+        if let Some(Err(error)) = self.env.within(PATIENCE, self.save()).await {
             warn!(%error, "cannot save revocations; after the restart, the latest need group 0");
         }
     }
+}
 
-    /// For the test clock: resolves once everything that was revoked so far is refused.
-    #[doc(hidden)]
-    pub fn await_revocations(&self) -> Fut<'_, ()> {
-        Box::pin(async move {
-            let has_table =
-                matches!(self.rules(&Partition::ROOT), Ok(Some(rules)) if rules.has_revocations);
-            let Some(node) = self.running().filter(|_| has_table) else {
-                return;
-            };
-            while self.0.revocations.refresh(&node).await.is_err() {
-                self.0.env.sleep(INTERVAL).await;
-            }
-        })
+impl Access {
+    /// Resolves once everything that was revoked so far is refused.
+    pub(crate) async fn await_revocations(&self) {
+        let has_table =
+            matches!(self.rules(&Partition::ROOT), Ok(Some(rules)) if rules.has_revocations);
+        let Some(node) = self.context.running().filter(|_| has_table) else {
+            return;
+        };
+        while self.revocations.refresh(&node).await.is_err() {
+            self.context.env.sleep(INTERVAL).await;
+        }
     }
 
     /// The feed sleeps until an application or a token needs it.
-    pub(crate) fn start_revocations(&self) {
-        let frontend = self.clone();
-        self.0.env.tasks.spawn_brief("revocations", async move {
-            let Some(node) = frontend.running() else {
-                return;
-            };
-            let feed = &frontend.0.revocations;
-            let has_users = frontend.0.settings.users.jwt.is_some();
-            let follow = async {
+    pub(crate) fn start_revocations(self: &Arc<Self>) {
+        let access = self.clone();
+        self.context
+            .env
+            .tasks
+            .spawn_brief("revocations", async move {
+                let Some(node) = access.context.running() else {
+                    return;
+                };
+                let feed = &access.revocations;
+                let has_users = access.context.settings.users.jwt.is_some();
+                let follow = async {
+                    tokio::select! {
+                        biased;
+                        () = feed.needed.notified() => {}
+                        true = access.deploys_revocations(&node), if has_users => {}
+                    }
+                    feed.follow(&node).await;
+                };
                 tokio::select! {
                     biased;
-                    () = feed.needed.notified() => {}
-                    true = frontend.deploys_revocations(&node), if has_users => {}
+                    () = feed.env.tasks.stopping() => {}
+                    () = follow => {}
+                    () = feed.keep_saving() => {}
                 }
-                feed.follow(&node).await;
-            };
-            tokio::select! {
-                biased;
-                () = feed.env.tasks.stopping() => {}
-                () = follow => {}
-                () = feed.keep_saving() => {}
-            }
-        });
+            });
     }
 
     /// Waits until the application has the table. Returns false if the node stops first.
@@ -269,10 +271,10 @@ impl Frontend {
                 changed = deployments.changed() => if changed.is_err() {
                     return false;
                 },
-                () = self.0.env.tick(APPLICATION_CHECK) => continue,
+                () = self.context.env.tick(APPLICATION_CHECK) => continue,
             }
             let index = *deployments.borrow_and_update();
-            consensus.wait_applied(index, self.deadline()).await;
+            consensus.wait_applied(index, self.context.deadline()).await;
         }
         true
     }

@@ -19,7 +19,7 @@ use flower_engine::{
 };
 use parking_lot::Mutex;
 
-use crate::http::Frontend;
+use crate::http::access::Access;
 
 /// Bundles whose declarations stay in memory.
 const BUNDLES: usize = 8;
@@ -135,10 +135,10 @@ impl RuleCache {
     }
 }
 
-impl Frontend {
+impl Access {
     /// The declarations that apply to a partition, as far as this node knows.
     pub(crate) fn rules(&self, partition: &Partition) -> Result<Option<Arc<Rules>>> {
-        let group = &self.node()?.group;
-        group.stored((self.0.callers.rules).applicable(&*group.consensus.view(), partition))
+        let group = &self.context.node()?.group;
+        group.stored((self.callers.rules).applicable(&*group.consensus.view(), partition))
     }
 }

@@ -9,7 +9,7 @@ use flower_cluster::files::{Depth, Files};
 use flower_group::group::clock;
 
 use super::call::AdminCall;
-use crate::http::table::Table;
+use crate::http::{admin::Table, client};
 
 /// A question from the follower of another group of a standby.
 struct InspectFollower;
@@ -43,7 +43,7 @@ pub(super) fn routes(table: &mut Table) {
         Ok(call.node()?.backups.kept().await?)
     });
     table.add(requests::ListArchives, async |call, body| {
-        Ok(lineage::archives(&call.frontend.0.env, body).await?)
+        Ok(lineage::archives(&call.port.context.env, body).await?)
     });
     let restore = |mode| {
         move |call: AdminCall, body| async move {
@@ -60,7 +60,7 @@ pub(super) fn routes(table: &mut Table) {
             call.token.details.lock().add_change("promote");
         }
         let node = call.node()?;
-        let tokens = &call.frontend.0.tokens;
+        let tokens = &call.port.context.tokens;
         Ok(node.backups.follow(&node.group, tokens, body)?)
     });
     table.add(InspectFollower, async |call, body| {
@@ -77,7 +77,7 @@ pub(super) fn routes(table: &mut Table) {
     let maintain = |depth| {
         move |call: AdminCall, body| async move {
             let files = call.node()?.files.clone().ok_or_else(Files::disabled)?;
-            files.maintain(call.frontend.file_gateway(), body, depth)
+            files.maintain(client::files::gateway(&call.port.client), body, depth)
         }
     };
     table.add(requests::MaintainFiles, maintain(Depth::Sizes));

@@ -33,11 +33,11 @@ use serde_json::value::RawValue;
 use super::summary::Summary;
 use crate::{
     http::{
-        Frontend,
         access::guard::Authorized,
+        admin::AdminPort,
+        admin::Table,
         client::calls,
         forward::proxy::{Proxy, is_local},
-        table::Table,
         wire::{
             body::{self, BODY, Bound},
             names,
@@ -59,7 +59,7 @@ pub(super) type Result<T> = std::result::Result<T, Box<Problem>>;
 /// The context of one admin request.
 #[derive(Clone)]
 pub(super) struct AdminCall {
-    pub frontend: Frontend,
+    pub port: Arc<AdminPort>,
     pub parts: Arc<Parts>,
     pub token: Arc<Authorized>,
     pub body: Bytes,
@@ -69,7 +69,7 @@ pub(super) struct AdminCall {
 
 impl AdminCall {
     pub fn node(&self) -> Result<Arc<Components>> {
-        self.frontend.node()
+        self.port.context.node()
     }
 
     /// The partition in the path, if it names one.
@@ -106,7 +106,7 @@ impl AdminCall {
     async fn proxy(&self) -> Result<Option<Response>> {
         let node = &*self.node()?;
         let partition = &self.scope()?.unwrap_or_default();
-        if is_local(&self.frontend, node, partition, &self.parts.headers)? {
+        if is_local(&self.port.health, node, partition, &self.parts.headers)? {
             return Ok(None);
         }
         let proxy = Proxy {
@@ -129,7 +129,7 @@ impl AdminCall {
             .uri
             .path_and_query()
             .map_or("/", |all| all.as_str());
-        let above = self.frontend.0.settings.admin_above_peer;
+        let above = self.port.context.settings.admin_above_peer;
         let origin = self.origin();
         let response = router.admin_there(path, &self.body, &origin, above);
         response.await.transpose()
@@ -162,9 +162,9 @@ impl Table {
             summary,
             handler,
         });
-        let serve = move |State(frontend): State<Frontend>, parts: Parts, body: Body| async move {
-            let id = frontend.request_id(&parts);
-            finish(service.serve(frontend, parts, body, &id).await, &id)
+        let serve = move |State(port): State<Arc<AdminPort>>, parts: Parts, body: Body| async move {
+            let id = port.context.request_id(&parts);
+            finish(service.serve(port, parts, body, &id).await, &id)
         };
         self.route(route, serve);
     }
@@ -180,16 +180,16 @@ struct Service {
 impl Service {
     async fn serve(
         &self,
-        frontend: Frontend,
+        port: Arc<AdminPort>,
         parts: Parts,
         body: Body,
         id: &Arc<str>,
     ) -> Result<Response> {
         let token = Authorized::of(&parts.extensions)
             .ok_or_else(|| unauthenticated("this route accepts no admin token"))?;
-        let env = &frontend.0.env;
+        let env = &port.context.env;
         let deadline = env.clock.mono() + LIMIT;
-        let bound = bound(self.route.payload, &frontend.0.settings);
+        let bound = bound(self.route.payload, &port.context.settings);
         let length = body::max_length(&body, &bound)?;
         let bytes = BODY_COPIES * length;
         // Only an import can be refused for lack of memory.
@@ -200,7 +200,7 @@ impl Service {
         };
         let call = AdminCall {
             body: body::read(env, body, bound, deadline).await?,
-            frontend,
+            port,
             parts: Arc::new(parts),
             token,
             deadline,

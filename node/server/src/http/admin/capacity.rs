@@ -13,7 +13,7 @@ use flower_api::{
 
 use super::call::{AdminCall, Result};
 use crate::{
-    http::{Frontend, table::Table, wire::problem::internal},
+    http::{admin::AdminPort, admin::Table, wire::problem::internal},
     service::Components,
 };
 
@@ -29,20 +29,20 @@ pub(super) fn routes(table: &mut Table) {
     });
     table.add(requests::Compact, compact);
     table.add(requests::Scrub, async |call, body| {
-        let node = addressed(&call.frontend, body.member)?;
+        let node = addressed(&call.port, body.member)?;
         node.group.consensus.damage().request_scrub();
         Ok(node.group.done())
     });
     table.add(requests::Tune, tune);
     table.add(requests::LowerMemory, async |call, body| {
-        let node = addressed(&call.frontend, body.member)?;
+        let node = addressed(&call.port, body.member)?;
         node.capacity.lower_memory(body.limit_bytes).await?;
         Ok(node.group.done())
     });
 }
 
 async fn compact(call: AdminCall, body: Compact) -> Result<Done> {
-    let node = addressed(&call.frontend, body.member)?;
+    let node = addressed(&call.port, body.member)?;
     let needed = node.capacity.report().compaction_needs_bytes;
     let free = node.group.consensus.disk().free_bytes;
     if free < needed {
@@ -69,7 +69,7 @@ async fn compact(call: AdminCall, body: Compact) -> Result<Done> {
 }
 
 async fn tune(call: AdminCall, body: Tune) -> Result<Done> {
-    let node = addressed(&call.frontend, body.member)?;
+    let node = addressed(&call.port, body.member)?;
     if !SNAPSHOT_BANDWIDTH.contains(&body.snapshot_bandwidth_bytes) {
         let (low, high) = SNAPSHOT_BANDWIDTH.into_inner();
         let why = format!("snapshotBandwidthBytes must be from {low} to {high}");
@@ -82,8 +82,8 @@ async fn tune(call: AdminCall, body: Tune) -> Result<Done> {
 }
 
 /// The service, if this node is the member that the request names.
-pub(super) fn addressed(frontend: &Frontend, member: MemberId) -> Result<Arc<Components>> {
-    let node = frontend.node()?;
+pub(super) fn addressed(port: &Arc<AdminPort>, member: MemberId) -> Result<Arc<Components>> {
+    let node = port.context.node()?;
     let me = node.group.consensus.me().member;
     if member != me {
         let why = format!("the request is for member {member}; this is {me}");

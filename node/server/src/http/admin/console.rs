@@ -25,7 +25,7 @@ use super::{
     call::{AdminCall, Result},
     probes,
 };
-use crate::http::{forward::relay::Relay, table::Table, wire::problem::malformed};
+use crate::http::{admin::Table, forward::relay::Relay, wire::problem::malformed};
 
 macro_rules! embed {
     ($($name:literal),* $(,)?) => {
@@ -129,7 +129,7 @@ struct Reports {
 /// `GET /v1/admin/reports`. It needs no leader, so it also works during an outage.
 async fn reports(call: AdminCall, (): ()) -> Result<Reports> {
     let node = call.node()?;
-    let local = probes::report(&call.frontend).await?;
+    let local = probes::report(&call.port).await?;
     let grant = &call.token.grant;
     let token = json!({ "name": grant.name, "role": grant.role.name() });
     let relay = Relay {
@@ -137,7 +137,7 @@ async fn reports(call: AdminCall, (): ()) -> Result<Reports> {
         authorization: call.origin().authorization,
         deadline: node.group.now() + REPORT_TIMEOUT,
     };
-    let known = known_nodes(&local, call.frontend.0.settings.admin_above_peer);
+    let known = known_nodes(&local, call.port.context.settings.admin_above_peer);
     let nodes = known.into_iter().map(|(group, member, address)| {
         let (relay, local) = (&relay, &local);
         async move {

@@ -4,7 +4,7 @@ use flower_api::{internal::requests, jobs::Selection};
 use flower_engine::jobs::Command;
 
 use super::call::AdminCall;
-use crate::http::table::Table;
+use crate::http::admin::Table;
 
 pub(super) fn routes(table: &mut Table) {
     table.add(requests::GetDeployment, async |call, ()| {

@@ -23,7 +23,7 @@ use super::{
     call::{AdminCall, Result},
     summary::Summary,
 };
-use crate::http::{table::Table, wire::problem::malformed};
+use crate::http::{admin::Table, wire::problem::malformed};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -14,7 +14,7 @@ use http::Method;
 
 use super::call::{AdminCall, Result};
 use crate::{
-    http::{forward::relay::Relay, table::Table, wire::problem::malformed},
+    http::{admin::Table, forward::relay::Relay, wire::problem::malformed},
     service::Components,
 };
 

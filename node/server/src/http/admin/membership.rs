@@ -12,13 +12,12 @@ use flower_api::{
 };
 use flower_engine::sequencer::Mark;
 use flower_group::group::Group;
-use flower_raft::consensus::Copied;
 
 use super::{
     call::{AdminCall, Result},
     capacity::addressed,
 };
-use crate::http::{Frontend, table::Table};
+use crate::http::admin::Table;
 
 pub(super) fn routes(table: &mut Table) {
     table.add(requests::Bootstrap, async |call, body| {
@@ -64,7 +63,7 @@ pub(super) fn routes(table: &mut Table) {
     table.add(requests::Fork, fork);
     table.add(requests::Withdraw, withdraw);
     table.add(requests::PrepareStop, async |call, ()| {
-        call.frontend.prepare_stop().await;
+        call.port.health.prepare_stop().await;
         Ok(call.node().map_or(NO_GROUP, |node| node.group.done()))
     });
 }
@@ -80,17 +79,10 @@ async fn act_for(call: &AdminCall, fence: &Preconditions) -> Result<Arc<Group>> 
     Ok(group)
 }
 
-impl Frontend {
-    /// Enables the fork route for a node that started on a copy.
-    pub(crate) fn allow_fork(&self, copied: Arc<Copied>) {
-        self.0.copied.get_or_init(|| copied);
-    }
-}
-
 /// Turns a copied data directory into a new cluster.
 async fn fork(call: AdminCall, body: Fork) -> Result<Done> {
-    if let Some(copied) = call.frontend.0.copied.get() {
-        copied.clone().fork(&call.frontend.0.env, body).await?;
+    if let Some(copied) = call.port.copied.get() {
+        copied.clone().fork(&call.port.context.env, body).await?;
         return Ok(NO_GROUP);
     }
     let node = call.node()?;
@@ -105,7 +97,7 @@ async fn fork(call: AdminCall, body: Fork) -> Result<Done> {
 }
 
 async fn withdraw(call: AdminCall, body: Withdraw) -> Result<Done> {
-    let node = addressed(&call.frontend, body.member)?;
+    let node = addressed(&call.port, body.member)?;
     if body.seconds > MAX_WITHDRAWAL_SECONDS {
         let why = format!(
             "seconds must be at most {MAX_WITHDRAWAL_SECONDS}; repeat the request to renew it"
@@ -114,6 +106,6 @@ async fn withdraw(call: AdminCall, body: Withdraw) -> Result<Done> {
     }
     let time = Duration::from_secs(body.seconds);
     node.group.consensus.health().withdraw(body.reason, time);
-    call.frontend.update_readiness();
+    call.port.health.update_readiness();
     Ok(node.group.done())
 }

@@ -16,7 +16,7 @@ use super::{
     call::{AdminCall, Result, json},
     summary::Summary,
 };
-use crate::http::{table::Table, wire::problem::malformed};
+use crate::http::{admin::Table, wire::problem::malformed};
 
 /// Carries the requests between groups. Those that change something are logged.
 const BETWEEN_GROUPS: Route = post(rpc::PATH, Allowed::Nodes)

@@ -1,5 +1,7 @@
 //! A node's status. Health checks and metrics need no token.
 
+use std::sync::Arc;
+
 use axum::{body::Body, extract::State, response::Response};
 use flower_api::{backup::BackupStatus, internal::requests, report::Report};
 use flower_cluster::cluster::roster;
@@ -8,8 +10,10 @@ use http::{HeaderValue, StatusCode, header as standard};
 use super::call::Result;
 use crate::{
     http::{
-        Frontend, Readiness, Stage,
-        table::Table,
+        admin::AdminPort,
+        admin::Table,
+        context::Stage,
+        health::Readiness,
         wire::problem::{internal, not_ready},
     },
     service::status::Scraped,
@@ -20,28 +24,28 @@ pub(super) fn routes(table: &mut Table) {
     table.public("/readyz", readyz);
     table.public("/metrics", metrics);
     table.add(requests::GetIdentity, async |call, ()| {
-        match &**call.frontend.0.stage.load() {
+        match &**call.port.context.stage.load() {
             Stage::Broken(identity) => Ok((**identity).clone()),
             Stage::Running(running) => Ok(running.identity()),
             Stage::Opening => Err(not_ready("this node is opening its data")),
         }
     });
     table.add(requests::GetReport, async |call, ()| {
-        report(&call.frontend).await
+        report(&call.port).await
     });
 }
 
-pub(super) async fn report(frontend: &Frontend) -> Result<Report> {
-    let why = frontend.verdict().reason();
+pub(super) async fn report(port: &Arc<AdminPort>) -> Result<Report> {
+    let why = port.health.verdict().reason();
     // The operator needs this report to replace a member whose data is lost.
-    if let Stage::Broken(identity) = &**frontend.0.stage.load() {
+    if let Stage::Broken(identity) = &**port.context.stage.load() {
         return Ok(Report {
             backup: Some(BackupStatus::default()),
-            tls: frontend.0.env.net.tls().map(|tls| tls.status()),
+            tls: port.context.env.net.tls().map(|tls| tls.status()),
             ..Report::bare((**identity).clone(), why.unwrap_or_default())
         });
     }
-    let report = frontend.node()?.status.report(why).await;
+    let report = port.context.node()?.status.report(why).await;
     report.map_err(|fatal| internal(fatal.to_string()).into())
 }
 
@@ -54,28 +58,28 @@ fn text(status: StatusCode, line: impl Into<String>) -> Response {
     response
 }
 
-async fn livez(State(frontend): State<Frontend>) -> Response {
-    match frontend.is_alive().await {
+async fn livez(State(port): State<Arc<AdminPort>>) -> Response {
+    match port.health.is_alive().await {
         Ok(()) => text(StatusCode::OK, "alive"),
         Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
     }
 }
 
-async fn readyz(State(frontend): State<Frontend>) -> Response {
-    match frontend.verdict() {
+async fn readyz(State(port): State<Arc<AdminPort>>) -> Response {
+    match port.health.verdict() {
         Readiness::Ready => text(StatusCode::OK, "ready"),
         Readiness::NotReady(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
     }
 }
 
-async fn metrics(State(frontend): State<Frontend>) -> Response {
-    let Some(node) = frontend.running() else {
+async fn metrics(State(port): State<Arc<AdminPort>>) -> Response {
+    let Some(node) = port.context.running() else {
         return text(
             StatusCode::SERVICE_UNAVAILABLE,
             "the node is still starting",
         );
     };
-    match node.status.scrape(frontend.verdict().reason()).await {
+    match node.status.scrape(port.health.verdict().reason()).await {
         Err(fatal) => text(StatusCode::INTERNAL_SERVER_ERROR, fatal.to_string()),
         Ok(Scraped {
             report,
@@ -88,11 +92,11 @@ async fn metrics(State(frontend): State<Frontend>) -> Response {
                 Err(problem) => return text(StatusCode::INTERNAL_SERVER_ERROR, problem.detail),
             };
             let mapped = node.status.meter.mapped_bytes().unwrap_or(0);
-            frontend.0.metrics.mapped_bytes.set(mapped as i64);
-            node.status.observe_memory(&frontend.0.metrics);
+            port.context.metrics.mapped_bytes.set(mapped as i64);
+            node.status.observe_memory(&port.context.metrics);
             let mut response = text(StatusCode::OK, "");
-            let exposition = frontend
-                .0
+            let exposition = port
+                .context
                 .metrics
                 .exposition_with(&report, &observed, clocks, &tenants);
             #[cfg(feature = "count-allocations")]

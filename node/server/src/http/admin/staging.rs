@@ -8,7 +8,7 @@ use flower_cluster::cluster::{
 use http::Uri;
 
 use super::call::Result;
-use crate::http::{table::Table, wire::problem::malformed};
+use crate::http::{admin::Table, wire::problem::malformed};
 
 pub(super) fn routes(table: &mut Table) {
     table.add(requests::Deploy, async |call, body| {

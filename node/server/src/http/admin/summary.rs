@@ -73,7 +73,7 @@ impl Summary {
         call: &AdminCall,
         run: Fut<'_, Result<Response>>,
     ) -> Result<Response> {
-        if call.frontend.0.tokens.are_off() {
+        if call.port.context.tokens.are_off() {
             return run.await;
         }
         let asked = self.record_request(route, call);

@@ -1,9 +1,6 @@
 //! The HTTP route for actions, and the gateway through which they call queries and mutations.
 
-use std::{
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     body::Body,
@@ -31,7 +28,7 @@ use super::{
 };
 use crate::{
     http::{
-        Frontend,
+        client::ClientPort,
         connection::unread::Streamed,
         wire::{
             body::{self, Bound},
@@ -47,8 +44,8 @@ use crate::{
 /// The size limit of an envelope without its body.
 const HEAD_BYTES: u64 = 256 << 10;
 
-pub(crate) async fn action(State(frontend): State<Frontend>, request: Request) -> Response {
-    serve(frontend, None, request, run_action).await
+pub(crate) async fn action(State(port): State<Arc<ClientPort>>, request: Request) -> Response {
+    serve(port, None, request, run_action).await
 }
 
 async fn run_action(call: Call, body: Body) -> HandlerResult {
@@ -72,7 +69,7 @@ async fn run_action(call: Call, body: Body) -> HandlerResult {
         call.identity.caller()
     };
     node.group.gate().call(call.partition.name(), &caller)?;
-    let actions = call.frontend.0.actions.get().and_then(Weak::upgrade);
+    let actions = call.port.actions();
     let actions = actions.ok_or_else(|| not_ready("this node is stopping; use another node"))?;
     // Actions have their own memory budget, and must not hold up other calls while they wait.
     drop(permit);
@@ -91,7 +88,7 @@ async fn run_action(call: Call, body: Body) -> HandlerResult {
         job: None,
         scope: call.log_scope(),
     };
-    let stall_timeout = Duration::from_millis(call.frontend.0.settings.watches.stall_ms);
+    let stall_timeout = Duration::from_millis(call.port.context.settings.watches.stall_ms);
     let transport = Transport {
         upload: upload.map(|body| envelope::source(body, call.endpoint_header(&UPLOAD_BYTES))),
         stall_timeout: call
@@ -123,7 +120,7 @@ impl Call {
 
     /// Anyone can ask for any name, so an unknown one must not use up the tenant's calls.
     fn check_endpoint(&self, name: &str) -> Result<(), Box<Problem>> {
-        let rules = self.frontend.rules(&self.partition)?;
+        let rules = self.port.access.rules(&self.partition)?;
         if rules.is_none_or(|rules| rules.endpoints.contains_key(name)) {
             return Ok(());
         }
@@ -150,8 +147,8 @@ impl Call {
         let bytes = bytes.min(HEAD_BYTES) as usize;
         let read = envelope::read_request(&mut body, bytes);
         let envelope = self
-            .frontend
-            .0
+            .port
+            .context
             .env
             .until(self.deadline, read)
             .await
@@ -162,7 +159,7 @@ impl Call {
 
     /// The size limit of such a request.
     pub(crate) fn envelope_bound(&self) -> Option<Bound> {
-        let node = self.is_endpoint().then(|| self.frontend.running())??;
+        let node = self.is_endpoint().then(|| self.port.context.running())??;
         Some(Bound {
             what: "the request",
             bytes: 2 * node.group.options.app.body_bytes as u64 + HEAD_BYTES,
@@ -171,40 +168,44 @@ impl Call {
     }
 }
 
-impl Frontend {
-    pub(crate) fn start_actions(&self, node: &Components) {
-        let node = flower_actions::actions::Node {
-            group: node.group.clone(),
-            cluster: node.cluster.clone(),
-            capacity: node.capacity.clone(),
-            files: node.files.clone(),
-        };
-        let actions = Actions::start(node, Box::new(self.clone()), &self.0.metrics);
-        self.0.actions.get_or_init(|| Arc::downgrade(&actions));
-        let tasks = self.0.env.tasks.clone();
-        self.0.env.tasks.spawn_brief("actions", async move {
-            tasks.stopping().await;
-            drop(actions);
-        });
-    }
+pub(super) fn start(client: &Arc<ClientPort>, node: &Components) {
+    let node = flower_actions::actions::Node {
+        group: node.group.clone(),
+        cluster: node.cluster.clone(),
+        capacity: node.capacity.clone(),
+        files: node.files.clone(),
+    };
+    let gateway = Box::new(ActionGateway(client.clone()));
+    let actions = Actions::start(node, gateway, &client.context.metrics);
+    client.actions.get_or_init(|| Arc::downgrade(&actions));
+    let tasks = client.context.env.tasks.clone();
+    client.context.env.tasks.spawn_brief("actions", async move {
+        tasks.stopping().await;
+        drop(actions);
+    });
 }
 
-impl Gateway for Frontend {
+/// Serves the calls that the application itself makes.
+pub(super) struct ActionGateway(pub Arc<ClientPort>);
+
+impl Gateway for ActionGateway {
     fn call(&self, mut request: Request) -> Fut<'static, Response> {
         let caller = request.extensions_mut().remove::<Caller>();
-        self.sign_as_action(request.headers_mut(), caller.as_ref());
+        self.0
+            .access
+            .sign_as_action(request.headers_mut(), caller.as_ref());
         // The action has reserved the memory of its calls, and must not wait for itself.
         request.extensions_mut().insert(MemoryPermit::default());
-        let frontend = State(self.clone());
+        let port = State(self.0.clone());
         match kind_of_call(request.uri().path()) {
-            Some("q") => Box::pin(query::query(frontend, request)),
-            Some("m") => Box::pin(mutation::mutation(frontend, request)),
-            _ => Box::pin(mutation::receipt(frontend, request)),
+            Some("q") => Box::pin(query::query(port, request)),
+            Some("m") => Box::pin(mutation::mutation(port, request)),
+            _ => Box::pin(mutation::receipt(port, request)),
         }
     }
 
     fn grants(&self, claims: &str, partition: &Partition) -> bool {
-        self.claims_grant(claims, partition)
+        self.0.access.claims_grant(claims, partition)
     }
 
     fn user(
@@ -212,11 +213,7 @@ impl Gateway for Frontend {
         header: String,
         partition: Option<Partition>,
     ) -> Fut<'static, Result<Option<Arc<User>>, Box<Problem>>> {
-        let frontend = self.clone();
-        Box::pin(async move {
-            frontend
-                .user_of(header.as_bytes(), partition.as_ref())
-                .await
-        })
+        let access = self.0.access.clone();
+        Box::pin(async move { access.user_of(header.as_bytes(), partition.as_ref()).await })
     }
 }

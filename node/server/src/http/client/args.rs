@@ -24,7 +24,7 @@ pub(crate) async fn read(call: &Call, body: Body) -> Result<(String, MemoryPermi
     };
     let args = choose(call, body::arguments(&bytes)?)?;
     if let Some(token) = call.identity.authorized()
-        && !call.frontend.0.tokens.are_off()
+        && !call.port.context.tokens.are_off()
     {
         token.details.lock().add_call(&call.function()?, &args);
     }

@@ -3,6 +3,7 @@
 //! Each call takes the route of a single mutation, and starts only once its predecessor has a
 //! receipt. A copy of the request that arrives late therefore replays receipts and reorders nothing.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::{
@@ -26,7 +27,7 @@ use super::{
     mutation,
 };
 use crate::http::{
-    Frontend,
+    client::ClientPort,
     wire::{
         body::{self, Bound},
         names,
@@ -55,10 +56,10 @@ struct Entry<'a> {
     args: Option<&'a RawValue>,
 }
 
-pub(crate) async fn mutations(State(frontend): State<Frontend>, request: Request) -> Response {
+pub(crate) async fn mutations(State(port): State<Arc<ClientPort>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
-    let id = frontend.request_id(&parts);
-    match run(&frontend, parts, body).await {
+    let id = port.context.request_id(&parts);
+    match run(&port, parts, body).await {
         Ok(mut response) => {
             set_text(response.headers_mut(), names::REQUEST_ID, &id);
             response
@@ -68,17 +69,17 @@ pub(crate) async fn mutations(State(frontend): State<Frontend>, request: Request
 }
 
 /// An error means that no call has run.
-async fn run(frontend: &Frontend, mut parts: Parts, body: Body) -> HandlerResult {
-    let identity = frontend.identify(&parts).await?;
-    let inner = &frontend.0;
+async fn run(port: &Arc<ClientPort>, mut parts: Parts, body: Body) -> HandlerResult {
+    let identity = port.access.identify(&parts).await?;
+    let context = &port.context;
     let bound = Bound {
         what: "the calls of a batch",
-        bytes: inner.settings.limits.args_bytes,
+        bytes: context.settings.limits.args_bytes,
         setting: "FLOWER_LIMIT_ARGS",
     };
     let partition = crate::http::wire::path::partition_of(parts.uri.path());
-    let deadline = frontend.deadline();
-    let read = body::read_reserved(&inner.env, partition.as_ref(), body, bound, deadline);
+    let deadline = port.context.deadline();
+    let read = body::read_reserved(&context.env, partition.as_ref(), body, bound, deadline);
     let (bytes, permit) = read.await?;
     parts.extensions.insert(permit);
     let Batch { calls } = serde_json::from_slice(&bytes)
@@ -90,13 +91,13 @@ async fn run(frontend: &Frontend, mut parts: Parts, body: Body) -> HandlerResult
         function_name(&call.name)?;
         call.key.parse::<IdempotencyKey>()?;
     }
-    let until = inner.env.clock.mono() + TIME_BUDGET;
+    let until = context.env.clock.mono() + TIME_BUDGET;
     let (mut results, mut size, mut group) = (Vec::new(), 0, None);
     for call in &calls {
-        let serve = |request| mutation::mutation(State(frontend.clone()), request).boxed();
+        let serve = |request| mutation::mutation(State(port.clone()), request).boxed();
         let request = request(&parts, call);
         let response = match identity.authorized() {
-            Some(token) => frontend.guard(Api::Client, request, token.peer, serve),
+            Some(token) => port.access.guard(Api::Client, request, token.peer, serve),
             None => serve(request),
         };
         let response = response.await;
@@ -104,7 +105,7 @@ async fn run(frontend: &Frontend, mut parts: Parts, body: Body) -> HandlerResult
         let (result, has_receipt) = result(response).await;
         size += result.len();
         results.push(result);
-        if !has_receipt || size > RESPONSE_BUDGET || inner.env.clock.mono() >= until {
+        if !has_receipt || size > RESPONSE_BUDGET || context.env.clock.mono() >= until {
             break;
         }
     }

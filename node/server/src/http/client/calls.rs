@@ -37,10 +37,12 @@ use tracing::Span;
 use super::reuse::ReuseCheck;
 use crate::{
     http::{
-        Frontend, Readiness, Stage,
         access::callers::Identity,
+        client::ClientPort,
         connection::admission::Refusal,
+        context::Stage,
         forward::proxy::{PROXIED_BY, Proxy, is_local},
+        health::Readiness,
         wire::{
             body::{self, Bound},
             names,
@@ -62,23 +64,23 @@ pub(crate) type HandlerResult = Result<Response, Box<Problem>>;
 /// stream resets instead. A node that is not ready also closes after a call that it could not serve,
 /// so that a load balancer sends the retry elsewhere.
 pub(crate) async fn last_response(
-    State(frontend): State<Frontend>,
+    State(port): State<Arc<ClientPort>>,
     request: Request,
     next: Next,
 ) -> Response {
-    close_if_last(&frontend, request.version(), next.run(request).await)
+    close_if_last(&port, request.version(), next.run(request).await)
 }
 
 pub(crate) fn close_if_last(
-    frontend: &Frontend,
+    port: &Arc<ClientPort>,
     version: Version,
     mut response: Response,
 ) -> Response {
     let old = version < Version::HTTP_2;
     let unread = response.status() == StatusCode::PAYLOAD_TOO_LARGE;
     let unserved = matches!(response.status().as_u16(), 503 | 504)
-        && matches!(**frontend.0.verdict.load(), Readiness::NotReady(_));
-    if old && (unread || unserved || frontend.0.leaving.load(Ordering::Relaxed)) {
+        && matches!(**port.health.verdict.load(), Readiness::NotReady(_));
+    if old && (unread || unserved || port.health.leaving.load(Ordering::Relaxed)) {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(CONNECTION, close);
     }
@@ -86,8 +88,8 @@ pub(crate) fn close_if_last(
 }
 
 /// For load balancers that check the port that they serve. The admin port also gives the reason.
-pub(crate) async fn readiness(State(frontend): State<Frontend>) -> (StatusCode, &'static str) {
-    match frontend.verdict() {
+pub(crate) async fn readiness(State(port): State<Arc<ClientPort>>) -> (StatusCode, &'static str) {
+    match port.health.verdict() {
         Readiness::Ready => (StatusCode::OK, "ready\n"),
         Readiness::NotReady(_) => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n"),
     }
@@ -95,7 +97,7 @@ pub(crate) async fn readiness(State(frontend): State<Frontend>) -> (StatusCode, 
 
 /// The context of one client call.
 pub(crate) struct Call {
-    pub(crate) frontend: Frontend,
+    pub(crate) port: Arc<ClientPort>,
     /// Shared, which keeps the futures that hold a call small.
     pub(crate) parts: Arc<Parts>,
     pub(crate) partition: Partition,
@@ -107,9 +109,9 @@ pub(crate) struct Call {
 
 impl Call {
     fn is_local(&self) -> Result<bool, Box<Problem>> {
-        match &**self.frontend.0.stage.load() {
+        match &**self.port.context.stage.load() {
             Stage::Running(running) => is_local(
-                &self.frontend,
+                &self.port.health,
                 &running.components,
                 &self.partition,
                 &self.parts.headers,
@@ -182,7 +184,7 @@ impl Call {
     /// `flower dev` has no replica to lag behind, so a revision that it lacks comes from an
     /// earlier, discarded database and would never arrive.
     pub(crate) fn session_floor(&self, node: &Components, seen: Revision) -> Revision {
-        if self.frontend.0.settings.dev && seen > node.group.consensus.view().revision() {
+        if self.port.context.settings.dev && seen > node.group.consensus.view().revision() {
             return Revision(0);
         }
         seen
@@ -214,7 +216,7 @@ impl Call {
 
     /// The node's components, if it is in a group.
     pub(crate) fn node(&self) -> Result<Arc<Components>, Box<Problem>> {
-        let node = self.frontend.node()?;
+        let node = self.port.context.node()?;
         node.group.takes_part()?;
         Ok(node)
     }
@@ -228,7 +230,7 @@ impl Call {
 
     /// The `Authorization` header for another node.
     pub(crate) fn signed_credentials(&self) -> Option<HeaderValue> {
-        self.identity.forwarded(&self.frontend, &self.parts)
+        self.identity.forwarded(&self.port.access, &self.parts)
     }
 
     pub(crate) fn origin(&self) -> Origin {
@@ -251,16 +253,16 @@ impl Call {
         &self,
         body: Body,
     ) -> Result<(bytes::Bytes, MemoryPermit), Box<Problem>> {
-        let inner = &self.frontend.0;
+        let context = &self.port.context;
         let bound = self.envelope_bound().unwrap_or_else(|| self.args_bound());
         // A batch or an action has reserved the memory for its calls. Waiting for more could deadlock.
         if let Some(permit) = self.parts.extensions.get::<MemoryPermit>() {
-            let bytes = body::read(&inner.env, body, bound, self.deadline).await?;
+            let bytes = body::read(&context.env, body, bound, self.deadline).await?;
             return Ok((bytes, permit.clone()));
         }
         let partition = Some(&self.partition);
         let mut read = std::pin::pin!(body::read_reserved(
-            &inner.env,
+            &context.env,
             partition,
             body,
             bound,
@@ -272,7 +274,7 @@ impl Call {
         let read = read.await?;
         // The partition may have been replaced while the body arrived.
         if let Some(check) = ReuseCheck::of(self) {
-            check.run(&self.frontend)?;
+            check.run(&self.port)?;
         }
         Ok(read)
     }
@@ -280,7 +282,7 @@ impl Call {
     pub(crate) fn args_bound(&self) -> Bound {
         Bound {
             what: "the arguments",
-            bytes: self.frontend.0.settings.limits.args_bytes,
+            bytes: self.port.context.settings.limits.args_bytes,
             setting: "FLOWER_LIMIT_ARGS",
         }
     }
@@ -305,32 +307,32 @@ pub(crate) fn function_name(name: &str) -> Result<&str, Box<Problem>> {
 
 /// Runs a handler with the steps that all calls share: authentication, routing, logs and metrics.
 pub(crate) fn serve(
-    frontend: Frontend,
+    port: Arc<ClientPort>,
     kind: Option<CallKind>,
     request: Request,
     run: impl AsyncFnOnceSend,
 ) -> impl Future<Output = Response> + Send {
     let (parts, body) = request.into_parts();
-    serve_parts(frontend, kind, Arc::new(parts), body, run)
+    serve_parts(port, kind, Arc::new(parts), body, run)
 }
 
 async fn serve_parts(
-    frontend: Frontend,
+    port: Arc<ClientPort>,
     kind: Option<CallKind>,
     parts: Arc<Parts>,
     mut body: Body,
     run: impl AsyncFnOnceSend,
 ) -> Response {
-    let id = frontend.request_id(&parts);
-    let begun = frontend.0.env.clock.mono();
+    let id = port.context.request_id(&parts);
+    let begun = port.context.env.clock.mono();
     let mut traced = None;
     let mut is_proxied = false;
     let reply = async {
         if let Some(&refusal) = parts.extensions.get::<Refusal>() {
             return Err(refusal.into());
         }
-        let identity = frontend.identify(&parts).await?;
-        let mut call = prepare(&frontend, identity, parts.clone(), &id)?;
+        let identity = port.access.identify(&parts).await?;
+        let mut call = prepare(&port, identity, parts.clone(), &id)?;
         traced = call.start_span();
         let anonymous = !call.partition.is_root() && call.identity.caller() == Caller::Anonymous;
         let proxied = match anonymous {
@@ -344,11 +346,11 @@ async fn serve_parts(
         }
         let mut reuse = ReuseCheck::of(&call);
         if let Some(check) = reuse.take_if(|_| !matches!(kind, Some(CallKind::Query))) {
-            check.run(&frontend)?;
+            check.run(&port)?;
         }
         let reply = run.run(call, body).await;
         match reuse {
-            Some(check) => check.after_query(&frontend, reply),
+            Some(check) => check.after_query(&port, reply),
             None => reply,
         }
     };
@@ -363,13 +365,13 @@ async fn serve_parts(
             detail = problem.detail
         );
     }
-    count_overload(&frontend, &parts, &reply);
+    count_overload(&port, &parts, &reply);
     if let Some(span) = traced {
-        frontend.finish_span(*span, &reply);
+        port.finish_span(*span, &reply);
     }
-    let took = (frontend.0.env.clock.mono() - begun).as_secs_f64();
+    let took = (port.context.env.clock.mono() - begun).as_secs_f64();
     if let Some(kind) = kind {
-        let (metrics, outcome) = (&frontend.0.metrics, outcome(&reply));
+        let (metrics, outcome) = (&port.context.metrics, outcome(&reply));
         if !is_proxied {
             metrics.call(kind, outcome, took);
         }
@@ -402,7 +404,7 @@ where
 }
 
 fn prepare(
-    frontend: &Frontend,
+    port: &Arc<ClientPort>,
     identity: Identity,
     parts: Arc<Parts>,
     id: &Arc<str>,
@@ -413,17 +415,17 @@ fn prepare(
         .strip_prefix("/v1/p/")
         .and_then(first_segment);
     let partition = flower_group::partition::parse(segments.unwrap_or_default().0)?;
-    identity.check_partition(frontend, &partition)?;
-    let mut deadline = frontend.deadline();
+    identity.check_partition(&port.access, &partition)?;
+    let mut deadline = port.context.deadline();
     let left = parts.headers.get(names::DEADLINE_MS);
     if let Some(left) = left
         .and_then(|v| v.to_str().ok())
         .and_then(|v| v.parse().ok())
     {
-        deadline = deadline.min(frontend.0.env.clock.mono() + Duration::from_millis(left));
+        deadline = deadline.min(port.context.env.clock.mono() + Duration::from_millis(left));
     }
     Ok(Call {
-        frontend: frontend.clone(),
+        port: port.clone(),
         parts,
         partition,
         id: id.clone(),
@@ -434,12 +436,12 @@ fn prepare(
 }
 
 /// The outcome `refused` does not tell overload from a caller's mistake.
-fn count_overload(frontend: &Frontend, parts: &Parts, reply: &HandlerResult) {
+fn count_overload(port: &Arc<ClientPort>, parts: &Parts, reply: &HandlerResult) {
     if let Err(problem) = reply
         && problem.code == flower_api::wire::code::OVERLOADED
         && !parts.headers.contains_key(names::FORWARDED_BY)
     {
-        frontend.0.metrics.overloaded.inc();
+        port.context.metrics.overloaded.inc();
     }
 }
 

@@ -21,7 +21,7 @@ impl Call {
             return Ok(None);
         }
         self.node()?;
-        let denial = match self.frontend.rules(&self.partition)? {
+        let denial = match self.port.access.rules(&self.partition)? {
             Some(rules) => rules.denial(&caller, wanted),
             None => Some(no_application()),
         };

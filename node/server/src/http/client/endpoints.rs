@@ -2,6 +2,7 @@
 //! routes it like an action, so all of its headers and its exact body reach any group.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use axum::{
     body::{Body, HttpBody},
@@ -26,7 +27,7 @@ use super::{
     mounts::{self, Route},
 };
 use crate::http::{
-    Frontend,
+    client::ClientPort,
     connection::{plaintext::Plaintext, unread::Streamed},
     wire::{
         body::{Bound, read_reserved},
@@ -39,32 +40,32 @@ use crate::http::{
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
 /// The endpoint that serves a path, if any. A node without its data cannot tell, and is not ready.
-pub(crate) fn route(frontend: &Frontend, path: &str) -> Option<Result<Route>> {
+pub(crate) fn route(port: &Arc<ClientPort>, path: &str) -> Option<Result<Route>> {
     if !mounts::is_mountable(path) {
         return Route::standard(path).map(Ok);
     }
-    match frontend.rules(&Partition::default()) {
+    match port.access.rules(&Partition::default()) {
         Ok(rules) => Route::mounted(&rules?.endpoints, path).map(Ok),
         Err(problem) => (path != "/").then_some(Err(problem)),
     }
 }
 
 pub(crate) async fn serve(
-    frontend: Frontend,
+    port: Arc<ClientPort>,
     route: Result<Route>,
     mut request: Request,
     peer: IpAddr,
 ) -> Response {
     request.extensions_mut().insert(peer);
     let (parts, body) = request.into_parts();
-    let id = frontend.request_id(&parts);
+    let id = port.context.request_id(&parts);
     let mut span = None;
     let reply = match route {
-        Ok(route) => call(&frontend, &route, &parts, body, &id, &mut span).await,
+        Ok(route) => call(&port, &route, &parts, body, &id, &mut span).await,
         Err(problem) => Err(problem),
     };
     if let Some(span) = span {
-        frontend.finish_span(span, &reply);
+        port.finish_span(span, &reply);
     }
     let mut response = reply.unwrap_or_else(|problem| respond(*problem, &id));
     if parts.method == Method::HEAD {
@@ -84,7 +85,7 @@ pub(crate) async fn serve(
             .entry(header::CONTENT_SECURITY_POLICY)
             .or_insert(HeaderValue::from_static("sandbox"));
     }
-    close_if_last(&frontend, parts.version, response)
+    close_if_last(&port, parts.version, response)
 }
 
 /// Turns a response into that of a `HEAD` request, which has the headers of a `GET`.
@@ -98,7 +99,7 @@ fn strip_body(response: &mut Response) {
 }
 
 async fn call(
-    frontend: &Frontend,
+    port: &Arc<ClientPort>,
     route: &Route,
     parts: &Parts,
     body: Body,
@@ -118,20 +119,20 @@ async fn call(
     let partition = function_name(&route.name)
         .and(flower_group::partition::parse(&route.partition))
         .map_err(|_| unknown())?;
-    frontend.admit_anonymous(parts)?;
+    port.access.admit_anonymous(parts)?;
     if route.name == "auth" && !partition.is_root() {
-        let rules = frontend.rules(&Partition::ROOT)?;
+        let rules = port.access.rules(&Partition::ROOT)?;
         if rules.is_some_and(|rules| rules.has_logins) {
             return Err(unknown());
         }
     }
-    *span = frontend.start_endpoint_span(parts, route, id);
-    let mut request = wrap(frontend, route, &partition, parts, body).await?;
+    *span = port.start_endpoint_span(parts, route, id);
+    let mut request = wrap(port, route, &partition, parts, body).await?;
     let path = format!("/v1/p/{partition}/a/{}", route.name);
     *request.uri_mut() = path.parse().map_err(|_| unknown())?;
     let headers = request.headers_mut();
     set_text(headers, names::REQUEST_ID, id);
-    frontend.sign_as_action(headers, None);
+    port.access.sign_as_action(headers, None);
     // HTTP/1.0 ends a body by closing the connection, so a truncated one would look complete.
     if parts.version > Version::HTTP_10 {
         headers.insert(STREAMS, HeaderValue::from_static("true"));
@@ -139,7 +140,7 @@ async fn call(
     if let Some(span) = span {
         headers.extend(otlp::headers(Some(span.context), span.state.as_ref()));
     }
-    let (head, body) = actions::action(State(frontend.clone()), request)
+    let (head, body) = actions::action(State(port.clone()), request)
         .await
         .into_parts();
     let reply = match head.status {
@@ -158,18 +159,18 @@ async fn call(
 
 /// The request with its envelope. That holds the body, unless the endpoint takes it as a stream.
 async fn wrap(
-    frontend: &Frontend,
+    port: &Arc<ClientPort>,
     route: &Route,
     partition: &Partition,
     parts: &Parts,
     body: Body,
 ) -> Result<Request> {
-    let url = url(frontend, parts)?;
+    let url = url(port, parts)?;
     let mut request = Request::default();
     *request.method_mut() = Method::POST;
     let rules = match body.is_end_stream() {
         true => None,
-        false => frontend.rules(partition)?,
+        false => port.access.rules(partition)?,
     };
     let body = match rules.and_then(|rules| rules.endpoints.get(&route.name)?.max_body_bytes) {
         Some(limit) if body.size_hint().lower() > limit => return Err(upload_too_large(limit)),
@@ -183,11 +184,11 @@ async fn wrap(
         None => {
             let bound = Bound {
                 what: "the request body",
-                bytes: frontend.node()?.group.options.app.body_bytes as u64,
+                bytes: port.context.node()?.group.options.app.body_bytes as u64,
                 setting: "FLOWER_LIMIT_ACTION_BODY",
             };
-            let env = &frontend.0.env;
-            let read = read_reserved(env, Some(partition), body, bound, frontend.deadline());
+            let env = &port.context.env;
+            let read = read_reserved(env, Some(partition), body, bound, port.context.deadline());
             WireBody::of(&read.await?.0)
         }
     };
@@ -195,7 +196,7 @@ async fn wrap(
         "method": parts.method.as_str(),
         "url": url.as_str(),
         "baseUrl": format!("{}{}", url.origin().ascii_serialization(), route.base),
-        "clientAddress": frontend.client_address(parts),
+        "clientAddress": port.access.client_address(parts),
         "headers": wire::to_wire(&parts.headers),
         "body": body,
     });
@@ -203,10 +204,10 @@ async fn wrap(
     Ok(request)
 }
 
-fn url(frontend: &Frontend, parts: &Parts) -> Result<Url> {
+fn url(port: &Arc<ClientPort>, parts: &Parts) -> Result<Url> {
     let text = |name: &str| parts.headers.get(name)?.to_str().ok();
     let encrypted =
-        frontend.0.env.net.tls().is_some() && parts.extensions.get::<Plaintext>().is_none();
+        port.context.env.net.tls().is_some() && parts.extensions.get::<Plaintext>().is_none();
     let scheme = if encrypted || text("x-forwarded-proto") == Some("https") {
         "https"
     } else {
@@ -215,9 +216,9 @@ fn url(frontend: &Frontend, parts: &Parts) -> Result<Url> {
     let host = parts.uri.authority().cloned();
     let host = host.or_else(|| text("host")?.parse().ok());
     // That of `flower dev` is only one of the names and nodes at which a browser reaches it.
-    let public = frontend.node()?.group.options.app.public_url.clone();
-    let public =
-        public.filter(|url| !(frontend.0.tokens.are_off() && url.host_str() == Some("127.0.0.1")));
+    let public = port.context.node()?.group.options.app.public_url.clone();
+    let public = public
+        .filter(|url| !(port.context.tokens.are_off() && url.host_str() == Some("127.0.0.1")));
     let origin = (public.map(|url| url.origin().ascii_serialization()))
         .or_else(|| Some(format!("{scheme}://{}", host?)));
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());

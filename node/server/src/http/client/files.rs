@@ -18,17 +18,15 @@ use futures::{StreamExt, TryStreamExt};
 use http::{HeaderName, HeaderValue, Method, StatusCode, Version, header, request::Parts};
 
 use super::calls::{HandlerResult, json};
-use crate::{
-    http::{
-        Frontend,
-        access::callers::Identity,
-        wire::{
-            names,
-            path::decode,
-            problem::{malformed, only, respond, set, set_text},
-        },
+use crate::http::{
+    access::callers::Identity,
+    client::ClientPort,
+    client::actions::ActionGateway,
+    wire::{
+        names,
+        path::decode,
+        problem::{malformed, only, respond, set, set_text},
     },
-    service::Components,
 };
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
@@ -52,7 +50,7 @@ impl FileOperation {
 
 /// One request for a file.
 struct FileCall<'a> {
-    frontend: &'a Frontend,
+    port: &'a Arc<ClientPort>,
     parts: &'a Parts,
     files: Arc<Files>,
     rows: Rows,
@@ -61,11 +59,15 @@ struct FileCall<'a> {
     parameters: BTreeMap<String, String>,
 }
 
-pub(crate) async fn serve(frontend: Frontend, request: Request, step: FileOperation) -> Response {
+pub(crate) async fn serve(
+    port: Arc<ClientPort>,
+    request: Request,
+    step: FileOperation,
+) -> Response {
     let (parts, body) = request.into_parts();
-    let (id, has_body) = (frontend.request_id(&parts), !body.is_end_stream());
+    let (id, has_body) = (port.context.request_id(&parts), !body.is_end_stream());
     let reply = async {
-        let mut call = FileCall::new(&frontend, &parts, &id, step)?;
+        let mut call = FileCall::new(&port, &parts, &id, step)?;
         match step {
             FileOperation::Upload => Box::pin(call.upload(body)).await,
             FileOperation::Download => Box::pin(call.download()).await,
@@ -108,21 +110,21 @@ fn parameters(parts: &Parts, known: &[&str]) -> Result<BTreeMap<String, String>>
 
 impl<'a> FileCall<'a> {
     fn new(
-        frontend: &'a Frontend,
+        port: &'a Arc<ClientPort>,
         parts: &'a Parts,
         id: &Arc<str>,
         step: FileOperation,
     ) -> Result<Self> {
-        let node = frontend.node()?;
+        let node = port.context.node()?;
         node.group.takes_part()?;
         let segment = |at: usize| parts.uri.path().split('/').nth(at).unwrap_or_default();
         Ok(Self {
-            frontend,
+            port,
             parts,
             files: node.files.clone().ok_or_else(Files::disabled)?,
             rows: Rows {
-                gateway: frontend.file_gateway(),
-                env: frontend.0.env.clone(),
+                gateway: gateway(port),
+                env: port.context.env.clone(),
                 partition: flower_group::partition::parse(segment(3))?,
                 request_id: Some(id.clone()),
             },
@@ -134,8 +136,8 @@ impl<'a> FileCall<'a> {
 
     /// From now on, the calls for rows carry the issue time of the caller's token.
     async fn identify(&mut self) -> Result<Identity> {
-        let identity = self.frontend.identify(self.parts).await?;
-        identity.check_partition(self.frontend, &self.rows.partition)?;
+        let identity = self.port.access.identify(self.parts).await?;
+        identity.check_partition(&self.port.access, &self.rows.partition)?;
         if let Some(issued_ms) = identity.issued_ms() {
             let gateway = self.rows.gateway.clone();
             self.rows.gateway = Arc::new(move |mut request| {
@@ -164,7 +166,7 @@ impl<'a> FileCall<'a> {
     }
 
     fn stall(&self) -> Duration {
-        Duration::from_millis(self.frontend.0.settings.watches.stall_ms)
+        Duration::from_millis(self.port.context.settings.watches.stall_ms)
     }
 
     fn path(&self) -> String {
@@ -231,9 +233,8 @@ impl<'a> FileCall<'a> {
         let who = FileCaller::of(&identity.caller());
         let lifetime_ms = self.number("expiresInMs")?;
         let file = self.rows.open(&who, &self.kind, &self.id).await?;
-        let frontend = &self.frontend.0;
-        let is_open =
-            file.public && (frontend.settings.users.anonymous || frontend.tokens.are_off());
+        let context = &self.port.context;
+        let is_open = file.public && (context.settings.users.anonymous || context.tokens.are_off());
         let link = match (is_open, lifetime_ms) {
             (true, None) => grant::Link {
                 path: self.path(),
@@ -263,7 +264,7 @@ impl<'a> FileCall<'a> {
         let (who, issue) = self.files.redeem(&self.path(), grant)?;
         let user = who.user_id();
         if let Some((user, seen)) = user.as_ref().zip(issue.seen) {
-            let revocations = &self.frontend.0.revocations;
+            let revocations = &self.port.access.revocations;
             revocations.loaded().await;
             revocations.check_link(user, &self.rows.partition, seen)?;
         }
@@ -323,16 +324,8 @@ impl<'a> FileCall<'a> {
     }
 }
 
-impl Frontend {
-    pub(crate) fn file_gateway(&self) -> Gateway {
-        let frontend = self.clone();
-        Arc::new(move |request| actions::Gateway::call(&frontend, request))
-    }
-
-    pub(crate) fn start_sweeps(&self, node: &Components) {
-        if let Some(files) = node.files.clone() {
-            let sweeps = files.keep_sweeping(self.file_gateway());
-            self.0.env.tasks.spawn("file sweep", sweeps);
-        }
-    }
+/// Lets the file store call its built-in functions.
+pub(crate) fn gateway(client: &Arc<ClientPort>) -> Gateway {
+    let gateway = ActionGateway(client.clone());
+    Arc::new(move |request| actions::Gateway::call(&gateway, request))
 }

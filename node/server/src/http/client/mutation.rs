@@ -37,8 +37,8 @@ use super::{
     denial::no_receipts,
 };
 use crate::http::{
-    Frontend,
     access::rules::UserRequest,
+    client::ClientPort,
     forward::proxy,
     wire::{
         body, names,
@@ -47,16 +47,16 @@ use crate::http::{
 };
 
 pub(crate) fn mutation(
-    State(frontend): State<Frontend>,
+    State(port): State<Arc<ClientPort>>,
     mut request: Request,
 ) -> impl Future<Output = Response> {
     let headers = request.headers_mut();
     if !headers.contains_key(names::IDEMPOTENCY_KEY) {
-        set(headers, names::IDEMPOTENCY_KEY, frontend.mint_id());
+        set(headers, names::IDEMPOTENCY_KEY, port.context.mint_id());
         set(headers, names::KEY_MINTED, true);
     }
     let key = headers.get(names::IDEMPOTENCY_KEY).cloned();
-    serve(frontend, Some(CallKind::Mutation), request, run_mutation).map(|mut response| {
+    serve(port, Some(CallKind::Mutation), request, run_mutation).map(|mut response| {
         // A retry needs the key, whatever the outcome.
         if let Some(key) = key {
             set_unique(response.headers_mut(), names::IDEMPOTENCY_KEY, key);
@@ -204,8 +204,8 @@ fn mutated(reply: Reply, id: &str) -> HandlerResult {
     Ok(response)
 }
 
-pub(crate) async fn receipt(State(frontend): State<Frontend>, request: Request) -> Response {
-    serve(frontend, None, request, run_receipt).await
+pub(crate) async fn receipt(State(port): State<Arc<ClientPort>>, request: Request) -> Response {
+    serve(port, None, request, run_receipt).await
 }
 
 async fn run_receipt(call: Call, _: Body) -> HandlerResult {

@@ -1,6 +1,7 @@
 //! The HTTP routes for queries. Responses have an ETag, and are 304 if the client's copy is
 //! current.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::{
@@ -26,7 +27,7 @@ use super::{
     calls::{Call, HandlerResult, json, serve},
 };
 use crate::http::{
-    Frontend,
+    client::ClientPort,
     wire::{
         names,
         problem::{malformed, set, set_text, set_unique},
@@ -38,10 +39,10 @@ const VARY: HeaderValue = HeaderValue::from_static("authorization, flower-read")
 const CACHE_CONTROL: HeaderValue = HeaderValue::from_static("private, no-cache");
 
 pub(crate) fn query(
-    State(frontend): State<Frontend>,
+    State(port): State<Arc<ClientPort>>,
     request: Request,
 ) -> impl Future<Output = Response> {
-    serve(frontend, Some(CallKind::Query), request, run_query)
+    serve(port, Some(CallKind::Query), request, run_query)
 }
 
 async fn run_query(call: Call, body: Body) -> HandlerResult {

@@ -1,13 +1,15 @@
 //! Keeps the tokens of a deleted partition out of the next one with its name. Only the partition's
 //! group knows when that happened, so the check follows routing.
 
+use std::sync::Arc;
+
 use axum::response::Response;
 use flower_api::wire::Problem;
 use flower_cluster::files::grant::PREDECESSOR_MS;
 use flower_engine::partition::Partition;
 
 use super::calls::Call;
-use crate::http::{Frontend, wire::names};
+use crate::http::{client::ClientPort, wire::names};
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
@@ -43,13 +45,13 @@ impl ReuseCheck {
         })
     }
 
-    pub fn run(&self, frontend: &Frontend) -> Result<Option<u64>> {
-        frontend.check_reuse(&self.partition, self.issued_ms)
+    pub fn run(&self, port: &Arc<ClientPort>) -> Result<Option<u64>> {
+        port.access.check_reuse(&self.partition, self.issued_ms)
     }
 
     /// A query is checked once it has run, because it may have brought this node up to date.
-    pub fn after_query(&self, frontend: &Frontend, reply: Result<Response>) -> Result<Response> {
-        let deleted_ms = self.run(frontend)?;
+    pub fn after_query(&self, port: &Arc<ClientPort>, reply: Result<Response>) -> Result<Response> {
+        let deleted_ms = self.run(port)?;
         let mut response = reply?;
         if let Some(deleted_ms) = deleted_ms.filter(|_| self.is_action) {
             response

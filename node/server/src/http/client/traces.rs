@@ -9,7 +9,7 @@ use http::{Method, request::Parts};
 
 use super::{calls::Call, mounts::Route};
 use crate::http::{
-    Frontend,
+    client::ClientPort,
     forward::proxy::PROXIED_BY,
     wire::{names, path::kind_of_call},
 };
@@ -18,7 +18,7 @@ impl Call {
     /// Starts the span if the call is sampled. A call that Flower itself has sent is sampled only
     /// if its origin was.
     pub(crate) fn start_span(&mut self) -> Option<Box<Span>> {
-        let (tracer, headers) = (self.frontend.0.tracer.get()?, &self.parts.headers);
+        let (tracer, headers) = (self.port.tracer.get()?, &self.parts.headers);
         let by_action = self.identity.is_action();
         let passed_on =
             headers.contains_key(PROXIED_BY) || headers.contains_key(names::FORWARDED_BY);
@@ -61,7 +61,7 @@ fn describe(span: &mut Span, name: String, partition: &str, request_id: &str, me
     span.set_method(method.as_str());
 }
 
-impl Frontend {
+impl ClientPort {
     /// Starts the span of a request to an endpoint, if it is sampled.
     pub(crate) fn start_endpoint_span(
         &self,
@@ -69,7 +69,7 @@ impl Frontend {
         route: &Route,
         request_id: &str,
     ) -> Option<Span> {
-        let mut span = self.0.tracer.get()?.request(&parts.headers, true)?;
+        let mut span = self.tracer.get()?.request(&parts.headers, true)?;
         describe(
             &mut span,
             format!("endpoint {}", route.name),
@@ -92,8 +92,8 @@ impl Frontend {
                     .push(("flower.error_code", problem.code.as_str().into()));
             }
         }
-        if let Some(tracer) = self.0.tracer.get() {
-            tracer.finish(span, self.0.env.clock.mono());
+        if let Some(tracer) = self.tracer.get() {
+            tracer.finish(span, self.context.env.clock.mono());
         }
     }
 }

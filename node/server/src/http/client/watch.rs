@@ -28,8 +28,8 @@ use super::{
     reuse::ReuseCheck,
 };
 use crate::http::{
-    Frontend,
     access::rules,
+    client::ClientPort,
     wire::{
         body,
         problem::{malformed, respond, set},
@@ -41,12 +41,12 @@ const ID_CHARS: usize = 128;
 /// Longer ETags are ignored.
 const ETAG_CHARS: usize = 128;
 
-pub(crate) async fn open(State(frontend): State<Frontend>, request: Request) -> Response {
-    serve(frontend, None, request, run_open).await
+pub(crate) async fn open(State(port): State<Arc<ClientPort>>, request: Request) -> Response {
+    serve(port, None, request, run_open).await
 }
 
-pub(crate) async fn change(State(frontend): State<Frontend>, request: Request) -> Response {
-    serve(frontend, None, request, run_change).await
+pub(crate) async fn change(State(port): State<Arc<ClientPort>>, request: Request) -> Response {
+    serve(port, None, request, run_change).await
 }
 
 async fn run_open(call: Call, body: Body) -> HandlerResult {
@@ -55,7 +55,7 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
     if node.watches.is_closing() {
         return Err(Box::new(watch::stopping()));
     }
-    let allowed = call.identity.admit_watch(&call.frontend, &call.parts)?;
+    let allowed = call.identity.admit_watch(&call.port.access, &call.parts)?;
     let from = call.session_floor(&node, last_event(&call)?);
     let (bytes, _permit) = call.body(body).await?;
     let wanted: Open = body::json(&bytes)?;
@@ -69,11 +69,11 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
     // Before the node's own rate limit, which a tenant above its quota must not use up.
     let slot = node.group.gate().watch(&call.partition, &caller)?;
     let reuse = ReuseCheck::of(&call);
-    let frontend = call.frontend.clone();
+    let port = call.port.clone();
     let allowed: Allowed = Arc::new(move || {
         let _held = &slot;
         if let Some(check) = &reuse {
-            check.run(&frontend)?;
+            check.run(&port)?;
         }
         allowed()
     });

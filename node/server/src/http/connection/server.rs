@@ -30,7 +30,8 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::unread::Unread;
 use port::Port;
-use release::{Release, Tie};
+pub(crate) use release::Release;
+use release::Tie;
 use serving::{Connection, Usage};
 
 type Serving = Fut<'static, Result<(), tower::BoxError>>;

@@ -28,7 +28,7 @@ use http_body_util::{BodyExt, Full, Limited};
 
 use crate::{
     http::{
-        Frontend, Readiness,
+        health::{Health, Readiness},
         wire::{
             envelope::{self, STREAMS, UPLOAD_BYTES, Upload},
             names,
@@ -73,7 +73,7 @@ type Result<T> = std::result::Result<T, Box<Problem>>;
 
 /// Whether this node handles the request itself.
 pub(crate) fn is_local(
-    frontend: &Frontend,
+    health: &Health,
     node: &Components,
     partition: &Partition,
     headers: &HeaderMap,
@@ -95,7 +95,7 @@ pub(crate) fn is_local(
         ));
     }
     node.cluster.check_registered()?;
-    match &**frontend.0.verdict.load() {
+    match &**health.verdict.load() {
         // The Service would not have chosen this node either.
         Readiness::NotReady(why) => Err(not_ready(format!("the node is not ready: {why}"))),
         Readiness::Ready if serves => Ok(true),
