@@ -1,8 +1,9 @@
 //! The reference pages are generated from the code. These tests write them if `UPDATE_REFERENCE` is
 //! set, and otherwise fail if they are out of date.
 
-use std::{fmt::Write as _, fs, path::PathBuf};
+use std::{collections::BTreeSet, fmt::Write as _, fs, path::PathBuf};
 
+use flower_api::internal::errors;
 use flower_group::metrics;
 use flower_runtime::config;
 
@@ -21,6 +22,54 @@ fn check(page: &str, expected: &str) {
         "docs/reference/{page} is not what the code says; run \
          UPDATE_REFERENCE=1 cargo test --workspace --test it reference::"
     );
+}
+
+/// This page is written by hand, and only its codes and statuses are checked.
+#[test]
+fn error_codes() {
+    let mut documented = BTreeSet::new();
+    for row in include_str!("../../docs/reference/http.md").lines() {
+        let cells = Vec::from_iter(row.split(" | "));
+        let (Some(codes), Some(statuses)) = (cells[0].strip_prefix("| `"), cells.get(1)) else {
+            continue;
+        };
+        for status in statuses.split(" or ").flat_map(str::parse::<u16>) {
+            let codes = codes.trim_end_matches('`').split("`, `");
+            documented.extend(codes.map(|code| (code, status)));
+        }
+    }
+    let mut table = BTreeSet::from_iter(errors::ALL.iter().map(|kind| (kind.code, kind.status)));
+    assert_eq!(table.len(), errors::ALL.len(), "a row is repeated");
+    // It never leaves the node.
+    table.retain(|(code, _)| *code != errors::IDENTITY_NEEDED.code);
+    let differences = Vec::from_iter(table.symmetric_difference(&documented));
+    assert!(
+        differences.is_empty(),
+        "only one of docs/reference/http.md and api/src/internal/errors.rs has {differences:?}"
+    );
+}
+
+/// An error that bypassed the table would also bypass the check of the reference.
+#[test]
+fn no_error_states_its_own_status() {
+    let crates = "api engine runtime raft group backup cluster actions server".split(' ');
+    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+    let mut pending = Vec::from_iter(crates.map(|name| root.join(name).join("src")));
+    while let Some(path) = pending.pop() {
+        if path.file_stem().is_some_and(|stem| stem == "tests") {
+            continue;
+        }
+        if let Ok(entries) = path.read_dir() {
+            pending.extend(entries.map(|entry| entry.unwrap().path()));
+            continue;
+        }
+        let text = fs::read_to_string(&path).unwrap();
+        let source = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        for arguments in source.split("Problem::new(").skip(1) {
+            let has_status = arguments.trim_start().starts_with(char::is_numeric);
+            assert!(!has_status, "{path:?}: use flower_api::internal::errors");
+        }
+    }
 }
 
 #[test]

@@ -28,11 +28,11 @@ use std::{
 use axum::{body::Body, response::Response};
 use flower_api::{
     access::{Caller, forbidden},
-    actions::TIMED_OUT,
+    internal::errors,
     limits::MIB,
     logs::Kind,
     sizing::{self, ActionPlan, CachePolicy, Workload},
-    wire::{Problem, code},
+    wire::Problem,
 };
 use flower_cluster::{cluster::Coordinator, files::Files};
 use flower_engine::{
@@ -386,12 +386,11 @@ fn started(mut problem: Box<Problem>) -> Box<Problem> {
 
 fn stopping() -> Box<Problem> {
     let detail = "the node stopped while the action was running; it may have had some effects";
-    started(Box::new(Problem::new(
-        500,
-        code::INTERNAL,
-        "Action interrupted",
-        detail,
-    )))
+    started(Box::new(
+        errors::INTERNAL
+            .titled("Action interrupted")
+            .problem(detail),
+    ))
 }
 
 fn timed_out(name: &str, limit_ms: u64, awaited: Option<String>) -> Box<Problem> {
@@ -401,19 +400,14 @@ fn timed_out(name: &str, limit_ms: u64, awaited: Option<String>) -> Box<Problem>
     let detail = format!(
         "{name} exceeded its timeoutMs of {limit_ms}{awaited}; it may have had some effects"
     );
-    started(Box::new(Problem::new(
-        504,
-        TIMED_OUT,
-        "Action timed out",
-        detail,
-    )))
+    started(Box::new(errors::ACTION_TIMEOUT.problem(detail)))
 }
 
 /// The failure of an action for a reason that only the logs may show.
 fn broken(name: &str, why: String) -> Failed {
     let detail =
         format!("{name} failed; find this request id with `flower logs --failed` to see the error");
-    let problem = Box::new(Problem::new(500, code::INTERNAL, "Internal error", detail));
+    let problem = Box::new(errors::INTERNAL.problem(detail));
     Failed {
         problem,
         thrown: Some(why),

@@ -4,10 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    manifest::Function,
-    wire::{Problem, code},
-};
+use crate::{internal::errors, manifest::Function, wire::Problem};
 
 /// Error code: the user's token has expired.
 pub const TOKEN_EXPIRED: &str = "token-expired";
@@ -80,10 +77,10 @@ impl Caller {
 
 /// The error `forbidden`.
 pub fn forbidden(detail: impl Into<String>) -> Problem {
-    Problem::new(403, code::FORBIDDEN, "Forbidden", detail)
+    errors::FORBIDDEN.problem(detail)
 }
 
 /// The error `unauthenticated`.
 pub fn unauthenticated(detail: impl Into<String>) -> Problem {
-    Problem::new(401, code::UNAUTHENTICATED, "Unauthenticated", detail)
+    errors::UNAUTHENTICATED.problem(detail)
 }

@@ -2,6 +2,7 @@
 
 pub mod catch_up;
 pub mod ending;
+pub mod errors;
 pub mod expiry;
 pub mod files;
 pub mod growth;

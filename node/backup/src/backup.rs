@@ -46,9 +46,9 @@ mod tests;
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use flower_api::{
-    admin,
-    backup::{self, BackupStatus, Job, MAX_NAME_BYTES, Restore, Schedules, TakeBackup},
-    wire::{self, Problem},
+    backup::{BackupStatus, Job, MAX_NAME_BYTES, Restore, Schedules, TakeBackup},
+    internal::errors,
+    wire::Problem,
 };
 use flower_engine::{View, partition::Successor};
 use flower_group::partition::write::route::Router;
@@ -160,7 +160,7 @@ impl Backups {
     fn archive(&self) -> Result<&Arc<Archive>, Problem> {
         self.archive.as_ref().ok_or_else(|| {
             let why = "backups are not configured; set FLOWER_BACKUP_URL on every node";
-            Problem::new(409, backup::DISABLED, "Backups disabled", why)
+            errors::BACKUP_DISABLED.problem(why)
         })
     }
 
@@ -173,12 +173,7 @@ impl Backups {
         self.check_enabled()?;
         if !(1..=MAX_NAME_BYTES).contains(&call.name.len()) {
             let why = format!("the backup name must be 1 to {MAX_NAME_BYTES} bytes long");
-            return Err(Problem::new(
-                400,
-                wire::code::INVALID_ARGS,
-                "Invalid request",
-                why,
-            ));
+            return Err(errors::INVALID_ARGS.problem(why));
         }
         self.required_leader()?.maintenance.request(call)
     }
@@ -186,14 +181,14 @@ impl Backups {
     /// Replaces, suspends or resets the schedules of the settings.
     pub fn set_schedules(&self, change: Schedules) -> Result<(), Problem> {
         let timetable = Timetable::new(&self.archive()?.settings, change)
-            .map_err(|why| Problem::new(400, wire::code::INVALID_ARGS, "Invalid request", why))?;
+            .map_err(|why| errors::INVALID_ARGS.problem(why))?;
         self.required_leader()?.scheduler.set(timetable);
         Ok(())
     }
 
     fn required_leader(&self) -> Result<Arc<Leader>, Problem> {
         let why = "the group has no leader at the moment; retry shortly";
-        let no_leader = || Problem::new(409, admin::code::NOT_LEADER, "Not the leader", why);
+        let no_leader = || errors::NOT_LEADER_CONFLICT.problem(why);
         self.leader().ok_or_else(|| no_leader().retryable())
     }
 

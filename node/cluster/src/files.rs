@@ -23,11 +23,10 @@ use std::sync::Arc;
 
 use flower_api::{
     ClusterId,
-    files::code,
-    internal::files::FileStoreStatus,
+    internal::{errors, files::FileStoreStatus},
     limits::MIB,
     sizing::{self, MemoryPlan},
-    wire::{self, Problem},
+    wire::Problem,
 };
 use flower_backup::backup::Backups;
 use flower_engine::{
@@ -118,7 +117,7 @@ impl Files {
     pub fn disabled() -> Box<Problem> {
         let detail =
             "this node has no file store; set spec.files, or FLOWER_FILES_URL on every node";
-        let problem = Problem::new(409, code::DISABLED, "Files disabled", detail);
+        let problem = errors::FILES_DISABLED.problem(detail);
         Box::new(problem.setting("FLOWER_FILES_URL"))
     }
 
@@ -144,7 +143,7 @@ impl Files {
     fn cluster_id(&self) -> Result<ClusterId> {
         self.group.consensus.me().cluster().ok_or_else(|| {
             let why = "this node has not joined a cluster yet; use another node";
-            Box::new(Problem::new(503, wire::code::NOT_READY, "Not ready", why).retryable())
+            Box::new(errors::NOT_READY.problem(why).retryable())
         })
     }
 
@@ -180,6 +179,6 @@ impl Files {
 }
 
 fn overloaded(detail: &str) -> Box<Problem> {
-    let problem = Problem::new(429, wire::code::OVERLOADED, "Overloaded", detail);
+    let problem = errors::OVERLOADED.problem(detail);
     Box::new(problem.retryable())
 }

@@ -19,7 +19,10 @@ mod timer;
 
 use std::sync::Arc;
 
-use flower_api::jobs::{Changed, Selection};
+use flower_api::{
+    internal::errors,
+    jobs::{Changed, Selection},
+};
 
 pub use crate::data::jobs::is_hidden;
 use crate::{
@@ -104,7 +107,7 @@ pub fn check_caught_up(view: &dyn View) -> Result<(), CallError> {
         "the jobs of partition '{}' wait until it runs the cluster's application; check `flower partition list`",
         view.partition()
     );
-    let problem = flower_api::wire::Problem::new(503, flower_api::jobs::HELD, "Jobs held", detail);
+    let problem = errors::JOBS_HELD.problem(detail);
     Err(CallError::Refused(problem.retryable()))
 }
 

@@ -1,6 +1,9 @@
 //! Constructors for the errors that evaluations return to clients.
 
-use flower_api::wire::{Problem, code};
+use flower_api::{
+    internal::errors,
+    wire::{Problem, code},
+};
 
 use crate::{error::CallError, limits::Limits};
 
@@ -17,7 +20,12 @@ pub(crate) fn budget(limits: &Limits, what: &str, limit: u64, setting: &'static 
     );
     let title = format!("The {who} exceeded a limit");
     let detail = format!("the {who} exceeded its budget for {what} (limit {limit})");
-    CallError::Refused(Problem::new(500, code::BUDGET, &title, detail).setting(setting))
+    CallError::Refused(
+        errors::BUDGET
+            .titled(&title)
+            .problem(detail)
+            .setting(setting),
+    )
 }
 
 /// Adds the cell being evaluated to a budget error. The caller may have written a single row and
@@ -34,7 +42,12 @@ pub(crate) fn while_evaluating(error: CallError, cell: &str) -> CallError {
 
 /// A derived value exceeded a limit, which failed the call that read it.
 pub(crate) fn derived_limit(message: &str, setting: &str) -> CallError {
-    CallError::Refused(Problem::new(500, code::BUDGET, DERIVED_LIMIT, message).setting(setting))
+    CallError::Refused(
+        errors::BUDGET
+            .titled(DERIVED_LIMIT)
+            .problem(message)
+            .setting(setting),
+    )
 }
 
 /// Whether its detail is the message of an exception, which the application may have written.
@@ -49,13 +62,13 @@ pub(crate) fn quotes_exception(problem: &Problem) -> bool {
 /// A value exceeds its size limit.
 pub(crate) fn too_large(what: &str, bytes: u64, limit: u64, setting: &str) -> CallError {
     let detail = format!("{what} has {bytes} bytes; the limit is {limit}");
-    CallError::Refused(Problem::new(413, code::TOO_LARGE, "Too large", detail).setting(setting))
+    CallError::Refused(errors::TOO_LARGE.problem(detail).setting(setting))
 }
 
 /// The node has denied memory to a mutation's writes.
 pub(crate) fn no_write_memory() -> CallError {
     let detail = "this node has no memory for another large write; retry shortly";
-    CallError::Refused(Problem::new(429, code::OVERLOADED, "Overloaded", detail).retryable())
+    CallError::Refused(errors::OVERLOADED.problem(detail).retryable())
 }
 
 /// A fault is too large for its receipt. No setting raises this limit.
@@ -63,66 +76,67 @@ pub(crate) fn fault_too_large(what: &str, bytes: u64, limit: u64) -> CallError {
     let detail = format!(
         "{what} has {bytes} bytes of JSON; the limit is {limit}, because a fault is kept in a receipt"
     );
-    CallError::Refused(Problem::new(413, code::TOO_LARGE, "Too large", detail))
+    CallError::Refused(errors::TOO_LARGE.problem(detail))
 }
 
 /// The arguments do not match the function's declaration.
 pub(crate) fn invalid_args(detail: impl Into<String>) -> Problem {
-    Problem::new(400, code::INVALID_ARGS, "Invalid arguments", detail)
+    errors::INVALID_ARGS
+        .titled("Invalid arguments")
+        .problem(detail)
 }
 
 /// The application failed.
 pub(crate) fn internal(detail: impl Into<String>) -> Problem {
-    Problem::new(500, code::INTERNAL, "The function failed", detail)
+    errors::INTERNAL
+        .titled("The function failed")
+        .problem(detail)
 }
 
 /// A write violated a unique index, and the handler did not catch the error.
 pub(crate) fn unique_violation(detail: String) -> CallError {
-    CallError::Refused(Problem::new(
-        409,
-        code::UNIQUE_VIOLATION,
-        "Duplicate value",
-        detail,
-    ))
+    CallError::Refused(errors::UNIQUE_VIOLATION.problem(detail))
 }
 
 /// A row with `onDelete: "restrict"` prevented a deletion, and the handler did not catch the error.
 pub(crate) fn row_referenced(detail: String) -> CallError {
-    let title = "Row is referenced";
-    CallError::Refused(Problem::new(409, code::ROW_REFERENCED, title, detail))
+    CallError::Refused(errors::ROW_REFERENCED.problem(detail))
 }
 
 /// A derived value with `onError: "reject"` has an error.
 pub(crate) fn derived_rejected(detail: impl Into<String>) -> CallError {
-    let title = "A derived value rejected the mutation";
-    CallError::Refused(Problem::new(409, code::DERIVED_REJECTED, title, detail))
+    CallError::Refused(errors::DERIVED_REJECTED.problem(detail))
 }
 
 /// A derived value failed during a backfill.
 pub(crate) fn derived_failed(detail: impl Into<String>) -> CallError {
-    let title = "A derived value failed on existing rows";
-    CallError::Refused(Problem::new(409, code::DERIVED_REJECTED, title, detail))
+    CallError::Refused(
+        errors::DERIVED_REJECTED
+            .titled("A derived value failed on existing rows")
+            .problem(detail),
+    )
 }
 
 /// A backfill cannot keep up with concurrent mutations. `why` describes the pending cells.
 pub(crate) fn too_many_wait(most: usize, why: &str) -> CallError {
-    let title = "The backfill cannot keep up";
     let detail = format!("more than {most} cells of the new derived values {why}");
-    CallError::Refused(Problem::new(409, code::DERIVED_REJECTED, title, detail))
+    CallError::Refused(
+        errors::DERIVED_REJECTED
+            .titled("The backfill cannot keep up")
+            .problem(detail),
+    )
 }
 
 /// A derived value would depend on itself.
 pub(crate) fn derived_cycle(path: &str) -> CallError {
-    let title = "A derived value would depend on itself";
     let detail = format!("derived values form a cycle: {path}");
-    CallError::Refused(Problem::new(409, code::DERIVED_CYCLE, title, detail))
+    CallError::Refused(errors::DERIVED_CYCLE.problem(detail))
 }
 
 /// A dependency chain of derived values is too long.
 pub(crate) fn derived_depth(most: usize, path: &str) -> CallError {
-    let title = "Dependency chain too long";
     let detail = format!("the dependency chain has more than {most} derived values: {path}");
-    CallError::Refused(Problem::new(409, code::DERIVED_DEPTH, title, detail))
+    CallError::Refused(errors::DERIVED_DEPTH.problem(detail))
 }
 
 /// Shortens a message to at most `bytes`, and marks it if that removes anything.

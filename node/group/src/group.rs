@@ -23,8 +23,9 @@ use std::{sync::Arc, time::Duration};
 use flower_api::{
     GroupId,
     admin::{self, Bootstrap, Done, Preconditions},
+    internal::errors,
     report::{Identity, Lifecycle},
-    wire::{Problem, ReadClass, code},
+    wire::{Problem, ReadClass},
 };
 use flower_engine::{
     partition::{Successor, restore::Rollbacks},
@@ -199,9 +200,7 @@ impl Group {
             Lifecycle::Broken => "this node's data is unreadable",
         };
         let detail = format!("{why}; use another node");
-        Err(Box::new(
-            Problem::new(503, code::NOT_READY, "Not ready", detail).retryable(),
-        ))
+        Err(Box::new(errors::NOT_READY.problem(detail).retryable()))
     }
 
     /// Rejects an action or an endpoint once a standby has taken the cluster's place, because it could
@@ -228,7 +227,7 @@ impl Group {
              export' and 'flower import'",
             members.join(", ")
         );
-        let problem = Problem::new(503, code::STORAGE_FULL, "Storage full", detail);
+        let problem = errors::STORAGE_FULL.problem(detail);
         Some(problem.retryable().setting("storage.size"))
     }
 

@@ -4,17 +4,16 @@ pub(crate) mod quota;
 pub mod read;
 pub mod write;
 
-use flower_api::wire::{Problem, code};
+use flower_api::{internal::errors, wire::Problem};
 use flower_engine::partition::Partition;
 
 /// The partition that a request names. An invalid name is `unknown-partition`.
 pub fn parse(name: &str) -> Result<Partition, Box<Problem>> {
     Partition::new(name).map_err(|why| {
-        Box::new(Problem::new(
-            404,
-            code::UNKNOWN_PARTITION,
-            "No such partition",
-            why,
-        ))
+        Box::new(
+            errors::UNKNOWN_PARTITION
+                .titled("No such partition")
+                .problem(why),
+        )
     })
 }

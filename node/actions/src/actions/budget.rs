@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use flower_api::wire::{Problem, code};
+use flower_api::{internal::errors, wire::Problem};
 use flower_engine::partition::Partition;
 use flower_runtime::memory::{Account, Owner, Reservation};
 use parking_lot::Mutex;
@@ -37,7 +37,7 @@ pub(super) struct Slot {
 }
 
 pub(super) fn overloaded(detail: String) -> Problem {
-    Problem::new(429, code::OVERLOADED, "Overloaded", detail).retryable()
+    errors::OVERLOADED.problem(detail).retryable()
 }
 
 impl Budget {
@@ -64,9 +64,7 @@ impl Budget {
         let mut usage = self.usage.lock();
         if usage.is_closed {
             let detail = "this node is stopping; use another node";
-            return Err(
-                (Problem::new(503, code::NOT_READY, "Not ready", detail).retryable()).into(),
-            );
+            return Err((errors::NOT_READY.problem(detail).retryable()).into());
         }
         let (own, half) = (
             usage.by_partition.get(partition).copied().unwrap_or(0),

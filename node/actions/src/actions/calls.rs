@@ -11,6 +11,7 @@ use bytes::Bytes;
 use flower_api::{
     access::{Caller, forbidden},
     actions::DIFFERENT_ARGUMENTS,
+    internal::errors,
     wire::{Outcome, Problem, code, header},
 };
 use flower_engine::{LogScope, fair::Account, js::action::Failed, partition::Partition};
@@ -221,12 +222,7 @@ fn report_mismatch(
 
 fn result_not_kept() -> Box<Problem> {
     let detail = "the mutation ran in an earlier attempt, and its result was too large to keep; return less from it";
-    Box::new(Problem::new(
-        413,
-        code::TOO_LARGE,
-        "Result not kept",
-        detail,
-    ))
+    Box::new(errors::TOO_LARGE.titled("Result not kept").problem(detail))
 }
 
 impl Actions {

@@ -10,7 +10,10 @@ use std::{
     time::Duration,
 };
 
-use flower_api::wire::{Problem, code};
+use flower_api::{
+    internal::errors,
+    wire::{Problem, code},
+};
 use flower_engine::{
     Deadline, Deployment,
     fair::Account,
@@ -24,7 +27,7 @@ use futures::FutureExt;
 use super::{broken, budget::overloaded, own_heaps::OwnHeap, pending::Pending, requests::Context};
 
 /// Error code: an action that cannot be replayed has lost its heap.
-pub(super) const STATE_LOST: &str = "action-state-lost";
+pub(super) const STATE_LOST: &str = errors::ACTION_STATE_LOST.code;
 
 /// How long a step waits for another one on its thread, besides the time that a replay would take.
 const PATIENCE: Duration = Duration::from_millis(100);

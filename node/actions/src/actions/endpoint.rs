@@ -6,7 +6,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use flower_api::wire::{Problem, code};
+use flower_api::{
+    internal::errors,
+    wire::{Problem, code},
+};
 use flower_engine::js::action::Failed;
 use flower_runtime::env::ResponseBody;
 use futures::StreamExt;
@@ -24,8 +27,6 @@ use super::{
     wire::{WireBody, WireResponse},
 };
 
-/// Error code, for the logs: an endpoint threw after its client had left.
-const DISCONNECTED: &str = "client-disconnected";
 const MAX_HEAD_BYTES: usize = 32 << 10;
 /// A streamed body is copied in slices of this size, so that a slow client holds little.
 const SLICE_BYTES: usize = 32 << 10;
@@ -99,7 +100,7 @@ impl Link {
             failed.thrown = None;
         } else if self.disconnected.is_cancelled() && failed.problem.code == code::INTERNAL {
             let detail = "the client left before the request and its response were complete";
-            *failed.problem = Problem::new(499, DISCONNECTED, "Client disconnected", detail);
+            *failed.problem = errors::CLIENT_DISCONNECTED.problem(detail);
         }
         failed
     }
@@ -107,7 +108,7 @@ impl Link {
 
 pub fn upload_too_large(limit: u64) -> Box<Problem> {
     let detail = format!("the request body exceeds the endpoint's maxBodyBytes of {limit}");
-    Box::new(Problem::new(413, code::TOO_LARGE, "Too large", detail))
+    Box::new(errors::TOO_LARGE.problem(detail))
 }
 
 /// The failure to report for an endpoint's response, if its status is that of a server error.

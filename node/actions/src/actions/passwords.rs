@@ -7,11 +7,7 @@ use argon2::{
     ARGON2ID_IDENT, Argon2, Params, PasswordHash, PasswordHasher, PasswordVerifier,
     password_hash::Error,
 };
-use flower_api::{
-    limits::KIB,
-    sizing::ActionPlan,
-    wire::{Problem, code},
-};
+use flower_api::{internal::errors, limits::KIB, sizing::ActionPlan, wire::Problem};
 use flower_engine::partition::Partition;
 use flower_runtime::{env::ThreadId, host::release_free_memory, memory::Owner};
 use parking_lot::Mutex;
@@ -157,7 +153,7 @@ pub(super) async fn perform(
     group.workers.meters().charge(partition.name(), time);
     result.map_err(|why| {
         let detail = format!("cannot hash the password: {why}");
-        Box::new(Problem::new(500, code::INTERNAL, "Internal error", detail))
+        Box::new(errors::INTERNAL.problem(detail))
     })
 }
 
@@ -260,5 +256,5 @@ fn parse_argon2(text: &str) -> Result<StoredHash, String> {
 
 fn invalid_hash(why: String) -> Box<Problem> {
     let detail = format!("cannot verify a password against this hash: {why}");
-    Box::new(Problem::new(400, "invalid-hash", "Invalid hash", detail))
+    Box::new(errors::INVALID_HASH.problem(detail))
 }

@@ -3,11 +3,8 @@
 use std::sync::Arc;
 
 use flower_api::{
-    access::forbidden,
-    actions::Action,
-    logs::Line,
-    partitions::Quota,
-    wire::{Problem, code},
+    access::forbidden, actions::Action, internal::errors, logs::Line, partitions::Quota,
+    wire::Problem,
 };
 use flower_cluster::cluster::QuotaChange;
 use flower_engine::{
@@ -196,12 +193,7 @@ impl Context {
             )
         };
         match is_gone {
-            true => Err(Box::new(Problem::new(
-                404,
-                code::UNKNOWN_PARTITION,
-                "Unknown partition",
-                detail(),
-            ))),
+            true => Err(Box::new(errors::UNKNOWN_PARTITION.problem(detail()))),
             false => Ok(()),
         }
     }

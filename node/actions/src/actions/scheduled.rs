@@ -7,7 +7,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use flower_api::{
     access::Caller,
     actions::{DIFFERENT_ARGUMENTS, INVALID_STEP, LEASE_MS},
-    wire::{Problem, code},
+    internal::errors,
+    wire::Problem,
 };
 use flower_engine::{LogScope, ViewError, partition::Partition};
 use flower_group::partition::write::scheduler::agenda::{Agenda, Run};
@@ -275,7 +276,7 @@ impl Actions {
                 None => {
                     let detail =
                         "the action was stopped because its lease could not be renewed in time";
-                    return Box::new(Problem::new(409, code::STALE_LEASE, "Stale lease", detail));
+                    return Box::new(errors::STALE_LEASE.problem(detail));
                 }
             }
         }

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow};
-use flower_api::{ClusterId, backup, features::FeatureLevel, wire::Problem};
+use flower_api::{ClusterId, features::FeatureLevel, internal::errors, wire::Problem};
 use flower_engine::{
     key::meta,
     partition::{self, Successor},
@@ -31,8 +31,9 @@ impl Backups {
         self.check_enabled()?;
         let leader = self.required_leader()?;
         leader.promotions.cancel().await.map_err(|error| {
-            let (code, why) = (backup::STORE_UNAVAILABLE, format!("{error:#}"));
-            Problem::new(502, code, "Backup store unavailable", why).retryable()
+            errors::BACKUP_STORE_UNAVAILABLE
+                .problem(format!("{error:#}"))
+                .retryable()
         })
     }
 }

@@ -3,8 +3,9 @@
 use anyhow::Result;
 use flower_api::{
     ClusterId, GroupId,
-    backup::{self, Archive, Archives, ListArchives, Source},
-    wire::{Problem, code},
+    backup::{Archive, Archives, ListArchives, Source},
+    internal::errors,
+    wire::Problem,
 };
 use flower_runtime::env::{Env, ThreadId};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -23,16 +24,16 @@ const CONCURRENT_CLUSTERS: usize = 4;
 
 /// Fails unless every request to the store succeeds.
 pub async fn archives(env: &Env, call: ListArchives) -> Result<Archives, Problem> {
-    (call.store.check())
-        .map_err(|why| Problem::new(400, code::INVALID_ARGS, "Invalid request", why))?;
+    (call.store.check()).map_err(|why| errors::INVALID_ARGS.problem(why))?;
     let list = async {
         let open = move || Folder::open(&call.store);
         let root = env.run_on(ThreadId::Backup, open).await??;
         read(&root, env.clock.wall_ms()).await
     };
     list.await.map_err(|error| {
-        let title = "Backup store unavailable";
-        Problem::new(502, backup::STORE_UNAVAILABLE, title, format!("{error:#}")).retryable()
+        errors::BACKUP_STORE_UNAVAILABLE
+            .problem(format!("{error:#}"))
+            .retryable()
     })
 }
 

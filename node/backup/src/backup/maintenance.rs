@@ -5,7 +5,8 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Result, anyhow, bail};
 use flower_api::{
     backup::{Drill, Job, Restored, TakeBackup, Target},
-    wire::{Problem, code},
+    internal::errors,
+    wire::Problem,
 };
 use flower_runtime::env::{Mono, ThreadId};
 use flower_store::SnapshotReader;
@@ -77,7 +78,7 @@ impl Maintenance {
         if requests.len() >= MAX_REQUESTS {
             let Some(finished) = requests.iter().position(|(_, job)| !job.is_running()) else {
                 let why = format!("{MAX_REQUESTS} backups are already waiting; retry later");
-                return Err(Problem::new(429, code::OVERLOADED, "Overloaded", why).retryable());
+                return Err(errors::OVERLOADED.problem(why).retryable());
             };
             requests.remove(finished);
         }

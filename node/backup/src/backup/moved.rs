@@ -7,8 +7,11 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, ensure};
 use flower_api::{
-    ClusterId, backup,
-    internal::moved::{MarkMoved, Moved},
+    ClusterId,
+    internal::{
+        errors,
+        moved::{MarkMoved, Moved},
+    },
     wire::Problem,
 };
 use parking_lot::Mutex;
@@ -54,8 +57,7 @@ impl Backups {
             Some(Err(error)) => format!("{error:#}"),
             None => format!("the backup store does not respond within {STORE_LIMIT:?}"),
         };
-        let title = "Backup store unavailable";
-        Err(Problem::new(502, backup::STORE_UNAVAILABLE, title, why).retryable())
+        Err(errors::BACKUP_STORE_UNAVAILABLE.problem(why).retryable())
     }
 }
 

@@ -5,8 +5,9 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use flower_api::{
     GroupId,
-    admin::{Bootstrap, code},
+    admin::Bootstrap,
     backup::{Job, Restore, Restored, Target},
+    internal::errors::{self, ErrorKind},
     wire::Problem,
 };
 use flower_engine::{
@@ -50,15 +51,16 @@ impl Backups {
         call: Restore,
         mode: Mode,
     ) -> Result<Job, Problem> {
-        let refused = |code, why: String| Err(Problem::new(409, code, "Restore refused", why));
+        let refused =
+            |kind: ErrorKind, why: String| Err(kind.titled("Restore refused").problem(why));
         let me = group.consensus.me();
         if (call.bootstrap.member, call.bootstrap.group) != (me.member, me.group) {
             let why = format!("this node is member {} of group {}", me.member, me.group);
-            return refused(code::WRONG_MEMBER, why);
+            return refused(errors::WRONG_MEMBER, why);
         }
         if mode == Mode::Promotion && !matches!(call.target, Target::Revision(_)) {
             let why = "a promotion needs the revision at which the group's follower has stopped";
-            return refused(code::UNSAFE, why.into());
+            return refused(errors::UNSAFE, why.into());
         }
         let mut current = self.restore.lock();
         if let Some((earlier, job)) = &mut *current {
@@ -71,17 +73,17 @@ impl Backups {
                 }
             } else if job.is_running() {
                 let why = "a different restore is in progress; restart the node to cancel it";
-                return refused(code::UNSAFE, why.into());
+                return refused(errors::UNSAFE, why.into());
             }
         }
         if let Some(cluster) = me.cluster() {
             let why = format!("this node belongs to cluster {cluster}; restore to an empty node");
-            return refused(code::ALREADY_INITIALIZED, why);
+            return refused(errors::ALREADY_INITIALIZED, why);
         }
         if mode == Mode::Promotion
             && let Some(why) = self.promotion_obstacle(call.target)
         {
-            return refused(code::UNSAFE, why);
+            return refused(errors::UNSAFE, why);
         }
         let (backups, job) = (self.clone(), Tracker::default());
         *current = Some((call.clone(), job.clone()));

@@ -18,14 +18,16 @@ use std::sync::{
 
 use anyhow::Result;
 use flower_api::{
-    admin::code,
     backup::{
         Restore, Restored, Target,
         standby::{Follow, FollowerStatus},
     },
-    internal::moved::Moved,
+    internal::{
+        errors::{self, ErrorKind},
+        moved::Moved,
+    },
     partitions::MAX_GROUPS,
-    wire::{self, Problem},
+    wire::Problem,
 };
 use flower_group::{group::Group, users::tokens::Tokens};
 use flower_runtime::env::{Env, ThreadId};
@@ -85,19 +87,18 @@ impl Backups {
         tokens: &Arc<Tokens>,
         call: Follow,
     ) -> Result<FollowerStatus, Problem> {
-        let refused = |code, why: String| Problem::new(409, code, "Standby refused", why);
+        let refused = |kind: ErrorKind, why: String| kind.titled("Standby refused").problem(why);
         let me = group.consensus.me();
         if call.group != me.group {
             let why = format!("this node is in group {}", me.group);
-            return Err(refused(code::WRONG_MEMBER, why));
+            return Err(refused(errors::WRONG_MEMBER, why));
         }
-        check(&call)
-            .map_err(|why| Problem::new(400, wire::code::INVALID_ARGS, "Invalid request", why))?;
+        check(&call).map_err(|why| errors::INVALID_ARGS.problem(why))?;
         let restore = self.restore.lock();
         let is_restoring = restore.as_ref().is_some_and(|(_, job)| job.is_running());
         if is_restoring || me.cluster().is_some() || group.consensus.view().installed().is_some() {
             let why = "this node has data or is restoring some; a standby needs an empty node";
-            return Err(refused(code::ALREADY_INITIALIZED, why.into()));
+            return Err(refused(errors::ALREADY_INITIALIZED, why.into()));
         }
         let mut slot = self.standby.lock();
         let standby = slot.get_or_insert_with(|| {
@@ -150,7 +151,7 @@ impl Backups {
         };
         inspection.ok_or_else(|| {
             let why = "it has not loaded a snapshot of the same source";
-            Problem::new(503, wire::code::NOT_READY, "Not ready", why).retryable()
+            errors::NOT_READY.problem(why).retryable()
         })
     }
 

@@ -2,10 +2,10 @@
 
 use flower_api::{
     admin::{AdminError, Endpoint},
-    internal::{request::Request, requests},
-    partitions::{PartitionList, code::GROUP_UNAVAILABLE},
+    internal::{errors, request::Request, requests},
+    partitions::PartitionList,
     transport::AdminTransport,
-    wire::{Problem, code},
+    wire::code,
 };
 use flower_engine::partition::Partition;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -27,7 +27,7 @@ pub(crate) fn check_complete(list: &PartitionList) -> Result<(), Failure> {
         let why = format!(
             "group {group} does not respond, so its partitions would be left out; check `flower status`"
         );
-        let problem = Problem::new(503, GROUP_UNAVAILABLE, "Group unavailable", why);
+        let problem = errors::GROUP_UNAVAILABLE.problem(why);
         return Err(problem.retryable().into());
     }
     Ok(())

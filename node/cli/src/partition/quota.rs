@@ -5,10 +5,9 @@ use flower_api::{
     PartitionId,
     admin::{AdminError, Endpoint},
     files::SetFileQuota,
-    internal::{request::Request, requests},
+    internal::{errors, request::Request, requests},
     limits::parse_bytes,
-    partitions::{PartitionState, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, Usage, code},
-    wire::Problem,
+    partitions::{PartitionState, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, Usage},
 };
 use flower_engine::partition::Partition;
 use serde::Serialize;
@@ -169,7 +168,7 @@ fn find(list: TenantList, name: &Partition) -> Result<TenantInfo, AdminError> {
                 "partition '{name}' may be in group {group}, which is unavailable; check it with \
                  `flower status`, then retry"
             );
-            let problem = Problem::new(503, code::GROUP_UNAVAILABLE, "Group unavailable", detail);
+            let problem = errors::GROUP_UNAVAILABLE.problem(detail);
             Box::new(problem.retryable())
         }
         None if rows.iter().any(incoming) => name.moving(),

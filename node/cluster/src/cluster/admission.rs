@@ -9,10 +9,11 @@ use std::{collections::BTreeMap, time::Duration};
 
 use flower_api::{
     GroupId, MemberId, admin,
+    internal::errors,
     limits::MIB,
     partitions::{SPACE_SETTING, Volume},
     report::Report,
-    wire::{Problem, code},
+    wire::code,
 };
 use flower_engine::partition::{Partition, catalog};
 use flower_group::partition::write::route::Origin;
@@ -123,7 +124,7 @@ async fn check_space(cluster: &Coordinator, group: GroupId, claim: &Claim) -> Re
         .admit(claim, volumes, cluster.group.now())
         .map_err(|why| {
             let detail = format!("{why}; enlarge the volumes of group {group}");
-            let problem = Problem::new(503, code::STORAGE_FULL, "Storage full", detail);
+            let problem = errors::STORAGE_FULL.problem(detail);
             Box::new(problem.setting(SPACE_SETTING))
         })
 }

@@ -4,11 +4,12 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{
-    admin::{self, Deploy, Deployed},
+    admin::{Deploy, Deployed},
+    internal::errors,
     manifest::Manifest,
     partitions::WARNING,
     report::BuildInfo,
-    wire::{Problem, code},
+    wire::Problem,
 };
 use flower_engine::{
     Deployment, View, ViewError, deploy, js,
@@ -147,13 +148,12 @@ impl Deployer {
         let limit = self.group.settings.bundle_bytes;
         if source.len() as u64 > limit {
             return Err(Box::new(
-                Problem::new(
-                    413,
-                    code::TOO_LARGE,
-                    "Too large",
-                    format!("the bundle is {} bytes; the limit is {limit}", source.len()),
-                )
-                .setting("FLOWER_LIMIT_BUNDLE"),
+                errors::TOO_LARGE
+                    .problem(format!(
+                        "the bundle is {} bytes; the limit is {limit}",
+                        source.len()
+                    ))
+                    .setting("FLOWER_LIMIT_BUNDLE"),
             ));
         }
         Ok(())
@@ -250,8 +250,7 @@ fn still_building(backfill: &BuildInfo, deployed: &Deployed) -> Problem {
         "{backfill}; the current deployment stays active until the build finishes. Deploy the same \
          bundle again to wait for it, or check `flower status`"
     );
-    let title = "Build in progress";
-    let mut problem = Problem::new(503, admin::code::BUILDING, title, detail).retryable();
+    let mut problem = errors::BUILDING.problem(detail).retryable();
     problem.data = serde_json::to_value(deployed).ok();
     problem
 }
@@ -259,5 +258,5 @@ fn still_building(backfill: &BuildInfo, deployed: &Deployed) -> Problem {
 fn replaced(hash: &str) -> Problem {
     let hash = hash.get(..12).unwrap_or(hash);
     let detail = format!("deployment {hash} was superseded by another deployment during its build");
-    Problem::new(409, admin::code::BAD_BUNDLE, "Replaced", detail)
+    errors::BUNDLE_REPLACED.problem(detail)
 }

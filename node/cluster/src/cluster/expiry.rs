@@ -6,8 +6,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
-    GroupId, Revision, admin,
-    internal::expiry::ExpiredRows,
+    GroupId, Revision,
+    internal::{errors, expiry::ExpiredRows},
     manifest::Manifest,
     partitions::WARNING,
     wire::{Problem, ReadClass},
@@ -217,5 +217,10 @@ pub(super) async fn own_page(
 fn in_progress(read: usize) -> Box<Problem> {
     let detail =
         format!("counting the rows that expire: {read} read; repeat the request to continue");
-    Box::new(Problem::new(503, admin::code::BUILDING, "Count in progress", detail).retryable())
+    Box::new(
+        errors::BUILDING
+            .titled("Count in progress")
+            .problem(detail)
+            .retryable(),
+    )
 }

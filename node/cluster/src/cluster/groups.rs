@@ -10,8 +10,9 @@ use bytes::Bytes;
 use flower_api::{
     GroupId,
     ids::ClusterId,
+    internal::errors,
     limits,
-    partitions::{GroupAddresses, NodeAddress, code},
+    partitions::{GroupAddresses, NodeAddress},
     wire::Problem,
 };
 use flower_engine::{
@@ -226,7 +227,7 @@ impl Groups {
 pub fn unavailable(group: GroupId, why: &str) -> Box<Problem> {
     let detail =
         format!("group {group} is unavailable: {why}. Check it with `flower status`, then retry");
-    Box::new(Problem::new(503, code::GROUP_UNAVAILABLE, "Group unavailable", detail).retryable())
+    Box::new(errors::GROUP_UNAVAILABLE.problem(detail).retryable())
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use std::{sync::Arc, time::Duration};
 
 use flower_api::{
     GroupId,
+    internal::errors,
     partitions::{CopySize, SPACE_SETTING, code},
     wire::{self, Problem},
 };
@@ -55,7 +56,7 @@ struct Move<'a> {
 pub(super) fn failure(partition: &Partition, from: GroupId, why: &str) -> Box<Problem> {
     let detail =
         format!("the move was undone, and partition '{partition}' remains in group {from}: {why}");
-    let problem = Problem::new(409, code::MOVE_FAILED, "Move failed", detail);
+    let problem = errors::MOVE_FAILED.problem(detail);
     Box::new(match why.starts_with(NO_SPACE) {
         true => problem.setting(SPACE_SETTING),
         false => problem,

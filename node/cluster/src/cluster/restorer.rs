@@ -15,6 +15,7 @@ use bytes::Bytes;
 use flower_api::{
     PartitionId, admin,
     backup::{Job, Phase},
+    internal::errors,
     migrations::Gaps,
     partitions::{
         ArchiveSearch, CopySize, PartitionRestore, RestorePartition, RestorePhase, RestoreReport,
@@ -229,7 +230,7 @@ impl Restorer {
                 }
                 if jobs.len() >= MAX_JOBS {
                     let detail = format!("the group is preparing {MAX_JOBS} restores; retry later");
-                    let problem = Problem::new(429, wire::code::OVERLOADED, "Overloaded", detail);
+                    let problem = errors::OVERLOADED.problem(detail);
                     return Err(Box::new(problem.retryable()));
                 }
                 let job = Tracker::default();

@@ -3,11 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{
-    GroupId,
-    admin::{self, Deployed},
-    partitions::{Partitioning, code},
-    staging::Deployments,
-    wire::Problem,
+    GroupId, admin::Deployed, internal::errors, partitions::Partitioning, staging::Deployments,
 };
 use flower_engine::partition::{Command, Partition};
 use flower_runtime::env::Mono;
@@ -137,7 +133,7 @@ impl Progress {
                     self.summary()
                 );
                 detail += "; deploy the same bundle again to wait for it, or check `flower partition list`";
-                Problem::new(503, admin::code::BUILDING, "Build in progress", detail).retryable()
+                errors::BUILDING.problem(detail).retryable()
             }
             None => return Ok(()),
             Some((partition, why)) => {
@@ -145,7 +141,9 @@ impl Progress {
                     "{hash:.12} is deployed, but {failed} of {partitions} named partitions rejected it and keep \
                      their previous version; `flower partition list` shows them. Partition '{partition}': {why}"
                 );
-                Problem::new(409, code::REJECTED, "Deployment incomplete", detail)
+                errors::PARTITIONS_REJECTED
+                    .titled("Deployment incomplete")
+                    .problem(detail)
             }
         };
         problem.data = serde_json::to_value(deployed).ok();

@@ -7,12 +7,7 @@ use std::{
     time::Duration,
 };
 
-use flower_api::{
-    GroupId,
-    jobs::Summary,
-    partitions::Quota,
-    wire::{Problem, code},
-};
+use flower_api::{GroupId, internal::errors, jobs::Summary, partitions::Quota};
 use flower_engine::{
     View, ViewError,
     jobs::{self, Declarations},
@@ -178,8 +173,7 @@ async fn read_state<T: Send + 'static>(
     let group = &cluster.group;
     let view = group.consensus.view();
     let done = group.env.run_on(ThreadId::Files, move || read(&*view));
-    let stopped =
-        |gone: ThreadGone| Problem::new(500, code::INTERNAL, "Internal error", gone.to_string());
+    let stopped = |gone: ThreadGone| errors::INTERNAL.problem(gone.to_string());
     group.stored(done.await.map_err(stopped)?)
 }
 
@@ -291,12 +285,11 @@ pub async fn due(
         let detail = format!(
             "the application declares no queue '{queue:.64}'; export the queue under the name that it is declared with"
         );
-        return Err(Box::new(Problem::new(
-            404,
-            code::UNKNOWN_FUNCTION,
-            "Unknown queue",
-            detail,
-        )));
+        return Err(Box::new(
+            errors::UNKNOWN_FUNCTION
+                .titled("Unknown queue")
+                .problem(detail),
+        ));
     }
     due.sort();
     Ok((due.into_iter().map(|(_, name)| name).collect(), silent))

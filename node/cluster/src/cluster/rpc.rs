@@ -5,7 +5,8 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use flower_api::{
     GroupId, admin,
-    partitions::{GroupAddresses, code},
+    internal::errors,
+    partitions::GroupAddresses,
     wire::{self, Problem},
 };
 use flower_engine::{
@@ -225,7 +226,7 @@ impl Coordinator {
         let request = request.body(Full::new(body.clone())).unwrap_or_default();
         let silent = || {
             let detail = format!("no valid response from {address}");
-            Box::new(Problem::new(504, wire::code::TIMEOUT, "Timeout", detail))
+            Box::new(errors::TIMEOUT.problem(detail))
         };
         Some(
             match self.groups.forwarder.send(request, origin.deadline).await {
@@ -263,7 +264,7 @@ impl Coordinator {
             return Ok(());
         }
         let why = "the nodes at its addresses have not been registered with the cluster";
-        let problem = Problem::new(503, wire::code::NOT_READY, "Not ready", why);
+        let problem = errors::NOT_READY.problem(why);
         Err(Box::new(problem.retryable()))
     }
 
@@ -297,5 +298,5 @@ pub(super) async fn run(group: &Group, command: Arc<Command>, deadline: Mono) ->
 }
 
 pub(super) fn conflict(detail: String) -> Box<Problem> {
-    Box::new(Problem::new(409, code::CONFLICT, "Conflict", detail))
+    Box::new(errors::PARTITION_CONFLICT.problem(detail))
 }

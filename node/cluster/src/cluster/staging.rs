@@ -3,10 +3,13 @@
 use std::sync::Arc;
 
 use flower_api::{
-    admin::{Deployed, code},
-    internal::expiry::{Candidate, CountExpired, ExpiredRows},
+    admin::Deployed,
+    internal::{
+        errors,
+        expiry::{Candidate, CountExpired, ExpiredRows},
+    },
     staging::{Activate, Deployments, Stage},
-    wire::{Problem, ReadClass},
+    wire::ReadClass,
 };
 use flower_engine::{
     Deployment, deploy,
@@ -96,7 +99,10 @@ impl Deployer {
         };
         stored.ok_or_else(|| {
             let detail = format!("bundle {hash:.64} is not stored; deploy it from its source");
-            Problem::new(409, code::STALE_DEPLOYMENT, "Unknown bundle", detail).into()
+            errors::STALE_DEPLOYMENT
+                .titled("Unknown bundle")
+                .problem(detail)
+                .into()
         })
     }
 

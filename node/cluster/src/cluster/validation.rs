@@ -10,7 +10,8 @@ mod local;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
-    GroupId, admin,
+    GroupId,
+    internal::errors,
     manifest::Manifest,
     partitions::{WARNING, code},
     wire::{self, Problem},
@@ -202,7 +203,12 @@ fn in_progress(hash: &str, Report { done, total, .. }: &Report) -> Box<Problem> 
     let detail = format!(
         "validating {hash:.12}: {done} of {total} partitions; deploy the same bundle again to continue"
     );
-    Box::new(Problem::new(503, admin::code::BUILDING, "Validation in progress", detail).retryable())
+    Box::new(
+        errors::BUILDING
+            .titled("Validation in progress")
+            .problem(detail)
+            .retryable(),
+    )
 }
 
 fn rejected(hash: &str, report: &Report, warnings: Vec<String>) -> Box<Problem> {
@@ -215,7 +221,7 @@ fn rejected(hash: &str, report: &Report, warnings: Vec<String>) -> Box<Problem> 
         report.rejected,
         lines.chain(warnings).collect::<Vec<_>>().join("\n  ")
     );
-    let mut problem = Problem::new(409, code::REJECTED, "Deployment rejected", detail);
+    let mut problem = errors::PARTITIONS_REJECTED.problem(detail);
     let reasons = report.reasons.iter();
     let listed: Vec<_> = reasons
         .map(|(name, why)| json!({ "name": name, "why": why }))

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flower_api::{GroupId, actions::MISSING_VARIABLE, manifest::Manifest, wire::Problem};
+use flower_api::{GroupId, internal::errors, manifest::Manifest, wire::Problem};
 use flower_engine::deploy;
 use flower_group::{
     group::variables::{Declarations, declarations},
@@ -93,6 +93,6 @@ impl Deployer {
 }
 
 fn missing(detail: String) -> Box<Problem> {
-    let problem = Problem::new(422, MISSING_VARIABLE, "Missing variable", detail);
+    let problem = errors::MISSING_VARIABLE.problem(detail);
     Box::new(problem.setting("FLOWER_APP_ENV"))
 }

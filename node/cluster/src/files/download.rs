@@ -6,7 +6,7 @@
 use std::{ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use flower_api::{files::code, limits::KIB, wire::Problem};
+use flower_api::{internal::errors, limits::KIB};
 use flower_runtime::memory::Reservation;
 use futures::{StreamExt, stream::BoxStream};
 use ring::digest::{Context, SHA256};
@@ -178,7 +178,10 @@ impl Files {
                 {
                     self.group.file_metrics.missing.inc();
                     let detail = "the bytes of this file are damaged; restore its object in the file store, and run `flower files check`";
-                    return Err(Problem::new(500, code::MISSING, "File damaged", detail).into());
+                    return Err(errors::FILE_MISSING
+                        .titled("File damaged")
+                        .problem(detail)
+                        .into());
                 }
                 return Ok(found);
             }
@@ -189,7 +192,7 @@ impl Files {
             "the file store lacks the object of a file"
         );
         let detail = "the file store lacks the bytes of this file; run `flower files check`";
-        Err(Problem::new(500, code::MISSING, "File missing", detail).into())
+        Err(errors::FILE_MISSING.problem(detail).into())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use flower_api::{files::code, wire::Problem};
+use flower_api::internal::errors;
 use flower_runtime::net::problem::malformed;
 use http::{HeaderMap, HeaderValue, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -44,7 +44,7 @@ pub(super) fn essence(content_type: &str) -> Result<String> {
         valid if is_media_type(&valid) => return Ok(valid),
         _ => format!("'{essence:.64}' is not a media type such as image/png"),
     };
-    Err(Problem::new(415, code::UNSUPPORTED_TYPE, "Unsupported type", detail).into())
+    Err(errors::UNSUPPORTED_TYPE.problem(detail).into())
 }
 
 /// Whether a browser could run or apply it: as a page, a script, a worker or a style sheet.
@@ -141,7 +141,7 @@ impl File {
             Ok(ranges) => Ok(ranges.first().map(|one| *one.start()..*one.end() + 1)),
             Err(_) => {
                 let detail = format!("the range lies outside the file's {} bytes", self.size);
-                Err(Problem::new(416, code::BAD_RANGE, "Range not satisfiable", detail).into())
+                Err(errors::RANGE_NOT_SATISFIABLE.problem(detail).into())
             }
         }
     }

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use flower_api::{
-    internal::files::{FOLDER_TAKEN, FileStoreStatus},
+    internal::{errors, files::FileStoreStatus},
     wire::Problem,
 };
 use flower_engine::admin::files::are_enabled;
@@ -48,7 +48,7 @@ impl From<Refusal> for Box<Problem> {
             Refusal::Taken(_) => {
                 let detail = "another cluster with the same id owns this one's folder in the file \
                               store, so nothing was stored; run `flower files check`";
-                Problem::new(409, FOLDER_TAKEN, "Folder taken", detail).into()
+                errors::FILE_FOLDER_TAKEN.problem(detail).into()
             }
         }
     }

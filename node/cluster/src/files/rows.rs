@@ -7,7 +7,8 @@ use axum::{body::Body, response::Response};
 use bytes::Bytes;
 use flower_api::{
     access::{Caller, forbidden, unauthenticated},
-    files, partitions,
+    internal::errors,
+    partitions,
     wire::{Outcome, Problem, code, header},
 };
 use flower_engine::partition::Partition;
@@ -201,7 +202,7 @@ impl Access {
             (Self::Read, true) => format!("'{kind:.64}' has no such file that anyone may read"),
             (Self::Read, false) => format!("'{kind:.64}' has no such file"),
         };
-        let problem = Problem::new(404, files::code::UNKNOWN_FILE, "Unknown file", detail);
+        let problem = errors::UNKNOWN_FILE.problem(detail);
         Box::new(problem)
     }
 

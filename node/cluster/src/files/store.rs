@@ -10,11 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use flower_api::{
-    backup,
-    files::{code, store_error},
-    wire::Problem,
-};
+use flower_api::{backup, files::store_error, internal::errors, wire::Problem};
 use flower_backup::objects::{self, Client, Purpose};
 use flower_group::group::Group;
 use flower_runtime::env::Env;
@@ -55,12 +51,7 @@ impl From<StoreError> for Box<Problem> {
     fn from(error: StoreError) -> Self {
         warn!(%error, "a request to the file store failed");
         let detail = "the file store is unavailable; retry shortly. The node's log has the cause";
-        let problem = Problem::new(
-            503,
-            code::STORE_UNAVAILABLE,
-            "File store unavailable",
-            detail,
-        );
+        let problem = errors::FILE_STORE_UNAVAILABLE.problem(detail);
         Box::new(problem.retryable())
     }
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use flower_api::wire::{Problem, code};
+use flower_api::{internal::errors, wire::code};
 use serde_json::json;
 
 use super::{Result, rows::Rows};
@@ -41,5 +41,5 @@ pub(super) async fn check(rows: &Rows, key: &str) -> Result<()> {
         "partition '{}' was deleted during the upload",
         rows.partition
     );
-    Err(Problem::new(404, code::UNKNOWN_PARTITION, "Unknown partition", detail).into())
+    Err(errors::UNKNOWN_PARTITION.problem(detail).into())
 }

@@ -11,7 +11,8 @@ use std::{
 
 use bytes::Bytes;
 use flower_api::{
-    files::{OBJECT, code},
+    files::OBJECT,
+    internal::errors::{self, ErrorKind},
     wire::{self, Outcome, Problem},
 };
 use flower_runtime::memory::Reservation;
@@ -195,9 +196,9 @@ async fn on_disk<T: Send + 'static>(
     Ok(done.map_err(|why| StoreError::new(explain(why)))?)
 }
 
-fn incomplete(status: u16, why: &str) -> Box<Problem> {
+fn incomplete(kind: ErrorKind, why: &str) -> Box<Problem> {
     let detail = format!("{why}; nothing was stored");
-    Box::new(Problem::new(status, code::INCOMPLETE, "Upload incomplete", detail).retryable())
+    Box::new(kind.problem(detail).retryable())
 }
 
 impl Source<'_> {
@@ -213,7 +214,7 @@ impl Source<'_> {
                 Some(Ok(chunk)) => self.rest = chunk,
                 Some(Err(why)) => {
                     return Err(incomplete(
-                        400,
+                        errors::UPLOAD_INCOMPLETE,
                         &format!("the file was cut off: {why:.200}"),
                     ));
                 }
@@ -229,7 +230,7 @@ impl Source<'_> {
         let filled = files.group.env.within(upload.stall, self.fill(&mut block));
         filled.await.ok_or_else(|| {
             let why = format!("less than 64 KiB of the file arrived in {:?}", upload.stall);
-            incomplete(408, &why)
+            incomplete(errors::UPLOAD_STALLED, &why)
         })??;
         self.size += block.len() as u64;
         self.hash.update(&block);
@@ -240,7 +241,10 @@ impl Source<'_> {
             self.limit = upload.admit(self.rows, self.size).await?;
         }
         if block.len() < BLOCK_BYTES && upload.length.is_some_and(|length| length != self.size) {
-            return Err(incomplete(400, "the file does not have the announced size"));
+            return Err(incomplete(
+                errors::UPLOAD_INCOMPLETE,
+                "the file does not have the announced size",
+            ));
         }
         Ok(block)
     }
@@ -285,12 +289,7 @@ impl Source<'_> {
 
 fn key_reused() -> Box<Problem> {
     let detail = "this idempotency key was used for another file; use a new key for each file";
-    Box::new(Problem::new(
-        422,
-        wire::code::KEY_REUSED,
-        "Key reused",
-        detail,
-    ))
+    Box::new(errors::KEY_REUSED.problem(detail))
 }
 
 impl Files {

@@ -1,11 +1,11 @@
 //! The methods of timers and queues that handlers call, and the validation of their arguments.
 
 use flower_api::{
+    internal::errors,
     jobs::{
         Job, Kind, MAX_CLAIM, MAX_KEY_BYTES, MAX_LEASE_MS, MAX_PAYLOAD_BYTES, MAX_PAYLOAD_DEPTH,
     },
     plain,
-    wire::{Problem, code},
 };
 use serde_json::{Value, json};
 
@@ -33,7 +33,7 @@ impl Transaction {
                 "an argument of {name}.{method} has {bytes} bytes; the limit is \
                  {MAX_PAYLOAD_BYTES}. Store the data in a row and pass its id"
             );
-            let problem = Problem::new(413, code::TOO_LARGE, "Too large", detail);
+            let problem = errors::TOO_LARGE.problem(detail);
             return Err(CallError::Refused(problem).into());
         }
         let mut call = || {

@@ -2,8 +2,8 @@
 //! message becomes available again without any background work.
 
 use flower_api::{
-    jobs::{HELD, Job, MAX_CLAIM},
-    wire::{Problem, code},
+    internal::errors,
+    jobs::{Job, MAX_CLAIM},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -35,7 +35,7 @@ impl Store<'_> {
                 "queue {} delivers no messages while timers and queues are held",
                 self.name
             );
-            let problem = Problem::new(503, HELD, "Jobs held", detail).retryable();
+            let problem = errors::JOBS_HELD.problem(detail).retryable();
             return Err(CallError::Refused(problem.setting("FLOWER_HOLD_JOBS")).into());
         }
         super::check_caught_up(&*self.tx.view)?;
@@ -155,7 +155,7 @@ impl Store<'_> {
             "the lease on message {id:.64} of queue {} is no longer valid: {why}; stop working on it",
             self.name
         );
-        Err(CallError::Refused(Problem::new(409, code::STALE_LEASE, "Stale lease", detail)).into())
+        Err(CallError::Refused(errors::STALE_LEASE.problem(detail)).into())
     }
 
     /// A restore can bring back the lease of an attempt that still runs in the partition's previous

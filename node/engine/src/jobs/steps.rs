@@ -3,13 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flower_api::{
-    actions::{INVALID_STEP, MAX_STEPS_BYTES},
-    admin::code::UPGRADE_REQUIRED,
-    features::FeatureLevel,
-    jobs::Job,
-    wire::Problem,
-};
+use flower_api::{actions::MAX_STEPS_BYTES, features::FeatureLevel, internal::errors, jobs::Job};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -46,7 +40,7 @@ impl Store<'_> {
     pub(super) fn save_step(&mut self, job: &Job, name: &str, result: &str) -> Result<()> {
         if !supports_steps(&*self.tx.view)? {
             let detail = format!("{} is not enabled in this group", FeatureLevel::WORKFLOWS);
-            let problem = Problem::new(409, UPGRADE_REQUIRED, "Upgrade required", detail);
+            let problem = errors::STEP_NEEDS_UPGRADE.problem(detail);
             return Err(CallError::Refused(problem).into());
         }
         let mut steps = self.steps(job)?;
@@ -59,7 +53,7 @@ impl Store<'_> {
             let detail = format!(
                 "the steps of the job would have {bytes} bytes; the limit is {MAX_STEPS_BYTES}"
             );
-            let problem = Problem::new(413, INVALID_STEP, "Too large", detail);
+            let problem = errors::INVALID_STEP.problem(detail);
             return Err(CallError::Refused(problem).into());
         }
         let changes = json!({ STEPS: steps }).to_string();

@@ -8,9 +8,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::{
     access::Caller,
+    internal::errors,
     logs::Line,
     manifest::{Function, Manifest},
-    wire::{Problem, code},
+    wire::Problem,
 };
 use serde_json::{Value, json};
 
@@ -239,10 +240,5 @@ fn unknown(manifest: &Manifest, name: &str, endpoint: bool) -> Box<Problem> {
         true => format!("'{name}' is a query or a mutation, not an action"),
         false => format!("the application has no action '{name:.64}'"),
     };
-    Box::new(Problem::new(
-        404,
-        code::UNKNOWN_FUNCTION,
-        "Unknown function",
-        detail,
-    ))
+    Box::new(errors::UNKNOWN_FUNCTION.problem(detail))
 }

@@ -4,11 +4,11 @@
 use std::borrow::Cow;
 
 use flower_api::{
-    internal::wrapped,
+    internal::{errors, wrapped},
     limits::RECEIPT_RESULT_BYTES,
     manifest::{Function, FunctionKind, Manifest},
     plain,
-    wire::{Problem, code},
+    wire::Problem,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -79,12 +79,7 @@ pub(super) fn find<'a>(
             )
         }
     };
-    Err(CallError::Refused(Problem::new(
-        404,
-        code::UNKNOWN_FUNCTION,
-        "Unknown function",
-        detail,
-    )))
+    Err(CallError::Refused(errors::UNKNOWN_FUNCTION.problem(detail)))
 }
 
 /// Validates arguments, and returns them with defaults filled in and timestamps converted.

@@ -4,9 +4,7 @@
 use std::ops::Bound;
 
 use flower_api::{
-    ClusterId, GroupId, Revision,
-    partitions::{GroupAddresses, code},
-    wire::{self, Problem},
+    ClusterId, GroupId, Revision, internal::errors, partitions::GroupAddresses, wire::Problem,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
@@ -362,17 +360,16 @@ impl Partition {
         let detail = format!(
             "partition '{self}' does not exist; list partitions with `flower partition list`"
         );
-        Box::new(Problem::new(
-            404,
-            wire::code::UNKNOWN_PARTITION,
-            "No such partition",
-            detail,
-        ))
+        Box::new(
+            errors::UNKNOWN_PARTITION
+                .titled("No such partition")
+                .problem(detail),
+        )
     }
 
     /// The error `partition-moving`.
     pub fn moving(&self) -> Box<Problem> {
         let detail = format!("partition '{self}' is being moved or restored; retry shortly");
-        Box::new(Problem::new(503, code::MOVING, "Partition moving", detail).retryable())
+        Box::new(errors::PARTITION_MOVING.problem(detail).retryable())
     }
 }

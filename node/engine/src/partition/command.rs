@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use flower_api::{
-    ClusterId, GroupId, Revision,
-    features::FeatureLevel,
-    partitions::{GroupAddresses, code},
-    wire::Problem,
+    ClusterId, GroupId, Revision, features::FeatureLevel, internal::errors,
+    partitions::GroupAddresses,
 };
 use serde::{Deserialize, Serialize};
 
@@ -391,5 +389,5 @@ fn check_named(command: &Command) -> Result<(), CallError> {
 }
 
 pub(super) fn conflict(detail: String) -> CallError {
-    CallError::Refused(Problem::new(409, code::CONFLICT, "Conflict", detail))
+    CallError::Refused(errors::PARTITION_CONFLICT.problem(detail))
 }

@@ -3,10 +3,7 @@
 //! The source coordinates a move, and [`State::Committed`] is its commit point. At most one group
 //! serves a partition at a time, and epochs make delayed requests harmless.
 
-use flower_api::{
-    partitions::{MAX_PER_GROUP, code},
-    wire::Problem,
-};
+use flower_api::{internal::errors, partitions::MAX_PER_GROUP};
 
 use super::{
     Change, Floor,
@@ -55,12 +52,7 @@ impl Execution<'_> {
                 if epoch > current || matches!(old, State::Incoming(n) if n != floor.batches) =>
             {
                 let detail = format!("the copy of partition '{partition}' is incomplete");
-                return Err(CallError::Refused(Problem::new(
-                    409,
-                    code::MOVE_FAILED,
-                    "Move failed",
-                    detail,
-                )));
+                return Err(CallError::Refused(errors::MOVE_FAILED.problem(detail)));
             }
             (Change::Create { .. } | Change::Offer, _) if epoch > current => {
                 self.check_vacant(partition, &old)?;
@@ -225,5 +217,5 @@ impl Execution<'_> {
 
 pub(super) fn busy(partition: &Partition, why: &str) -> CallError {
     let detail = format!("partition '{partition}' {why}; retry shortly");
-    CallError::Refused(Problem::new(503, code::BUSY, "Partition busy", detail).retryable())
+    CallError::Refused(errors::PARTITION_BUSY.problem(detail).retryable())
 }

@@ -3,7 +3,7 @@
 //! A closed group accepts no partition, so once it is empty it stays so. Its tombstones say which
 //! names are deleted and which epochs are used, so group 0 inherits them before it unregisters it.
 
-use flower_api::{GroupId, partitions::code, wire::Problem};
+use flower_api::{GroupId, internal::errors, wire::Problem};
 
 use super::{
     catalog::{self, List, Reservation, State, Tenancy},
@@ -58,7 +58,7 @@ pub fn first_timeline(group: &dyn View) -> Result<u32, ViewError> {
 /// The error for a partition that is sent to a closed group.
 pub fn closed() -> Problem {
     let detail = "the group is being removed and accepts no partitions; choose another group";
-    Problem::new(409, code::GROUP_CLOSED, "Group closed", detail)
+    errors::GROUP_CLOSED.problem(detail)
 }
 
 impl Execution<'_> {

@@ -11,7 +11,7 @@ pub(crate) mod swap;
 #[cfg(test)]
 mod tests;
 
-use flower_api::{Revision, partitions::code, wire::Problem};
+use flower_api::{Revision, internal::errors, wire::Problem};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -171,7 +171,7 @@ pub fn unknown(partition: &Partition, id: Option<&str>) -> Problem {
         Some(id) => format!("no restore '{id:.300}' has run in partition '{partition}'"),
         None => format!("partition '{partition}' has not been restored"),
     };
-    Problem::new(404, code::UNKNOWN_RESTORE, "No such restore", detail)
+    errors::UNKNOWN_RESTORE.problem(detail)
 }
 
 impl Execution<'_> {

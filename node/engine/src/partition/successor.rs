@@ -2,10 +2,7 @@
 //!
 //! It is in the log, so a standby that has applied it has every write that the group acknowledged.
 
-use flower_api::{
-    ClusterId,
-    wire::{Problem, code},
-};
+use flower_api::{ClusterId, internal::errors, wire::Problem};
 use serde::{Deserialize, Serialize};
 
 use super::{catalog, command::Execution};
@@ -49,7 +46,7 @@ impl Successor {
              writes; send the request there",
             self.cluster
         );
-        Problem::new(503, code::SUPERSEDED, "Cluster superseded", detail).retryable()
+        errors::SUPERSEDED.problem(detail).retryable()
     }
 }
 

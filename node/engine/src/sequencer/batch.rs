@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use flower_api::{
-    Revision,
-    wire::{Problem, code},
-};
+use flower_api::{Revision, internal::errors, wire::Problem};
 
 use super::{BatchId, JobId, Reply};
 use crate::data::{
@@ -109,7 +106,7 @@ pub(super) fn timed_out(begun: bool) -> Problem {
     } else {
         "the call timed out before it started and was not applied"
     };
-    let problem = Problem::new(504, code::TIMEOUT, "Timeout", detail);
+    let problem = errors::TIMEOUT.problem(detail);
     if begun {
         problem.unknown()
     } else {
@@ -127,18 +124,16 @@ pub(super) fn mix(seed: u64, revision: u64) -> u64 {
 
 /// The error for a call that finds the queue full.
 pub(super) fn overloaded(waiting: usize) -> Problem {
-    Problem::new(
-        429,
-        code::OVERLOADED,
-        "Overloaded",
-        format!("{waiting} mutations are already queued; retry shortly"),
-    )
-    .retryable()
-    .setting("FLOWER_LIMIT_QUEUE")
+    errors::OVERLOADED
+        .problem(format!(
+            "{waiting} mutations are already queued; retry shortly"
+        ))
+        .retryable()
+        .setting("FLOWER_LIMIT_QUEUE")
 }
 
 /// The error for a call that is still queued shortly before its deadline.
 pub(super) fn queued_too_long() -> Problem {
     let detail = "the mutation waited too long behind others and was not applied; retry shortly";
-    Problem::new(429, code::OVERLOADED, "Overloaded", detail).retryable()
+    errors::OVERLOADED.problem(detail).retryable()
 }

@@ -1,7 +1,8 @@
 //! A handler's access to its caller.
 
 use flower_api::{
-    access::{Caller, IDENTITY_NEEDED, forbidden},
+    access::{Caller, forbidden},
+    internal::errors,
     wire::Problem,
 };
 
@@ -20,12 +21,7 @@ impl Transaction {
             Caller::Service | Caller::Admin | Caller::Action => Ok("service".into()),
             Caller::Anonymous => Ok("anonymous".into()),
             Caller::User(claims) => Ok(claims.to_string()),
-            Caller::AnyUser => Err(stop(Problem::new(
-                403,
-                IDENTITY_NEEDED,
-                "Identity needed",
-                "",
-            ))),
+            Caller::AnyUser => Err(stop(errors::IDENTITY_NEEDED.problem(""))),
         }
     }
 

@@ -1,9 +1,6 @@
 //! The limits of a new file, and the totals of a partition's files.
 
-use flower_api::{
-    files::code,
-    wire::{self, Problem},
-};
+use flower_api::{internal::errors, wire::Problem};
 use serde_json::json;
 
 use super::transaction::{DbError, Result, Transaction, declared};
@@ -29,14 +26,14 @@ impl Transaction {
         let (size, mut limit) = (size_of_file(&row), kind.max_bytes);
         if size > limit {
             let detail = format!("a file in {table} must not exceed {limit} bytes");
-            let problem = Problem::new(413, wire::code::TOO_LARGE, "Too large", detail);
+            let problem = errors::TOO_LARGE.problem(detail);
             return Err(refusal(problem));
         }
         let media_type = row.get("type").and_then(|value| value.as_str());
         if let Some(refused) = media_type.filter(|media_type| !kind.allows(media_type)) {
             let allowed = kind.types.join(", ");
             let detail = format!("{table} does not take the type {refused}; it takes {allowed}");
-            let problem = Problem::new(415, code::UNSUPPORTED_TYPE, "Unsupported type", detail);
+            let problem = errors::UNSUPPORTED_TYPE.problem(detail);
             return Err(refusal(problem));
         }
         record::canonical(table, declared(&deployment, table)?, &mut row).map_err(invalid)?;
@@ -77,6 +74,6 @@ fn over_quota(used: u64, size: u64, quota: u64) -> Problem {
     );
     Problem {
         data: Some(json!({ "fileBytes": used, "addedBytes": size, "quota": quota })),
-        ..Problem::new(409, code::QUOTA, "Quota exceeded", detail)
+        ..errors::FILE_QUOTA_EXCEEDED.problem(detail)
     }
 }

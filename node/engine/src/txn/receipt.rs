@@ -11,9 +11,9 @@ use std::{fmt, ops::Bound, str::FromStr};
 use bytes::Bytes;
 use flower_api::{
     PartitionId, Revision,
-    internal::wrapped,
+    internal::{errors, wrapped},
     limits::{KEY_CHARS, RECEIPT_RESULT_BYTES},
-    wire::{Outcome, Problem, code},
+    wire::{Outcome, Problem},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -76,15 +76,14 @@ impl FromStr for IdempotencyKey {
     fn from_str(text: &str) -> Result<Self, Box<Problem>> {
         let printable = text.bytes().all(|b| (0x21..=0x7e).contains(&b));
         if text.is_empty() || text.len() > KEY_CHARS || !printable {
-            return Err(Box::new(Problem::new(
-                400,
-                code::MALFORMED,
-                "Malformed idempotency key",
-                format!(
-                    "Idempotency-Key must be 1 to {KEY_CHARS} printable ASCII characters \
+            return Err(Box::new(
+                errors::MALFORMED
+                    .titled("Malformed idempotency key")
+                    .problem(format!(
+                        "Idempotency-Key must be 1 to {KEY_CHARS} printable ASCII characters \
                      without spaces; send a UUIDv7"
-                ),
-            )));
+                    )),
+            ));
         }
         Ok(Self(text.to_owned()))
     }
@@ -379,28 +378,18 @@ pub fn check(
 
 /// The error for a key that was used for a different call.
 pub fn key_reused(key: &IdempotencyKey, mutation: &str) -> Problem {
-    Problem::new(
-        422,
-        code::KEY_REUSED,
-        "Key reused",
-        format!(
-            "key '{key}' was already used for a different call to '{mutation}'; use a new key \
+    errors::KEY_REUSED.problem(format!(
+        "key '{key}' was already used for a different call to '{mutation}'; use a new key \
              for each new call"
-        ),
-    )
+    ))
 }
 
 fn key_expired(key: &IdempotencyKey, now_ms: u64, period: &str) -> Problem {
-    let mut problem = Problem::new(
-        410,
-        code::KEY_EXPIRED,
-        "Key expired",
-        format!(
-            "key '{key}' is older than {period}, or the client's \
+    let mut problem = errors::KEY_EXPIRED.problem(format!(
+        "key '{key}' is older than {period}, or the client's \
              clock is behind the server's; either may be wrong. The call was not run, but an \
              earlier attempt may have been; check the data, then call with a new key"
-        ),
-    );
+    ));
     // The outcome is unknown, but a retry is useless: this key is rejected permanently.
     problem.outcome = Outcome::Unknown;
     // Lets a client that just generated the key see how far its clock is behind.

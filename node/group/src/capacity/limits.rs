@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use flower_api::{
-    admin,
+    internal::errors,
     limits::{KIB, MIB},
     sizing::{self, CachePolicy, MemoryPlan, Workload},
-    wire::{Problem, code},
+    wire::Problem,
 };
 use flower_runtime::{
     config::{Config, RawSettings, WatchLimits},
@@ -179,7 +179,7 @@ impl Policy {
 impl Monitor {
     /// Shrinks the caches for a lower limit that is about to be applied.
     pub async fn lower_memory(&self, limit: u64) -> Result<(), Box<Problem>> {
-        let refusal = |why: String| Problem::new(409, admin::code::UNSAFE, "Resize refused", why);
+        let refusal = |why: String| errors::UNSAFE.titled("Resize refused").problem(why);
         let resizing = self.resizing.lock().await;
         let policy = self.sizing.lock().policy;
         let (policy, running) = (policy.zip(self.plan()))
@@ -218,7 +218,9 @@ impl Monitor {
             release_free_memory();
         }
         let why = format!("the node still uses {} MiB; retry shortly", used / MIB);
-        Err(Problem::new(503, code::NOT_READY, "Memory in use", why)
+        Err(errors::NOT_READY
+            .titled("Memory in use")
+            .problem(why)
             .retryable()
             .into())
     }

@@ -1,8 +1,8 @@
 //! Reports the group's time, and moves it back on request.
 
 use flower_api::{
-    admin::code,
     clock::{ClockRequest, ClockStatus},
+    internal::errors,
     jobs::Kind,
     wire::{Problem, ReadClass},
 };
@@ -47,12 +47,9 @@ pub async fn status(
                  retry",
                 skew_ms / 1_000
             );
-            return Err(Box::new(Problem::new(
-                409,
-                code::UNSAFE,
-                "Reset refused",
-                why,
-            )));
+            return Err(Box::new(
+                errors::UNSAFE.titled("Reset refused").problem(why),
+            ));
         }
         reset(group, deadline).await?;
     }

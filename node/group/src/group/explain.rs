@@ -7,7 +7,8 @@ use flower_api::{
     Revision,
     access::Caller,
     explain::{AskCell, AskQuery, Budget, CellExplained, QueryExplained, class},
-    wire::{Problem, code},
+    internal::errors,
+    wire::Problem,
 };
 use flower_engine::{
     CallError, Cost, Deployment, Limits, ReadSet, View, deploy, explain, limits::setting,
@@ -127,7 +128,7 @@ type Measurements = Result<(u64, Cost, ReadSet), (Problem, Option<Cost>, Option<
 /// limit.
 fn too_slow(wall_ms: u64) -> Problem {
     let detail = format!("the query exceeds the time limit of {wall_ms} ms");
-    Problem::new(500, code::BUDGET, "Budget exceeded", detail).setting(setting::WALL_MS)
+    errors::BUDGET.problem(detail).setting(setting::WALL_MS)
 }
 
 fn explanation(

@@ -8,6 +8,7 @@ use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 use bytes::Bytes;
 use flower_api::{
     export::{GivenUp, Line},
+    internal::errors,
     wire::{Problem, ReadClass, code},
 };
 use flower_engine::{
@@ -100,7 +101,7 @@ impl Tenant<'_> {
             .filter(|_| !salvage && !group.has_checksums())
         {
             let detail = format!("the state file is damaged: {why}. {DAMAGE_ADVICE}");
-            return Err(Problem::new(409, code::STORAGE_DAMAGED, "Storage damaged", detail).into());
+            return Err(errors::EXPORT_DAMAGED.problem(detail).into());
         }
         // A scheduled export would otherwise repeat the same stale rows.
         if tables.is_some()
@@ -254,13 +255,9 @@ fn given_up(why: String) -> Bytes {
 }
 
 fn busy() -> Problem {
-    Problem::new(
-        429,
-        code::OVERLOADED,
-        "Overloaded",
-        "another export is in progress on this node; wait for it or use another node",
-    )
-    .retryable()
+    errors::OVERLOADED
+        .problem("another export is in progress on this node; wait for it or use another node")
+        .retryable()
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use flower_api::{
-    admin,
     export::{self, Bundle, Header, Import, Imported, Line, Step},
+    internal::errors,
     manifest::Manifest,
     wire::Problem,
 };
@@ -120,8 +120,7 @@ impl Tenant<'_> {
 }
 
 fn refused(why: &str) -> Box<Problem> {
-    let title = "Invalid export";
     let detail = format!("{why}; nothing was written");
-    let problem = Problem::new(422, admin::code::BAD_EXPORT, title, detail);
+    let problem = errors::BAD_EXPORT.problem(detail);
     Box::new(problem)
 }

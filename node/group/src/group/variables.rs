@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use flower_api::{actions::MISSING_VARIABLE, manifest::Manifest};
+use flower_api::{internal::errors, manifest::Manifest};
 use flower_engine::js::action::{Failed, MAX_VALUE_BYTES};
 use flower_runtime::{env::ThreadId, host::Host};
 
@@ -77,7 +77,7 @@ impl Variables {
 pub fn classify(mut failed: Failed) -> Failed {
     let thrown = failed.thrown.as_deref().unwrap_or_default();
     if failed.problem.status == 500 && thrown.contains(EXCEPTION) {
-        failed.problem.code = MISSING_VARIABLE.into();
+        failed.problem.code = errors::VARIABLE_MISSING_IN_ACTION.code.into();
     }
     failed
 }

@@ -10,7 +10,8 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use flower_api::{
     Revision,
-    wire::{Problem, ReadClass, code},
+    internal::errors,
+    wire::{Problem, ReadClass},
 };
 use flower_engine::partition::Partition;
 use flower_raft::consensus::{Consensus, Contact};
@@ -256,47 +257,35 @@ fn too_stale(ms: u64, contact: Option<Contact>, now: Mono) -> Problem {
                 .to_owned()
         }
     };
-    Problem::new(
-        503,
-        code::TOO_STALE,
-        "Too stale",
-        format!(
+    errors::TOO_STALE
+        .problem(format!(
             "this node cannot guarantee data at most {ms} ms old: {why}; use another node or a \
              larger bound"
-        ),
-    )
-    .retryable()
+        ))
+        .retryable()
 }
 
 fn not_recovered() -> Problem {
-    Problem::new(
-        503,
-        code::NOT_READY,
-        "Not ready",
-        "this node is replaying its log after a restart; retry shortly or use another node",
-    )
-    .retryable()
+    errors::NOT_READY
+        .problem(
+            "this node is replaying its log after a restart; retry shortly or use another node",
+        )
+        .retryable()
 }
 
 fn behind(min: Revision) -> Problem {
-    Problem::new(
-        504,
-        code::TIMEOUT,
-        "Timeout",
-        format!(
+    errors::TIMEOUT
+        .problem(format!(
             "timed out waiting for this node to apply revision {min}; use another node, or check \
              that the revision came from this cluster"
-        ),
-    )
-    .retryable()
+        ))
+        .retryable()
 }
 
 fn no_read_index(why: &str) -> Problem {
-    Problem::new(
-        503,
-        code::NO_QUORUM,
-        "No quorum",
-        format!("a fresh read requires a leader with a quorum: {why}"),
-    )
-    .retryable()
+    errors::NO_QUORUM
+        .problem(format!(
+            "a fresh read requires a leader with a quorum: {why}"
+        ))
+        .retryable()
 }

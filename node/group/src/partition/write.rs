@@ -20,10 +20,7 @@ pub mod tracker;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flower_api::{
-    access::Caller,
-    wire::{Problem, code},
-};
+use flower_api::{access::Caller, internal::errors, wire::Problem};
 use flower_engine::{
     PatchBuilder, Space,
     internal::is_table_import,
@@ -242,12 +239,7 @@ impl Drop for Owner {
 
 /// The error for a command whose outcome is unknown.
 pub fn unknown() -> Problem {
-    Problem::new(
-        504,
-        code::TIMEOUT,
-        "Outcome unknown",
-        "the leader changed during the call, or did not respond in time; retry with the same key \
-         to get its outcome",
-    )
+    errors::TIMEOUT.titled("Outcome unknown").problem("the leader changed during the call, or did not respond in time; retry with the same key \
+         to get its outcome")
     .unknown()
 }

@@ -2,7 +2,7 @@
 
 use std::{convert::Infallible, sync::Arc};
 
-use flower_api::{access::RATE_LIMITED, wire::Problem};
+use flower_api::{internal::errors, wire::Problem};
 use flower_runtime::{config::UserSettings, net::admission::Admission};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
@@ -68,7 +68,8 @@ impl Quotas {
 fn limited(limit: String, setting: &str) -> Box<Problem> {
     let detail = format!("each caller is limited to {limit}");
     Box::new(
-        Problem::new(429, RATE_LIMITED, "Rate limited", detail)
+        errors::RATE_LIMITED
+            .problem(detail)
             .retryable()
             .setting(setting),
     )

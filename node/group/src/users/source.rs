@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
-use flower_api::wire::{Problem, code};
+use flower_api::{internal::errors, wire::Problem};
 use flower_runtime::{
     config::{JwtSettings, KeySource},
     env::{Env, tls::files::install_provider},
@@ -75,9 +75,7 @@ impl Issuer {
         }
         if matches!(verified, Err(Rejection::UnknownKey)) && !self.state.borrow().current {
             let detail = "cannot load the identity provider's keys; the node's log has the reason";
-            return Err(Box::new(
-                Problem::new(503, code::NOT_READY, "Not ready", detail).retryable(),
-            ));
+            return Err(Box::new(errors::NOT_READY.problem(detail).retryable()));
         }
         let user = verified?;
         self.check_current(env, &user).map(|()| user)

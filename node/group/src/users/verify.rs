@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use flower_api::{
-    access::{TOKEN_EXPIRED, unauthenticated},
-    wire::Problem,
-};
+use flower_api::{access::unauthenticated, internal::errors, wire::Problem};
 use flower_store::sabotage::{FeatureBug, is_injected};
 use jsonwebtoken::{
     Validation,
@@ -55,7 +52,7 @@ impl User {
 /// The error that makes clients get a new token.
 pub fn outdated(why: &str) -> Box<Problem> {
     let detail = format!("the user token {why}; get a new one from the identity provider");
-    Box::new(Problem::new(401, TOKEN_EXPIRED, "Token expired", detail))
+    Box::new(errors::TOKEN_EXPIRED.problem(detail))
 }
 
 pub(crate) enum Rejection {

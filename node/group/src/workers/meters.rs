@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
     actions,
-    partitions::{MAX_PER_GROUP, code},
+    internal::errors::{self, ErrorKind},
+    partitions::MAX_PER_GROUP,
     wire::{self, Problem},
 };
 use flower_engine::partition::Partition;
@@ -92,7 +93,7 @@ const ACTION_ERRORS: [&str; 6] = [
     actions::MISSING_VARIABLE,
     actions::DIFFERENT_ARGUMENTS,
     actions::INVALID_STEP,
-    "action-state-lost",
+    errors::ACTION_STATE_LOST.code,
     "status-",
 ];
 
@@ -199,7 +200,7 @@ impl Meters {
         match limit.filter(|_| !admitted) {
             None => Ok(()),
             Some(limit) => Err(exceeded(
-                code::CALL_QUOTA,
+                errors::CALL_QUOTA_EXCEEDED,
                 format!("partition '{partition}' is limited to {limit} calls per second; retry"),
             )),
         }
@@ -217,7 +218,7 @@ impl Meters {
             if let Some(limit) = limit.filter(|limit| open >= *limit) {
                 table.refuse(name, QuotaKind::Watches);
                 return Err(exceeded(
-                    code::WATCH_QUOTA,
+                    errors::WATCH_QUOTA_EXCEEDED,
                     format!("partition '{name}' is limited to {limit} open watches; close one"),
                 ));
             }
@@ -314,11 +315,11 @@ impl Meters {
     }
 }
 
-fn exceeded(code: &str, advice: String) -> Box<Problem> {
+fn exceeded(kind: ErrorKind, advice: String) -> Box<Problem> {
     let detail = format!(
         "{advice}, or raise the quota in its FlowerPartition or with `flower partition quota`"
     );
-    Box::new(Problem::new(429, code, "Quota exceeded", detail).retryable())
+    Box::new(kind.problem(detail).retryable())
 }
 
 #[cfg(test)]

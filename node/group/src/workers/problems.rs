@@ -1,96 +1,75 @@
 //! Errors of calls that a worker could not start or finish.
 
-use flower_api::{
-    admin,
-    wire::{Problem, code},
-};
+use flower_api::{internal::errors, wire::Problem};
 
 use super::LOAD_FACTOR;
 
 pub(super) fn over_budget(wall_ms: u64) -> Problem {
-    Problem::new(
-        500,
-        code::BUDGET,
-        "Budget exceeded",
-        format!("the function exceeded the time limit of {wall_ms} ms; nothing was written"),
-    )
-    .setting("FLOWER_LIMIT_WALL_MS")
+    errors::BUDGET
+        .problem(format!(
+            "the function exceeded the time limit of {wall_ms} ms; nothing was written"
+        ))
+        .setting("FLOWER_LIMIT_WALL_MS")
 }
 
 pub(super) fn page_too_slow(wall_ms: u64) -> Problem {
-    Problem::new(
-        500,
-        code::BUDGET,
-        "Budget exceeded",
-        format!(
+    errors::BUDGET
+        .problem(format!(
             "a batch over stored data exceeded the time limit of {wall_ms} ms; nothing was \
              written"
-        ),
-    )
-    .setting("FLOWER_LIMIT_BUILD_WALL_MS")
+        ))
+        .setting("FLOWER_LIMIT_BUILD_WALL_MS")
 }
 
 pub(super) fn load_too_slow(wall_ms: u64) -> Problem {
-    Problem::new(
-        422,
-        admin::code::BAD_BUNDLE,
-        "Bundle rejected",
-        format!(
+    errors::BAD_BUNDLE
+        .problem(format!(
             "loading the bundle took longer than {wall_ms} ms ({LOAD_FACTOR} times the call \
              limit); the active application is unchanged. Do less work at the top level of the \
              module"
-        ),
-    )
-    .setting("FLOWER_LIMIT_WALL_MS")
+        ))
+        .setting("FLOWER_LIMIT_WALL_MS")
 }
 
 /// The error for a call that never started because loading timed out.
 pub(super) fn not_loaded(wall_ms: u64) -> Problem {
-    Problem::new(
-        500,
-        code::BUDGET,
-        "Budget exceeded",
-        format!(
+    errors::BUDGET
+        .problem(format!(
             "loading the bundle took longer than {wall_ms} ms ({LOAD_FACTOR} times the call \
              limit); nothing was written"
-        ),
-    )
-    .setting("FLOWER_LIMIT_WALL_MS")
+        ))
+        .setting("FLOWER_LIMIT_WALL_MS")
 }
 
 /// No worker became available before the call's deadline.
 pub(crate) fn no_worker() -> Problem {
-    Problem::new(
-        504,
-        code::TIMEOUT,
-        "Timeout",
-        "timed out waiting for a JavaScript worker; nothing was applied. Retry, or configure \
+    errors::TIMEOUT
+        .problem(
+            "timed out waiting for a JavaScript worker; nothing was applied. Retry, or configure \
          more workers",
-    )
-    .retryable()
-    .setting("FLOWER_WORKERS")
+        )
+        .retryable()
+        .setting("FLOWER_WORKERS")
 }
 
 /// The call's deadline passed while it waited for the disk.
 pub(super) fn disk_too_slow() -> Problem {
     let detail = "timed out waiting for the disk; nothing was applied. Retry, read fewer rows, or \
                   give the node more memory or a faster volume";
-    Problem::new(504, code::TIMEOUT, "Timeout", detail).retryable()
+    errors::TIMEOUT.problem(detail).retryable()
 }
 
 pub(super) fn overloaded(queue: usize) -> Problem {
-    Problem::new(
-        429,
-        code::OVERLOADED,
-        "Overloaded",
-        format!("{queue} calls are already waiting for a worker; retry shortly"),
-    )
-    .retryable()
-    .setting("FLOWER_LIMIT_QUEUE")
+    errors::OVERLOADED
+        .problem(format!(
+            "{queue} calls are already waiting for a worker; retry shortly"
+        ))
+        .retryable()
+        .setting("FLOWER_LIMIT_QUEUE")
 }
 
 pub(super) fn internal(detail: impl Into<String>) -> Problem {
-    Problem::new(500, code::INTERNAL, "Internal error", detail)
+    errors::INTERNAL.problem(detail)
 }
 
 pub(super) fn panicked() -> Problem {
@@ -99,7 +78,7 @@ pub(super) fn panicked() -> Problem {
 
 pub(super) fn stopping() -> Problem {
     let detail = "this node is shutting down; use another node";
-    Problem::new(503, code::NOT_READY, "Not ready", detail).retryable()
+    errors::NOT_READY.problem(detail).retryable()
 }
 
 pub(super) fn share_used(queued: usize) -> Problem {
@@ -107,6 +86,6 @@ pub(super) fn share_used(queued: usize) -> Problem {
         "this partition or user has used its share of the query queue ({queued} queries are \
          waiting); retry shortly"
     );
-    let problem = Problem::new(429, code::OVERLOADED, "Overloaded", detail);
+    let problem = errors::OVERLOADED.problem(detail);
     problem.retryable().setting("FLOWER_LIMIT_QUEUE")
 }

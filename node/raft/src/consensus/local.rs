@@ -2,12 +2,7 @@
 
 use std::sync::Arc;
 
-use flower_api::{
-    MemberId,
-    admin::{Done, code},
-    report::FollowerLag,
-    wire::Problem,
-};
+use flower_api::{MemberId, admin::Done, internal::errors, report::FollowerLag, wire::Problem};
 use flower_runtime::env::{Env, Fatal, Mono};
 use flower_store::{LogPosition, StateView};
 use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
@@ -90,7 +85,7 @@ impl LocalRaft {
             ),
             None => "no leader is known".to_owned(),
         };
-        Err(Problem::new(409, code::NOT_LEADER, "Not the leader", detail).retryable())
+        Err(errors::NOT_LEADER_CONFLICT.problem(detail).retryable())
     }
 
     /// The other members, as the leader sees them; none when this node does not lead.

@@ -2,10 +2,7 @@
 
 use std::cmp::Reverse;
 
-use flower_api::{
-    limits::MIB,
-    wire::{Problem, code},
-};
+use flower_api::{internal::errors, limits::MIB, wire::Problem};
 
 use super::{Balance, Denial, Owner};
 
@@ -26,7 +23,7 @@ pub(super) fn problem(owner: Owner, denial: Denial, balance: &Balance) -> Box<Pr
             format!("this node has no memory for more {what} ({holders}); {advice}")
         }
     };
-    Box::new(Problem::new(429, code::OVERLOADED, "Overloaded", detail).retryable())
+    Box::new(errors::OVERLOADED.problem(detail).retryable())
 }
 
 impl Balance {

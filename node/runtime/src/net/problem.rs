@@ -1,10 +1,9 @@
 //! Errors that several layers report about a request.
 
-use flower_api::wire::{Problem, code};
+use flower_api::{internal::errors, wire::Problem};
 
 pub fn malformed(detail: impl Into<String>) -> Box<Problem> {
-    let title = "Malformed request";
-    Box::new(Problem::new(400, code::MALFORMED, title, detail))
+    Box::new(errors::MALFORMED.problem(detail))
 }
 
 /// The error for a call that has read a damaged part of the state file.
@@ -13,10 +12,5 @@ pub fn damaged(error: &flower_engine::ViewError) -> Box<Problem> {
         "{}. Use another node, or restore a backup if this is the only one",
         error.0
     );
-    Box::new(Problem::new(
-        500,
-        code::STORAGE_DAMAGED,
-        "Storage damaged",
-        detail,
-    ))
+    Box::new(errors::STORAGE_DAMAGED.problem(detail))
 }

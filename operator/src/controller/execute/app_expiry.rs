@@ -2,12 +2,13 @@
 //! `spec.app.refuseExpiry`.
 
 use flower_api::{
-    admin::{AdminError, code},
+    admin::AdminError,
     internal::{
+        errors,
         expiry::{Candidate, CountExpired},
         requests,
     },
-    wire::{self, Problem},
+    wire::{self},
 };
 
 use super::{act::Stage, leader::Leader};
@@ -47,7 +48,7 @@ pub(in crate::controller) async fn check(stage: &Stage<'_>) -> Result<(), AdminE
     };
     if refuses(stage) {
         let detail = format!("{EXPIRY_REFUSED}: {warning}");
-        let problem = Problem::new(422, code::BAD_BUNDLE, "Bundle rejected", detail);
+        let problem = errors::BAD_BUNDLE.problem(detail);
         return Err(AdminError::Refused(Box::new(problem)));
     }
     let events = &stage.ctx.events;

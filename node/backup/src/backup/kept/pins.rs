@@ -6,10 +6,11 @@ use anyhow::{Error, Result, bail, ensure};
 use flower_api::{
     GroupId,
     backup::{
-        self, Job, MAX_NAME_BYTES, Phase, Snapshot,
+        Job, MAX_NAME_BYTES, Phase, Snapshot,
         kept::{KeptSnapshot, MAX_PIN_MS, Pin, PinSnapshot, ReleaseSnapshot},
     },
-    wire::{Problem, code},
+    internal::errors,
+    wire::Problem,
 };
 use parking_lot::Mutex;
 
@@ -35,12 +36,13 @@ const MAX_REQUESTS: usize = 64;
 const MAX_PINS: usize = 2_000;
 
 fn invalid(why: impl Into<String>) -> Problem {
-    Problem::new(400, code::INVALID_ARGS, "Invalid request", why.into())
+    errors::INVALID_ARGS.problem(why.into())
 }
 
 fn unavailable(error: Error) -> Problem {
-    let (code, why) = (backup::STORE_UNAVAILABLE, format!("{error:#}"));
-    Problem::new(502, code, "Backup store unavailable", why).retryable()
+    errors::BACKUP_STORE_UNAVAILABLE
+        .problem(format!("{error:#}"))
+        .retryable()
 }
 
 impl Backups {
@@ -123,7 +125,7 @@ impl Pins {
         if requests.len() >= MAX_REQUESTS {
             let Some(finished) = requests.iter().position(|(_, job)| !job.is_running()) else {
                 let why = format!("{MAX_REQUESTS} pins are already waiting; retry later");
-                return Err(Problem::new(429, code::OVERLOADED, "Overloaded", why).retryable());
+                return Err(errors::OVERLOADED.problem(why).retryable());
             };
             requests.remove(finished);
         }

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use flower_api::{
     Revision,
+    internal::errors,
     wire::{Problem, code},
 };
 use flower_engine::{
@@ -72,12 +73,7 @@ impl DryRun {
             false => isolates.build(&task, stamp, deadline),
             true => {
                 stopped = true;
-                Err(CallError::Refused(Problem::new(
-                    500,
-                    code::INTERNAL,
-                    "",
-                    "",
-                )))
+                Err(CallError::Refused(errors::INTERNAL.problem("")))
             }
         };
         let page = match deploy::run_batch(&view, rows, None, stamp.revision, &mut evaluate) {

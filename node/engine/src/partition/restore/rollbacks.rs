@@ -7,7 +7,7 @@
 
 use std::{collections::BTreeMap, ops::Bound};
 
-use flower_api::{Revision, wire::Problem};
+use flower_api::{Revision, internal::errors};
 use serde::{Deserialize, Serialize};
 
 use super::{KEY, remember};
@@ -138,7 +138,7 @@ impl Rollbacks {
     fn revise(&self, receipt: &mut Receipt) {
         if self.covers(receipt.revision) {
             let detail = "a restore of the partition has rolled this call back";
-            let problem = Problem::new(409, "fault:rolled-back", "Rolled back", detail);
+            let problem = errors::ROLLED_BACK.problem(detail);
             receipt.ended = Ended::Fault(Box::new(problem));
         }
     }

@@ -223,7 +223,7 @@ fn a_short_retention_expires_only_its_own_mutation() {
         let refusal = check_retention(view, (&scope().partition, name), &keys[1], now, declared);
         refusal
             .unwrap()
-            .is_some_and(|problem| problem.code == code::KEY_EXPIRED)
+            .is_some_and(|problem| problem.code == flower_api::wire::code::KEY_EXPIRED)
     };
     let later = start + long / 2;
     assert!(expired(&view, "ping", later, Some(short)));

@@ -19,6 +19,7 @@ use std::{
 use flower_api::{
     PartitionId,
     access::Caller,
+    internal::errors,
     wire::{Problem, code},
 };
 use flower_engine::{Stamp, deploy::ActiveCache, fair::Account, partition::Partition};
@@ -454,5 +455,5 @@ async fn wait_for_result(
 
 fn shutting_down() -> Box<Problem> {
     let detail = "this node is shutting down";
-    Box::new(Problem::new(503, code::NOT_READY, "Not ready", detail).retryable())
+    Box::new(errors::NOT_READY.problem(detail).retryable())
 }

@@ -24,9 +24,10 @@ use std::{
 use flower_api::{
     Revision,
     access::Caller,
+    internal::errors,
     limits::{KIB, MIB},
     watch::WatchId,
-    wire::{Problem, code},
+    wire::Problem,
 };
 use flower_engine::partition::Partition;
 use flower_raft::consensus::Consensus;
@@ -563,20 +564,18 @@ fn bytes_of(asks: &[WatchedQuery]) -> u64 {
 /// The problem for a rejection by the hub.
 fn refused(why: &Refused) -> Problem {
     let shown = |id: &str| id.chars().take(64).collect::<String>();
-    let bad = |detail| Problem::new(400, code::MALFORMED, "Malformed request", detail);
-    let busy = |detail| Problem::new(429, code::OVERLOADED, "Overloaded", detail).retryable();
+    let bad = |detail| errors::MALFORMED.problem(detail);
+    let busy = |detail| errors::OVERLOADED.problem(detail).retryable();
     match why {
         Refused::Watches(most) => busy(format!(
             "this node has reached its limit of {most} watches; retry shortly or use another node"
         ))
         .setting("FLOWER_LIMIT_WATCHES"),
-        Refused::Queries(most) => Problem::new(
-            413,
-            code::TOO_LARGE,
-            "Too large",
-            format!("a watch is limited to {most} queries; open another watch for the rest"),
-        )
-        .setting("FLOWER_LIMIT_WATCH_QUERIES"),
+        Refused::Queries(most) => errors::TOO_LARGE
+            .problem(format!(
+                "a watch is limited to {most} queries; open another watch for the rest"
+            ))
+            .setting("FLOWER_LIMIT_WATCH_QUERIES"),
         Refused::Bytes(most) => busy(format!(
             "the names and arguments of this node's watched queries would exceed {} MiB; use \
              another node or watch fewer queries",
@@ -590,21 +589,12 @@ fn refused(why: &Refused) -> Problem {
 
 /// 410: no node serves this watch.
 pub fn gone() -> Problem {
-    Problem::new(
-        410,
-        code::WATCH_GONE,
-        "Watch gone",
-        "this watch no longer exists; open a new one with the queries, their etags and the last event id",
-    )
+    errors::WATCH_GONE.problem("this watch no longer exists; open a new one with the queries, their etags and the last event id")
 }
 
 /// 503: the node is stopping.
 pub fn stopping() -> Problem {
-    Problem::new(
-        503,
-        code::NOT_READY,
-        "Not ready",
-        "this node is shutting down; use another node",
-    )
-    .retryable()
+    errors::NOT_READY
+        .problem("this node is shutting down; use another node")
+        .retryable()
 }

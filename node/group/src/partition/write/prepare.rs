@@ -5,10 +5,7 @@
 
 use std::{ops::Bound, sync::Arc};
 
-use flower_api::{
-    Revision, admin,
-    wire::{Problem, code},
-};
+use flower_api::{Revision, internal::errors, wire::Problem};
 use flower_engine::{
     Deadline, PatchBuilder, ReadSet, Space, View, ViewError, deploy,
     key::meta,
@@ -201,35 +198,24 @@ fn with_readers(mut patch: PatchBuilder) -> PatchBuilder {
 }
 
 fn not_formed() -> Problem {
-    Problem::new(
-        503,
-        code::NOT_FORMED,
-        "Group not formed",
-        "the group has not reached its initial size; retry when all members have joined",
-    )
-    .retryable()
+    errors::NOT_FORMED
+        .problem("the group has not reached its initial size; retry when all members have joined")
+        .retryable()
 }
 
 /// The error for a call while no application is deployed.
 pub fn no_application() -> Problem {
-    Problem::new(
-        503,
-        code::NO_APPLICATION,
-        "No application",
-        "no application is deployed: run 'flower deploy <bundle>', or set 'app' in the \
+    errors::NO_APPLICATION
+        .problem(
+            "no application is deployed: run 'flower deploy <bundle>', or set 'app' in the \
          FlowerCluster",
-    )
-    .retryable()
+        )
+        .retryable()
 }
 
 /// The error for an invalid bundle.
 pub fn bad_bundle(why: &str) -> Problem {
-    Problem::new(
-        422,
-        admin::code::BAD_BUNDLE,
-        "Bundle rejected",
-        format!("{why}; the active application is unchanged"),
-    )
+    errors::BAD_BUNDLE.problem(format!("{why}; the active application is unchanged"))
 }
 
 /// The revision that a view reflects.

@@ -5,7 +5,7 @@
 
 use std::{slice, sync::Arc};
 
-use flower_api::{partitions::code, wire::Problem};
+use flower_api::{internal::errors, wire::Problem};
 use flower_engine::{
     Patch, View, ViewError,
     jobs::{expiry, migration},
@@ -96,7 +96,7 @@ impl StorageCheck {
             );
             Problem {
                 data: Some(json!({ "storedBytes": stored, "addedBytes": growth, "quota": limit })),
-                ..Problem::new(409, code::STORAGE_QUOTA, "Quota exceeded", detail)
+                ..errors::STORAGE_QUOTA_EXCEEDED.problem(detail)
             }
         }))
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flower_api::{
     admin,
+    internal::errors,
     wire::{Outcome, Problem, code, header},
 };
 use flower_engine::{
@@ -388,7 +389,7 @@ impl Router {
                 bootstrapped or added to a group"
                 .into();
         }
-        problem.status = 409;
+        problem.status = errors::NOT_LEADER_CONFLICT.status;
         problem
     }
 }
@@ -453,31 +454,24 @@ pub fn admin_address(peer: &str, above: i32) -> Option<String> {
 
 /// Uses the `not-leader` code, because the caller may be able to reach the leader directly.
 fn unreached(leader: &LeaderInfo, at: &str) -> Problem {
-    Problem::new(
-        503,
-        admin::code::NOT_LEADER,
-        "Not the leader",
-        format!(
+    errors::NOT_LEADER
+        .problem(format!(
             "this node cannot reach the admin API of the leader (member {}) at {at}; nothing was \
              applied",
             leader.member
-        ),
-    )
-    .retryable()
+        ))
+        .retryable()
 }
 
 fn unanswered(leader: &LeaderInfo, at: &str) -> Problem {
-    Problem::new(
-        504,
-        code::TIMEOUT,
-        "Outcome unknown",
-        format!(
+    errors::TIMEOUT
+        .titled("Outcome unknown")
+        .problem(format!(
             "the request was forwarded to the leader (member {} at {at}), which did not respond; \
              the request is safe to retry",
             leader.member
-        ),
-    )
-    .unknown()
+        ))
+        .unknown()
 }
 
 /// Keeps the outcome unknown in an error that follows an attempt with an unknown outcome.
@@ -509,28 +503,22 @@ pub fn mark_response_uncertain(response: BufferedResponse, minted: bool) -> Buff
 /// The error for a sequencer reply of the wrong kind.
 pub fn unexpected_reply(than: &str, got: &Reply) -> Box<Problem> {
     let detail = format!("unexpected sequencer reply to {than}: {got:?}");
-    Box::new(Problem::new(500, code::INTERNAL, "Internal error", detail))
+    Box::new(errors::INTERNAL.problem(detail))
 }
 
 fn not_leader() -> Problem {
-    Problem::new(
-        503,
-        admin::code::NOT_LEADER,
-        "Not the leader",
-        "the request was forwarded to this node, which is no longer the leader",
-    )
-    .retryable()
+    errors::NOT_LEADER
+        .problem("the request was forwarded to this node, which is no longer the leader")
+        .retryable()
 }
 
 fn no_quorum() -> Problem {
-    Problem::new(
-        503,
-        code::NO_QUORUM,
-        "No quorum",
-        "the group has no leader; nothing was applied. Check that a majority of members are \
+    errors::NO_QUORUM
+        .problem(
+            "the group has no leader; nothing was applied. Check that a majority of members are \
          running and can reach each other",
-    )
-    .retryable()
+        )
+        .retryable()
 }
 
 #[cfg(test)]

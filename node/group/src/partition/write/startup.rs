@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flower_api::wire::{Problem, code};
+use flower_api::{internal::errors, wire::Problem};
 use flower_runtime::env::{Env, Mono};
 use tokio::sync::Notify;
 
@@ -43,8 +43,6 @@ impl StartupGate {
         }
         let detail = "this node has restarted, and has yet to find a leader or to learn whether a \
                       standby has taken its cluster's place; retry shortly";
-        Err(Problem::new(503, code::NOT_READY, "Not ready", detail)
-            .retryable()
-            .into())
+        Err(errors::NOT_READY.problem(detail).retryable().into())
     }
 }

@@ -8,10 +8,11 @@ use std::{error::Error, sync::Arc, time::Duration};
 
 use flower_api::{
     ClusterId, MemberId,
-    admin::{Fork, code},
+    admin::Fork,
+    internal::errors,
     limits::MIB,
     report::{CopiedData, LogEnd},
-    wire::{self, Problem},
+    wire::Problem,
 };
 use flower_engine::{Space, View, key::meta};
 use flower_runtime::env::{Env, Fatal, ThreadId};
@@ -131,7 +132,7 @@ impl Copied {
                 "the request is for member {}; this is {member}",
                 call.member
             );
-            return Err(Problem::new(409, code::WRONG_MEMBER, "Wrong member", why));
+            return Err(errors::WRONG_MEMBER.problem(why));
         }
         // After an interrupted fork, the stored id is already the new one.
         let source = self
@@ -141,7 +142,7 @@ impl Copied {
             .or(self.identity.cluster.as_ref());
         if source == Some(&call.cluster) {
             let why = "the cluster id is that of the source; choose a new id";
-            return Err(Problem::new(409, code::UNSAFE, "Fork refused", why));
+            return Err(errors::UNSAFE.titled("Fork refused").problem(why));
         }
         let (send, result) = tokio::sync::oneshot::channel();
         let task_env = env.clone();
@@ -156,7 +157,11 @@ impl Copied {
         });
         let stopping = |_| Err(Fatal::new("the node is stopping; retry after its restart"));
         let done = result.await.unwrap_or_else(stopping);
-        done.map_err(|why| Problem::new(500, wire::code::INTERNAL, "Fork failed", why.to_string()))
+        done.map_err(|why| {
+            errors::INTERNAL
+                .titled("Fork failed")
+                .problem(why.to_string())
+        })
     }
 }
 

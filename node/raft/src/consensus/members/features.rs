@@ -4,7 +4,7 @@
 //! peer's higher level and refuse a lower one, so later joiners and interrupted attempts converge.
 //! A replicated flag alone would not do, because an older release would ignore it.
 
-use flower_api::{MemberId, admin::code, features::FeatureLevel, wire::Problem};
+use flower_api::{MemberId, features::FeatureLevel, internal::errors, wire::Problem};
 use futures::future::try_join_all;
 
 use crate::consensus::{
@@ -40,7 +40,7 @@ impl Members {
                 "enabling {level} requires every member to be upgraded and running, but {why}. \
                  Upgrade, start or remove that member, then retry"
             );
-            Problem::new(503, code::UPGRADE_REQUIRED, "Upgrade required", detail).retryable()
+            errors::UPGRADE_REQUIRED.problem(detail).retryable()
         };
         // The first round changes nothing, so a refusal leaves rollback possible. In the second,
         // each member saves the new level before it completes the handshake.

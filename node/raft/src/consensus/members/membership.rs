@@ -6,7 +6,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use flower_api::{
     MemberId,
-    admin::{AddLearner, Bootstrap, Done, OfMember, code},
+    admin::{AddLearner, Bootstrap, Done, OfMember},
+    internal::errors,
     report::ConfigVersion,
     wire::Problem,
 };
@@ -63,15 +64,10 @@ impl Members {
     pub(crate) async fn bootstrap(&self, call: &Bootstrap) -> Result<Done, Problem> {
         let me = &self.local.me;
         if call.member != me.member || call.group != me.group {
-            return Err(Problem::new(
-                409,
-                code::WRONG_MEMBER,
-                "Wrong member",
-                format!(
-                    "the request is for member {} of group {}; this is member {} of group {}",
-                    call.member, call.group, me.member, me.group
-                ),
-            ));
+            return Err(errors::WRONG_MEMBER.problem(format!(
+                "the request is for member {} of group {}; this is member {} of group {}",
+                call.member, call.group, me.member, me.group
+            )));
         }
         let _alone = self.lock().await;
         if let Some(cluster) = me.cluster() {
@@ -289,16 +285,12 @@ impl Members {
             }
             if self.local.env.clock.mono() >= deadline {
                 let has = matched.map_or_else(|| "nothing".into(), |m| format!("entry {m}"));
-                return Err(Problem::new(
-                    409,
-                    code::NOT_CAUGHT_UP,
-                    "The member has not caught up",
-                    format!(
+                return Err(errors::NOT_CAUGHT_UP
+                    .problem(format!(
                         "member {member} has {has} of {}; wait until its lag is small",
                         committed.unwrap_or(0)
-                    ),
-                )
-                .retryable());
+                    ))
+                    .retryable());
             }
             self.local.env.sleep(CHECK_INTERVAL).await;
         }
@@ -339,13 +331,12 @@ impl Members {
             Some(Ok(_)) => Ok(self.local.done()),
             Some(Err(RaftError::APIError(error))) => Err(self.refused(error, precondition)),
             Some(Err(RaftError::Fatal(error))) => Err(internal(error.to_string()).unknown()),
-            None => Err(Problem::new(
-                503,
-                flower_api::wire::code::NO_QUORUM,
-                "The change is not committed yet",
-                format!("no majority has confirmed it within {COMMIT_LIMIT:?}"),
-            )
-            .unknown()),
+            None => Err(errors::NO_QUORUM
+                .titled("The change is not committed yet")
+                .problem(format!(
+                    "no majority has confirmed it within {COMMIT_LIMIT:?}"
+                ))
+                .unknown()),
         }
     }
 
@@ -374,19 +365,9 @@ impl Members {
 }
 
 fn initialized(detail: &str) -> Problem {
-    Problem::new(
-        409,
-        code::ALREADY_INITIALIZED,
-        "Already initialized",
-        detail,
-    )
+    errors::ALREADY_INITIALIZED.problem(detail)
 }
 
 fn internal(detail: impl Into<String>) -> Problem {
-    Problem::new(
-        500,
-        flower_api::wire::code::INTERNAL,
-        "Internal error",
-        detail,
-    )
+    errors::INTERNAL.problem(detail)
 }

@@ -8,7 +8,7 @@ use std::{
 
 use flower_api::{
     MemberId,
-    admin::code,
+    internal::errors,
     report::{ConfigVersion, FollowerLag},
     wire::Problem,
 };
@@ -140,7 +140,7 @@ fn check_quorum(seen: &GroupView<'_>, voters: &BTreeSet<u64>, what: &str) -> Res
 }
 
 pub(crate) fn unsafe_now(detail: impl Into<String>) -> Problem {
-    Problem::new(409, code::UNSAFE, "Unsafe membership change", detail)
+    errors::UNSAFE.problem(detail)
 }
 
 fn unknown(member: MemberId) -> Problem {
@@ -151,20 +151,17 @@ fn unknown(member: MemberId) -> Problem {
 
 pub(crate) fn stale(current: ConfigVersion, precondition: Option<ConfigVersion>) -> Problem {
     let seen = precondition.unwrap_or_default();
-    Problem::new(
-        409,
-        code::STALE_CONFIGURATION,
-        "The configuration has changed",
-        format!(
-            "the request expects the configuration at index {} of term {}, but the current \
+    errors::STALE_CONFIGURATION.problem(format!(
+        "the request expects the configuration at index {} of term {}, but the current \
              one is at index {} of term {}; read the report and try again",
-            seen.index, seen.term, current.index, current.term
-        ),
-    )
+        seen.index, seen.term, current.index, current.term
+    ))
 }
 
 #[cfg(test)]
 mod tests {
+    use flower_api::admin::code;
+
     use super::*;
 
     const V: ConfigVersion = ConfigVersion { term: 2, index: 7 };

@@ -11,7 +11,8 @@ use std::{
 
 use flower_api::{
     MemberId,
-    admin::{Recover, Survey, SurveyedMember, code},
+    admin::{Recover, Survey, SurveyedMember},
+    internal::errors,
     report::{ConfigVersion, Identity, Recovery},
     wire::Problem,
 };
@@ -70,15 +71,10 @@ impl QuorumRecovery {
     pub(crate) async fn recover(&self, call: &Recover, identity: Identity) -> Result<(), Problem> {
         let me = &self.local.me;
         if call.member != me.member {
-            return Err(Problem::new(
-                409,
-                code::WRONG_MEMBER,
-                "Wrong member",
-                format!(
-                    "the request is for member {}; this is {}",
-                    call.member, me.member
-                ),
-            ));
+            return Err(errors::WRONG_MEMBER.problem(format!(
+                "the request is for member {}; this is {}",
+                call.member, me.member
+            )));
         }
         let _alone = self.members.lock().await;
         let survey = self.survey(identity).await;
@@ -303,7 +299,7 @@ pub(crate) fn unsafe_reason(
 }
 
 fn refused(why: String) -> Problem {
-    Problem::new(409, code::UNSAFE, "Recovery refused", why)
+    errors::UNSAFE.titled("Recovery refused").problem(why)
 }
 
 pub(crate) fn config_version(position: LogPosition) -> ConfigVersion {

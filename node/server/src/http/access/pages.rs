@@ -6,7 +6,7 @@
 
 use std::net::IpAddr;
 
-use flower_api::wire::{Problem, code};
+use flower_api::{internal::errors, wire::Problem};
 use flower_group::users::tokens::Api;
 use flower_runtime::config::CorsOrigins;
 use http::{header, uri::Authority};
@@ -81,7 +81,7 @@ fn another_name(name: &str) -> Box<Problem> {
 }
 
 fn forbidden(detail: String, setting: &str) -> Box<Problem> {
-    let problem = Problem::new(403, code::FORBIDDEN, "Forbidden", detail);
+    let problem = errors::FORBIDDEN.problem(detail);
     Box::new(problem.setting(setting))
 }
 

@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use flower_api::{
     MemberId,
-    admin::{Done, code},
+    admin::Done,
     capacity::{Compact, SNAPSHOT_BANDWIDTH, Tune},
-    internal::requests,
+    internal::{errors, requests},
     limits::MIB,
-    wire::{self, Problem},
 };
 
 use super::call::{AdminCall, Result};
@@ -52,7 +51,10 @@ async fn compact(call: AdminCall, body: Compact) -> Result<Done> {
             needed.div_ceil(MIB),
             free / MIB
         );
-        return Err(Problem::new(409, code::UNSAFE, "Compaction refused", why).into());
+        return Err(errors::UNSAFE
+            .titled("Compaction refused")
+            .problem(why)
+            .into());
     }
     // Compaction copies the last checkpoint, which should include recent deletions.
     let consensus = &node.group.consensus;
@@ -73,7 +75,7 @@ async fn tune(call: AdminCall, body: Tune) -> Result<Done> {
     if !SNAPSHOT_BANDWIDTH.contains(&body.snapshot_bandwidth_bytes) {
         let (low, high) = SNAPSHOT_BANDWIDTH.into_inner();
         let why = format!("snapshotBandwidthBytes must be from {low} to {high}");
-        return Err(Problem::new(400, wire::code::INVALID_ARGS, "Invalid request", why).into());
+        return Err(errors::INVALID_ARGS.problem(why).into());
     }
     node.group
         .consensus
@@ -87,7 +89,7 @@ pub(super) fn addressed(port: &Arc<AdminPort>, member: MemberId) -> Result<Arc<C
     let me = node.group.consensus.me().member;
     if member != me {
         let why = format!("the request is for member {member}; this is {me}");
-        return Err(Problem::new(409, code::WRONG_MEMBER, "Wrong member", why).into());
+        return Err(errors::WRONG_MEMBER.problem(why).into());
     }
     Ok(node)
 }

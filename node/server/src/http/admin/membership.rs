@@ -3,12 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{
-    admin::{Done, Fork, Preconditions, code},
+    admin::{Done, Fork, Preconditions},
     internal::{
+        errors,
         health::{MAX_WITHDRAWAL_SECONDS, Withdraw},
         requests,
     },
-    wire::{self, Problem},
 };
 use flower_engine::sequencer::Mark;
 use flower_group::group::Group;
@@ -93,7 +93,7 @@ async fn fork(call: AdminCall, body: Fork) -> Result<Done> {
     }
     let why = "this node's data is not a copy; copy the data directory and start a node on it at \
                another address first";
-    Err(Problem::new(409, code::UNSAFE, "Fork refused", why).into())
+    Err(errors::UNSAFE.titled("Fork refused").problem(why).into())
 }
 
 async fn withdraw(call: AdminCall, body: Withdraw) -> Result<Done> {
@@ -102,7 +102,7 @@ async fn withdraw(call: AdminCall, body: Withdraw) -> Result<Done> {
         let why = format!(
             "seconds must be at most {MAX_WITHDRAWAL_SECONDS}; repeat the request to renew it"
         );
-        return Err(Problem::new(400, wire::code::INVALID_ARGS, "Invalid request", why).into());
+        return Err(errors::INVALID_ARGS.problem(why).into());
     }
     let time = Duration::from_secs(body.seconds);
     node.group.consensus.health().withdraw(body.reason, time);

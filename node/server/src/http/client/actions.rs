@@ -11,10 +11,7 @@ use flower_actions::actions::{
     Actions, Gateway, Invocation,
     endpoint::{Reply, Transport},
 };
-use flower_api::{
-    access::Caller,
-    wire::{Problem, code},
-};
+use flower_api::{access::Caller, internal::errors, wire::Problem};
 use flower_engine::partition::Partition;
 use flower_group::users::User;
 use flower_runtime::{env::Fut, net::permit::MemoryPermit};
@@ -125,7 +122,7 @@ impl Call {
             return Ok(());
         }
         let detail = format!("the application has no endpoint '{name}'");
-        Err(Problem::new(404, code::UNKNOWN_FUNCTION, "Unknown function", detail).into())
+        Err(errors::UNKNOWN_FUNCTION.problem(detail).into())
     }
 
     /// The number in a header of such a request.

@@ -14,7 +14,8 @@ use axum::{
 use flower_api::{
     Revision,
     access::Caller,
-    wire::{Outcome, Problem, code, header},
+    internal::errors,
+    wire::{Outcome, Problem, header},
 };
 use flower_engine::{LogScope, TraceContext, partition::Partition};
 use flower_group::{
@@ -294,15 +295,10 @@ pub(crate) fn function_name(name: &str) -> Result<&str, Box<Problem>> {
     if (1..=NAME_CHARS).contains(&name.len()) && name.bytes().all(plain) {
         return Ok(name);
     }
-    Err(Box::new(Problem::new(
-        404,
-        code::UNKNOWN_FUNCTION,
-        "No such function",
-        format!(
+    Err(Box::new(errors::UNKNOWN_FUNCTION.titled("No such function").problem(format!(
             "a function name must consist of 1 to {NAME_CHARS} letters, digits, '_', '$', '.' or \
              '-'"
-        ),
-    )))
+        ))))
 }
 
 /// Runs a handler with the steps that all calls share: authentication, routing, logs and metrics.

@@ -13,7 +13,7 @@ use flower_actions::actions::{
     endpoint::upload_too_large,
     wire::{self, WireBody, WireResponse},
 };
-use flower_api::wire::{Problem, code};
+use flower_api::{internal::errors, wire::Problem};
 use flower_cluster::files::media;
 use flower_engine::partition::Partition;
 use flower_runtime::net::otlp::{self, Span};
@@ -109,12 +109,7 @@ async fn call(
     // The same for a missing partition, so that nobody can list the tenants with any name.
     let unknown = || {
         let detail = format!("no endpoint '{:.64}' exists at this path", route.name);
-        Box::new(Problem::new(
-            404,
-            code::UNKNOWN_FUNCTION,
-            "Unknown function",
-            detail,
-        ))
+        Box::new(errors::UNKNOWN_FUNCTION.problem(detail))
     };
     let partition = function_name(&route.name)
         .and(flower_group::partition::parse(&route.partition))

@@ -9,7 +9,7 @@ use axum::{
 };
 use flower_actions::actions;
 use flower_api::{
-    files::code,
+    internal::errors,
     wire::{Problem, header as own},
 };
 use flower_cluster::files::{File, FileCaller, Files, Gateway, Rows, Upload, grant};
@@ -181,9 +181,7 @@ impl<'a> FileCall<'a> {
             .is_some_and(|one| one != "identity")
         {
             let detail = "an upload cannot have a Content-Encoding; send the file as it is";
-            return Err(
-                Problem::new(415, code::UNSUPPORTED_TYPE, "Unsupported type", detail).into(),
-            );
+            return Err(errors::UNSUPPORTED_TYPE.problem(detail).into());
         }
         let key = self.header(&names::IDEMPOTENCY_KEY)?;
         let key: Option<IdempotencyKey> = key.map(str::parse).transpose()?;

@@ -10,7 +10,8 @@ use axum::{
 use flower_api::{
     Revision,
     access::Caller,
-    wire::{Problem, ReadClass, code, header},
+    internal::errors,
+    wire::{Problem, ReadClass, header},
 };
 use flower_engine::{
     partition::restore::Rollbacks,
@@ -141,7 +142,7 @@ async fn check_lease(call: &Call) -> Result<(), Box<Problem>> {
     let view = partition.view(view.await?);
     if group.stored(Rollbacks::of(&*view))?.latest() > Some(Revision(leased_at)) {
         let detail = "the job's partition was restored while this attempt ran";
-        return Err(Problem::new(409, code::STALE_LEASE, "Stale lease", detail).into());
+        return Err(errors::STALE_LEASE.problem(detail).into());
     }
     Ok(())
 }
@@ -237,15 +238,10 @@ async fn run_receipt(call: Call, _: Body) -> HandlerResult {
                     serde_json::json!({ "key": key.as_str(), "state": "in-flight" }).to_string(),
                 ),
                 KeyLookup::Nothing => {
-                    return Err(Box::new(Problem::new(
-                        404,
-                        code::UNKNOWN_RECEIPT,
-                        "No such receipt",
-                        format!(
-                            "no receipt for key '{key}': the mutation never ran, or its receipt \
+                    return Err(Box::new(errors::UNKNOWN_RECEIPT.problem(format!(
+                        "no receipt for key '{key}': the mutation never ran, or its receipt \
                              has expired"
-                        ),
-                    )));
+                    ))));
                 }
             };
             set(response.headers_mut(), names::REQUEST_ID, &call.id);
@@ -274,7 +270,7 @@ struct ReceiptJson<'a> {
 fn stored(key: &IdempotencyKey, receipt: &Receipt) -> HandlerResult {
     let unreadable = |why: serde_json::Error| {
         let detail = format!("cannot encode the receipt for key '{key}': {why}");
-        Box::new(Problem::new(500, code::INTERNAL, "Internal error", detail))
+        Box::new(errors::INTERNAL.problem(detail))
     };
     let (status, result, problem) = match &receipt.ended {
         Ended::Result(json) => {

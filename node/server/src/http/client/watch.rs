@@ -12,8 +12,9 @@ use bytes::Bytes;
 use flower_api::{
     Revision,
     access::Caller,
+    internal::errors,
     watch::{Change, Open, Patched, Query, WatchId},
-    wire::{Problem, ReadClass, code, header},
+    wire::{Problem, ReadClass, header},
 };
 use flower_group::partition::read::{
     query::canonical,
@@ -191,17 +192,14 @@ async fn pass_on(call: &Call, id: WatchId, bytes: Bytes) -> HandlerResult {
     match sent {
         Ok(response) => Ok(passed_on(response)),
         Err(_) => Err(Box::new(
-            Problem::new(
-                503,
-                code::NOT_READY,
-                "Member unreachable",
-                format!(
+            errors::NOT_READY
+                .titled("Member unreachable")
+                .problem(format!(
                     "member {}, which serves this watch, is unreachable; retry or open a new \
                      watch",
                     id.member
-                ),
-            )
-            .unknown(),
+                ))
+                .unknown(),
         )),
     }
 }
@@ -262,17 +260,13 @@ fn asks(
 
 /// 429: too many watches are being opened.
 fn too_many(wait: Duration, request_id: &str) -> Response {
-    let problem = Problem::new(
-        429,
-        code::OVERLOADED,
-        "Overloaded",
-        format!(
+    let problem = errors::OVERLOADED
+        .problem(format!(
             "too many watches are being opened on this node; retry in {:.1} s or use another node",
             wait.as_secs_f64()
-        ),
-    )
-    .retryable()
-    .setting("FLOWER_LIMIT_WATCH_OPENS");
+        ))
+        .retryable()
+        .setting("FLOWER_LIMIT_WATCH_OPENS");
     let mut response = respond(problem, request_id);
     let seconds = wait.as_secs_f64().ceil().max(1.0);
     let headers = response.headers_mut();

@@ -14,7 +14,7 @@ use std::{
 };
 
 use axum::response::Response;
-use flower_api::wire::{Problem, code};
+use flower_api::{internal::errors, wire::Problem};
 use flower_runtime::env::{Clock, Mono};
 use http::{Request, header::AUTHORIZATION};
 use parking_lot::Mutex;
@@ -37,7 +37,7 @@ impl From<Refusal> for Box<Problem> {
     fn from(_: Refusal) -> Self {
         let detail = "calls keep arriving faster than they can be served; retry shortly, and add \
                       CPU or groups if this lasts";
-        Box::new(Problem::new(429, code::OVERLOADED, "Overloaded", detail).retryable())
+        Box::new(errors::OVERLOADED.problem(detail).retryable())
     }
 }
 

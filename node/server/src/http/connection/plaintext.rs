@@ -5,11 +5,7 @@ use std::{
     sync::atomic::{AtomicBool, Ordering::Relaxed},
 };
 
-use flower_api::{
-    admin::path,
-    tls::{self, Mode},
-    wire::Problem,
-};
+use flower_api::{admin::path, internal::errors, tls::Mode, wire::Problem};
 use flower_group::users::tokens::Api;
 use flower_runtime::env::tls::Tls;
 
@@ -46,7 +42,7 @@ impl Plaintext {
             || (self.loopback && path == path::PREPARE_STOP);
         let forbidden = self.opened_in.min(self.tls.mode()) >= self.forbidden_from();
         let why = "this port requires TLS; use an https:// URL";
-        (forbidden && !exempt).then(|| Problem::new(403, tls::REQUIRED, "TLS required", why))
+        (forbidden && !exempt).then(|| errors::TLS_REQUIRED.problem(why))
     }
 
     /// Resolves when a change of mode calls for closing the connection.

@@ -17,7 +17,10 @@ use std::{
 
 use axum::{body::Body, response::Response};
 use bytes::Bytes;
-use flower_api::wire::{Problem, code, header};
+use flower_api::{
+    internal::errors,
+    wire::{Problem, header},
+};
 use flower_engine::partition::Partition;
 use flower_runtime::{
     env::{Clock, Mono},
@@ -259,7 +262,7 @@ impl BufferedResponses {
 fn buffer_full() -> Problem {
     let detail =
         "the response buffer is full while other clients read large responses; retry shortly";
-    let problem = Problem::new(429, code::OVERLOADED, "Overloaded", detail);
+    let problem = errors::OVERLOADED.problem(detail);
     problem.retryable().setting("FLOWER_LIMIT_UNREAD")
 }
 

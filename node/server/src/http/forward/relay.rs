@@ -1,7 +1,7 @@
 //! Passes an admin request on to other nodes.
 
 use bytes::Bytes;
-use flower_api::wire::{Problem, code};
+use flower_api::{internal::errors, wire::Problem};
 use flower_runtime::env::Mono;
 use http::{HeaderValue, Method, header};
 use http_body_util::Full;
@@ -26,7 +26,7 @@ impl Relay<'_> {
     ) -> Result<Value, Box<Problem>> {
         let silent = || {
             let detail = format!("{address} does not respond; check that the node is running");
-            Box::new(Problem::new(504, code::TIMEOUT, "Timeout", detail).retryable())
+            Box::new(errors::TIMEOUT.problem(detail).retryable())
         };
         let mut request = http::Request::builder()
             .method(method)

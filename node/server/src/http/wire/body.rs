@@ -5,8 +5,9 @@ use std::{future::poll_fn, pin::Pin, task::Poll};
 use axum::body::Body;
 use bytes::Bytes;
 use flower_api::{
+    internal::errors,
     limits::{ARGS_BYTES, KIB, MIB},
-    wire::{Problem, code},
+    wire::Problem,
 };
 use flower_engine::partition::Partition;
 use flower_runtime::{
@@ -151,7 +152,7 @@ pub(crate) async fn read(
 
 fn timed_out() -> Box<Problem> {
     let detail = "timed out reading the request body; nothing was applied";
-    Box::new(Problem::new(504, code::TIMEOUT, "Timeout", detail).retryable())
+    Box::new(errors::TIMEOUT.problem(detail).retryable())
 }
 
 /// Rejects a body whose declared length exceeds the limit, without reading it.

@@ -3,7 +3,10 @@
 use std::fmt::Display;
 
 use axum::{body::Body, response::Response};
-use flower_api::wire::{Problem, code, header};
+use flower_api::{
+    internal::errors,
+    wire::{Problem, code, header},
+};
 use http::header::{AsHeaderName, IntoHeaderName};
 use http::{HeaderValue, StatusCode, header as standard};
 
@@ -101,38 +104,29 @@ pub(crate) fn not_found(path: &str, other: &str, where_else: &str) -> Problem {
     };
     let path: String = path.chars().take(128).collect();
     let detail = format!("no route for {path}; {hint}");
-    Problem::new(404, code::NOT_FOUND, "Not found", detail)
+    errors::NOT_FOUND.problem(detail)
 }
 
 /// 405: an unsupported method.
 pub(crate) fn method_not_allowed(method: &http::Method, path: &str) -> Problem {
     let path: String = path.chars().take(128).collect();
-    Problem::new(
-        405,
-        code::METHOD_NOT_ALLOWED,
-        "Method not allowed",
-        format!("{path} does not support {method}"),
-    )
+    errors::METHOD_NOT_ALLOWED.problem(format!("{path} does not support {method}"))
 }
 
 /// 413: a body over its limit.
 pub(crate) fn too_large(what: &str, limit: u64, setting: &str) -> Box<Problem> {
     Box::new(
-        Problem::new(
-            413,
-            code::TOO_LARGE,
-            "Too large",
-            format!("{what} must not exceed {limit} bytes"),
-        )
-        .setting(setting),
+        errors::TOO_LARGE
+            .problem(format!("{what} must not exceed {limit} bytes"))
+            .setting(setting),
     )
 }
 
 /// 503: the node is starting, or its data is lost.
 pub(crate) fn not_ready(why: impl Into<String>) -> Box<Problem> {
-    Box::new(Problem::new(503, code::NOT_READY, "Not ready", why).retryable())
+    Box::new(errors::NOT_READY.problem(why).retryable())
 }
 
 pub(crate) fn internal(detail: impl Into<String>) -> Problem {
-    Problem::new(500, code::INTERNAL, "Internal error", detail)
+    errors::INTERNAL.problem(detail)
 }

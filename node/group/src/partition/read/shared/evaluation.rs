@@ -1,9 +1,6 @@
 //! Helpers for read-only evaluations.
 
-use flower_api::{
-    Revision,
-    wire::{Problem, code},
-};
+use flower_api::{Revision, internal::errors, wire::Problem};
 use flower_engine::{Stamp, ViewError};
 use flower_runtime::{
     env::{Env, Tasks},
@@ -28,5 +25,5 @@ pub fn unreadable(tasks: &Tasks, error: &ViewError) -> Box<Problem> {
     };
     tasks.fail(fatal);
     let detail = "this node cannot read its state and is stopping; use another node";
-    Box::new(Problem::new(500, code::INTERNAL, "Internal error", detail))
+    Box::new(errors::INTERNAL.problem(detail))
 }

@@ -9,10 +9,7 @@ use std::{
     },
 };
 
-use flower_api::{
-    access::Caller,
-    wire::{Problem, code},
-};
+use flower_api::{access::Caller, internal::errors, wire::Problem};
 use flower_engine::partition::Partition;
 use parking_lot::Mutex;
 
@@ -90,7 +87,7 @@ impl Claim {
         if amount > 0 && !self.groups.iter().all(fits) {
             let detail = "these callers have used their share of this node's watches; retry shortly \
                           or use another node";
-            let problem = Problem::new(429, code::OVERLOADED, "Overloaded", detail);
+            let problem = errors::OVERLOADED.problem(detail);
             return Err(Box::new(
                 problem.retryable().setting("FLOWER_LIMIT_WATCHES"),
             ));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flower_api::wire::{Problem, code};
+use flower_api::{internal::errors, wire::Problem};
 use flower_runtime::env::Mono;
 
 use super::Watches;
@@ -22,7 +22,7 @@ impl Watches {
                 let why = why.as_deref().unwrap_or("no contact with a quorum");
                 let detail =
                     format!("this node cannot keep a watch current: {why}; use another node");
-                let problem = Problem::new(503, code::NOT_READY, "Not ready", detail);
+                let problem = errors::NOT_READY.problem(detail);
                 return Err(problem.retryable().into());
             }
             self.0.env.sleep(POLL_INTERVAL).await;

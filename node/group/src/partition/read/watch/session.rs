@@ -10,6 +10,7 @@ use std::{
 
 use flower_api::{
     Revision,
+    internal::errors,
     watch::WatchId,
     wire::{Problem, code},
 };
@@ -502,14 +503,10 @@ fn kib_of(bytes: u64) -> u32 {
 }
 
 fn too_large(most: u64) -> Problem {
-    Problem::new(
-        413,
-        code::TOO_LARGE,
-        "Too large",
-        format!(
+    errors::TOO_LARGE
+        .problem(format!(
             "the changed results exceed the limit of {most} bytes for one watch update; watch \
              fewer queries or paginate them"
-        ),
-    )
-    .setting("FLOWER_LIMIT_WATCH_STEP")
+        ))
+        .setting("FLOWER_LIMIT_WATCH_STEP")
 }

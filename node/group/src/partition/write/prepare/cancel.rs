@@ -3,14 +3,14 @@
 //! It runs under the key and the fingerprint of that call. It thus replays the call's receipt if
 //! there is one, and otherwise stores a receipt that rejects any attempt that is still in transit.
 
-use flower_api::wire::Problem;
+use flower_api::internal::errors;
 use flower_engine::CallError;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 pub const NAME: &str = "__receipts.cancel";
 /// The error code in the receipt.
-pub const CANCELLED: &str = "cancelled";
+pub const CANCELLED: &str = errors::CANCELLED.code;
 
 /// The arguments: the call to cancel.
 #[derive(Deserialize)]
@@ -27,5 +27,5 @@ pub(super) fn target(args: &str) -> String {
 
 pub(super) fn outcome() -> CallError {
     let detail = "the call with this key was cancelled before it ran; repeat it with a new key";
-    CallError::Fault(Problem::new(409, CANCELLED, "Cancelled", detail))
+    CallError::Fault(errors::CANCELLED.problem(detail))
 }

@@ -1,6 +1,6 @@
 //! Keeps a command from committing before the group has reached its feature level.
 
-use flower_api::{admin::code, features::FeatureLevel, wire::Problem};
+use flower_api::{features::FeatureLevel, internal::errors, wire::Problem};
 use flower_engine::{
     PatchBuilder, Space, View, ViewError,
     key::meta,
@@ -34,7 +34,7 @@ pub(super) fn gate(
     let detail = format!("{level} is not enabled yet; retry the request");
     Ok(refuse(Problem {
         data: Some(serde_json::json!({ "featureLevel": level.0 })),
-        ..Problem::new(503, code::UPGRADE_REQUIRED, "Upgrade required", detail).retryable()
+        ..errors::UPGRADE_REQUIRED.problem(detail).retryable()
     }))
 }
 

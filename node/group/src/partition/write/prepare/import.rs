@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use flower_api::{
-    admin,
     export::{Counts, Header, Imported, Step},
-    wire::{Problem, code},
+    internal::errors,
+    wire::Problem,
 };
 use flower_engine::{
     CallError, Deadline, DeployError, Deployment, PatchBuilder, Space, View, ViewError, deploy,
@@ -229,9 +229,7 @@ pub(super) fn under_way(view: &dyn View) -> Result<Option<Problem>, ViewError> {
         mark.revision,
         mark.written.imported()
     );
-    Ok(Some(
-        Problem::new(503, code::IMPORTING, "Import in progress", detail).retryable(),
-    ))
+    Ok(Some(errors::IMPORTING.problem(detail).retryable()))
 }
 
 fn another(mark: &Mark) -> Problem {
@@ -240,30 +238,21 @@ fn another(mark: &Mark) -> Problem {
          'flower import' with that file, or use an empty database",
         mark.revision, mark.import
     );
-    Problem::new(409, code::IMPORTING, "Import in progress", detail)
+    errors::SECOND_IMPORT.problem(detail)
 }
 
 /// The error for an import into a non-empty database.
 pub fn not_empty() -> Problem {
-    Problem::new(
-        409,
-        admin::code::NOT_EMPTY,
-        "Database not empty",
+    errors::NOT_EMPTY.problem(
         "the database contains rows or receipts, and an import requires an empty one; create a \
          new cluster, or a partition with `flower partition create NAME --for-import`",
     )
 }
 
 fn bad_export(why: &str) -> Problem {
-    Problem::new(
-        422,
-        admin::code::BAD_EXPORT,
-        "Invalid export",
-        format!("{why}; this batch was not written"),
-    )
+    errors::BAD_EXPORT.problem(format!("{why}; this batch was not written"))
 }
 
 fn position(why: &str) -> Problem {
-    let title = "Import step out of order";
-    Problem::new(409, admin::code::IMPORT_POSITION, title, why)
+    errors::IMPORT_POSITION.problem(why)
 }

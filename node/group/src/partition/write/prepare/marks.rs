@@ -1,6 +1,6 @@
 //! The group's marks and owner, and the preconditions that they put on deployments.
 
-use flower_api::{Revision, admin, report::StoredOwner, wire::Problem};
+use flower_api::{Revision, internal::errors, report::StoredOwner, wire::Problem};
 use flower_engine::{
     PatchBuilder, Space, View, ViewError, deploy,
     key::meta,
@@ -24,15 +24,12 @@ pub fn not_to_deploy(
     }
     let newest = deploy::newest(view)?.filter(|_| !has_bug(CoreBug::StaleAdminCall));
     Ok(match (newest, seen) {
-        (Some(newest), Some(seen)) if newest > seen => Some(Problem::new(
-            409,
-            admin::code::STALE_DEPLOYMENT,
-            "Stale deployment request",
-            format!(
+        (Some(newest), Some(seen)) if newest > seen => {
+            Some(errors::STALE_DEPLOYMENT.problem(format!(
                 "the request expects the deployment at revision {seen}, but the latest is at \
                  revision {newest}; read the current deployment and retry"
-            ),
-        )),
+            )))
+        }
         _ => None,
     })
 }
@@ -44,15 +41,10 @@ pub(super) fn owned_by_another(
     managed_by: Option<&str>,
 ) -> Result<Option<Problem>, ViewError> {
     Ok(match (deploy::manager(view)?, managed_by) {
-        (Some(owner), None) => Some(Problem::new(
-            409,
-            admin::code::APP_MANAGED,
-            "Application managed by the operator",
-            format!(
-                "the application is deployed from ConfigMap {owner}: change it there, or remove \
+        (Some(owner), None) => Some(errors::APP_MANAGED.problem(format!(
+            "the application is deployed from ConfigMap {owner}: change it there, or remove \
                  'app' from the FlowerCluster to deploy manually"
-            ),
-        )),
+        ))),
         _ => None,
     })
 }
@@ -121,14 +113,7 @@ pub fn owner_after(
     new: StoredOwner,
     adopt: bool,
 ) -> Result<Option<StoredOwner>, Box<Problem>> {
-    let stale = |detail: String| {
-        Box::new(Problem::new(
-            409,
-            admin::code::STALE_SPEC,
-            "Stale FlowerCluster",
-            detail,
-        ))
-    };
+    let stale = |detail: String| Box::new(errors::STALE_SPEC.problem(detail));
     match stored {
         None => Ok(Some(new)),
         Some(stored) if stored.uid == new.uid => match new.generation.cmp(&stored.generation) {
