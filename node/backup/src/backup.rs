@@ -152,7 +152,10 @@ impl Backups {
             restored_from: Rejoined::read(view)
                 .map(|rejoined| rejoined.source)
                 .or_else(|| restored_from(view)),
-            superseded_by: Successor::of(view).ok().flatten().map(|one| one.cluster),
+            superseded_by: Successor::of(view)
+                .ok()
+                .flatten()
+                .map(|successor| successor.cluster),
             ..BackupStatus::default()
         }
     }

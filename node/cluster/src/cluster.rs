@@ -39,7 +39,7 @@ use flower_backup::backup::Backups;
 use flower_group::group::Group;
 
 use admin::Placements;
-use admission::Admission;
+use admission::CopyAdmission;
 use groups::Groups;
 use registration::Registrar;
 use restorer::Restorer;
@@ -58,7 +58,7 @@ pub struct Coordinator {
     pub groups: Groups,
     validator: Arc<Validator>,
     restorer: Arc<Restorer>,
-    admission: Admission,
+    admission: CopyAdmission,
     /// Held while groups are registered or removed.
     registering: tokio::sync::Mutex<()>,
     /// Held while a partition is created in a group of this node's choice.
@@ -74,7 +74,7 @@ impl Coordinator {
             roster: tokio::sync::Mutex::default(),
             validator: Arc::new(Validator::new(group.clone())),
             restorer: Arc::new(Restorer::new(group.clone(), backups.clone(), this.clone())),
-            admission: Admission::default(),
+            admission: CopyAdmission::default(),
             registering: tokio::sync::Mutex::default(),
             placing: tokio::sync::Mutex::default(),
             group: group.clone(),

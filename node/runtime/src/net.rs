@@ -1,6 +1,5 @@
 //! Outgoing connections, request forwarding and request memory permits.
 
-pub mod admission;
 pub mod dial;
 pub mod forward;
 pub mod lifetime;
@@ -8,4 +7,5 @@ pub mod otlp;
 pub mod permit;
 pub mod problem;
 pub mod scoped;
+pub mod token_bucket;
 pub mod turns;

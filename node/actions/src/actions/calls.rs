@@ -25,7 +25,7 @@ use sha2::{Digest, Sha256};
 use super::{Actions, ISSUED_MS, Invocation, LEASED_AT, requests::Context};
 
 /// How long a call is repeated after errors that may pass, such as an election.
-const PATIENCE: Duration = Duration::from_secs(15);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 /// The number of times that a mutation runs under one key if it keeps ending in a declared fault.
 const MAX_FAULTS: usize = 100;
 /// The calls in progress from all of a node's actions to one partition. Further ones take turns.
@@ -134,7 +134,7 @@ pub(super) async fn mutation(
             .mutate(&partition, (&call.name, &key), call.args)
             .await);
     };
-    let (mut faults, deadline) = (0, group.now() + PATIENCE);
+    let (mut faults, deadline) = (0, group.now() + RETRY_TIMEOUT);
     loop {
         faults = match context.key_number(&partition, &key, faults) {
             Ok(number) => number,
@@ -309,7 +309,7 @@ impl<'a> Sender<'a> {
         })
     }
 
-    /// Repeats a request until it has a definite outcome, or the patience runs out.
+    /// Repeats a request until it has a definite outcome, or the timeout has passed.
     async fn send(
         &self,
         path: &str,
@@ -327,7 +327,7 @@ impl<'a> Sender<'a> {
             }
             None => None,
         };
-        let (deadline, mut pause) = (group.now() + PATIENCE, FIRST_PAUSE);
+        let (deadline, mut pause) = (group.now() + RETRY_TIMEOUT, FIRST_PAUSE);
         loop {
             self.context.map_or(Ok(()), Context::check_partition)?;
             let method = if body.is_some() {

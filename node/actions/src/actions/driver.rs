@@ -30,7 +30,7 @@ use super::{broken, budget::overloaded, own_heaps::OwnHeap, pending::Pending, re
 pub(super) const STATE_LOST: &str = errors::ACTION_STATE_LOST.code;
 
 /// How long a step waits for another one on its thread, besides the time that a replay would take.
-const PATIENCE: Duration = Duration::from_millis(100);
+const MIN_THREAD_WAIT: Duration = Duration::from_millis(100);
 /// An action gets no heap of its own until its responses fill this part of the memory for them.
 const LARGE_PART: u64 = 32;
 /// The most replays of an action that streams. One that does not fit would be replayed for each
@@ -133,7 +133,7 @@ impl<'a> Driver<'a> {
             Some(thread) if !run.is_replayable() => Placement::Only(thread),
             Some(thread) => Placement::Preferred {
                 thread,
-                max_wait: PATIENCE + self.time,
+                max_wait: MIN_THREAD_WAIT + self.time,
             },
         };
         let bundle = self.deployment.clone();
@@ -249,8 +249,8 @@ pub(super) async fn on_thread<T: Send + 'static>(
     (&call.partition, &call.name).hash(&mut function);
     // While memory is short, waiting actions are replayed, and fewer threads can fill a heap.
     let balance = group.env.memory().balance();
-    let room = balance.room_for(group.action_workers.heap_bytes());
-    let threads = (room / group.settings.limits.heap_bytes).clamp(1, plan.threads as u64);
+    let free_bytes = balance.available_for(group.action_workers.heap_bytes());
+    let threads = (free_bytes / group.settings.limits.heap_bytes).clamp(1, plan.threads as u64);
     let ceiling = plan.total_bytes.saturating_sub(actions.pool.used() as u64);
     let request = StepRequest {
         ticket: Ticket {
@@ -262,7 +262,7 @@ pub(super) async fn on_thread<T: Send + 'static>(
             placement,
         },
         threads: threads as usize,
-        heaps_bytes: room.max(balance.limits.allowance).min(ceiling),
+        heaps_bytes: free_bytes.max(balance.limits.allowance).min(ceiling),
         deadline: context.deadline(),
         scope: call.scope.clone(),
     };

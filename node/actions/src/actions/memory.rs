@@ -28,7 +28,7 @@ use super::budget::overloaded;
 /// Larger reservations leave an eighth of the pool to those below this size.
 const SMALL_BYTES: usize = 4_096;
 
-type Reserved = Result<Reservation, Box<Problem>>;
+type Reserved = Result<PoolReservation, Box<Problem>>;
 /// A job's request for this many bytes.
 type Waiter = (usize, oneshot::Sender<Reserved>);
 
@@ -59,7 +59,7 @@ struct State {
 }
 
 /// Memory that is in use.
-pub(super) struct Reservation {
+pub(super) struct PoolReservation {
     pool: Pool,
     holder: Holder,
     bytes: usize,
@@ -197,10 +197,10 @@ impl Pool {
         self.0.lock().waiting.contains_key(&holder)
     }
 
-    fn reservation(&self, holder: Holder, bytes: usize) -> Reservation {
+    fn reservation(&self, holder: Holder, bytes: usize) -> PoolReservation {
         let mut charge = self.1.open(Owner::ActionData, Some(&holder.partition));
         charge.set(bytes as u64);
-        Reservation {
+        PoolReservation {
             pool: self.clone(),
             holder,
             bytes,
@@ -225,7 +225,7 @@ impl Pool {
     }
 }
 
-impl Drop for Reservation {
+impl Drop for PoolReservation {
     fn drop(&mut self) {
         let mut state = self.pool.0.lock();
         state.used -= self.bytes;
@@ -246,7 +246,7 @@ pub(super) struct Account {
     has_own_heap: AtomicBool,
     clock: Arc<dyn Clock>,
     /// The reservations for its events, and their prepaid bytes that are still unused.
-    retained: Mutex<(Vec<Reservation>, usize)>,
+    retained: Mutex<(Vec<PoolReservation>, usize)>,
     waits: Mutex<Waits>,
 }
 
@@ -341,7 +341,7 @@ impl Account {
     }
 
     /// Keeps a response's memory for the event that will hold it.
-    pub fn prepay(&self, reservations: Vec<Reservation>) {
+    pub fn prepay(&self, reservations: Vec<PoolReservation>) {
         let (kept, unused) = &mut *self.retained.lock();
         *unused += reservations.iter().map(|held| held.bytes).sum::<usize>();
         kept.extend(reservations);

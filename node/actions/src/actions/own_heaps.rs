@@ -46,8 +46,8 @@ impl OwnHeap {
         let needed = (bytes + self.first_bytes).clamp(reserved, self.heap_limit);
         let balance = group.env.memory().balance();
         let total = balance.reserved[Owner::OwnHeaps] + needed - reserved;
-        let has_room = total <= ceiling && balance.excess() == 0;
-        let fits = needed == reserved || total <= self.heap_limit || has_room;
+        let has_memory = total <= ceiling && balance.excess() == 0;
+        let fits = needed == reserved || total <= self.heap_limit || has_memory;
         if fits {
             self.memory.set(needed);
         }

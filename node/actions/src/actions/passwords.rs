@@ -19,8 +19,6 @@ use tokio::sync::Semaphore;
 
 use super::{budget::overloaded, requests::Context, stopping};
 
-/// Its number is above those of the threads that run JavaScript.
-const THREAD: ThreadId = ThreadId::Worker(200);
 /// Operations that run or wait. A named partition leaves half of the places to the others.
 const MAX_QUEUE: usize = 128;
 /// With [`ActionPlan::PASSWORD_BYTES`] of memory, this is the smallest of OWASP's equivalent choices.
@@ -127,7 +125,7 @@ pub(super) async fn perform(
         .map_or(ActionPlan::PASSWORD_BYTES, StoredHash::bytes);
     let is_large = bytes > ActionPlan::PASSWORD_BYTES;
     let salt: [u8; 16] = actions.random.lock().random();
-    let place = passwords.enqueue(partition)?;
+    let slot = passwords.enqueue(partition)?;
     let turn = passwords.turn.clone().acquire_owned().await;
     let env = &group.env;
     let memory = match is_large {
@@ -146,10 +144,11 @@ pub(super) async fn perform(
         if is_large {
             release_free_memory();
         }
-        drop((place, memory));
+        drop((slot, memory));
         (result, clock.mono() - begun)
     };
-    let (result, time) = (group.env.run_on(THREAD, work).await).map_err(|_| stopping())?;
+    let (result, time) =
+        (group.env.run_on(ThreadId::PASSWORDS, work).await).map_err(|_| stopping())?;
     group.workers.meters().charge(partition.name(), time);
     result.map_err(|why| {
         let detail = format!("cannot hash the password: {why}");

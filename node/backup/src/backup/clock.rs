@@ -56,9 +56,9 @@ impl Setback {
 
     /// One that spans all.
     pub fn span(all: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
-        all.into_iter().flatten().reduce(|one, other| Self {
-            from_ms: one.from_ms.min(other.from_ms),
-            high_ms: one.high_ms.max(other.high_ms),
+        all.into_iter().flatten().reduce(|first, other| Self {
+            from_ms: first.from_ms.min(other.from_ms),
+            high_ms: first.high_ms.max(other.high_ms),
         })
     }
 }

@@ -242,7 +242,7 @@ pub(super) fn compare(state: &Verified, live: &Point) -> Result<()> {
 
 /// Stops short of the reserve, below which a drill would make the leader refuse mutations.
 pub(super) async fn check_space(env: &Env, more_bytes: u64) -> Result<()> {
-    if let Some(disk) = space::look(env)
+    if let Some(disk) = space::measure_disk(env)
         .await
         .filter(|disk| disk.capacity_bytes > 0)
     {

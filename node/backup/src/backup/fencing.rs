@@ -112,13 +112,13 @@ impl PromotionWatch {
     async fn cancel(&self) -> Result<()> {
         let archive = &self.archive;
         let promotions = Promotions::of(&archive.root().await?, &archive.cluster()?);
-        let stored = Successor::of(&*archive.consensus.view())?.map(|one| Promotion {
-            id: one.promotion,
-            standby: one.cluster,
+        let stored = Successor::of(&*archive.consensus.view())?.map(|successor| Promotion {
+            id: successor.promotion,
+            standby: successor.cluster,
             cancelled: false,
         });
         let all = stored.into_iter().chain(promotions.latest().await?);
-        if let Some(newest) = all.max_by_key(|one| one.id) {
+        if let Some(newest) = all.max_by_key(|promotion| promotion.id) {
             promotions.cancel_all(newest).await?;
         }
         self.obey_promotion().await
@@ -138,7 +138,7 @@ fn successor(
     stored: Option<&Successor>,
     latest: Option<Promotion>,
 ) -> Option<Successor> {
-    let stored = stored.filter(|one| one.source == *own);
+    let stored = stored.filter(|promotion| promotion.source == *own);
     match latest.filter(|new| stored.is_none_or(|old| new.id >= old.promotion)) {
         None => stored.cloned(),
         Some(new) => (!new.cancelled).then(|| Successor {

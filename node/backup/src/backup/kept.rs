@@ -86,7 +86,7 @@ pub(super) async fn needed_keys(root: &Folder, cluster: &ClusterId) -> Result<Ve
         if entry
             .groups()
             .iter()
-            .any(|one| one.snapshot.keys.is_empty())
+            .any(|group| group.snapshot.keys.is_empty())
         {
             ids.push(PLAINTEXT.to_owned());
         }

@@ -107,7 +107,10 @@ impl Catalog {
 
     /// The index of the first encrypted snapshot. Nothing after it may be plaintext.
     pub(super) fn encrypted_from(&self) -> Option<u64> {
-        let first = self.manifests.iter().find(|one| !one.keys.is_empty());
+        let first = self
+            .manifests
+            .iter()
+            .find(|manifest| !manifest.keys.is_empty());
         first.map(|manifest| manifest.point.index)
     }
 }

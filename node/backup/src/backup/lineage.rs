@@ -61,8 +61,8 @@ async fn describe(root: &Folder, cluster: ClusterId, now_ms: u64) -> Result<Arch
     let promotion = Promotions::of(root, &cluster).latest().await?;
     let mut archive = Archive {
         superseded_by: promotion
-            .filter(|one| !one.cancelled)
-            .map(|one| one.standby),
+            .filter(|promotion| !promotion.cancelled)
+            .map(|promotion| promotion.standby),
         moved: moved::read(root, &cluster).await?,
         groups: groups.len() as u32,
         cluster,

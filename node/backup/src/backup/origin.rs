@@ -150,7 +150,10 @@ impl Ownership {
         if self.archive.consensus.me().group == GroupId(0) {
             return Ok(false);
         }
-        Ok(self.first_origin().await?.is_some_and(|one| one.encrypted))
+        Ok(self
+            .first_origin()
+            .await?
+            .is_some_and(|origin| origin.encrypted))
     }
 
     /// The origin of group 0.

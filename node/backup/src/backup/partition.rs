@@ -278,7 +278,9 @@ impl Search<'_> {
                 restored,
                 _incoming: downloaded.1,
             };
-            let state = wanted.tenancy(archived.state.view())?.map(|one| one.state);
+            let state = wanted
+                .tenancy(archived.state.view())?
+                .map(|tenancy| tenancy.state);
             // At one time, at most one group has a copy that it may still write to.
             let holds = |state: &State| state.serves() || matches!(state, State::Frozen(_));
             anyhow::Ok((state.as_ref().is_some_and(holds).then_some(archived), state))

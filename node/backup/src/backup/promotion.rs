@@ -56,7 +56,9 @@ impl Promotions {
 
     /// The promotion in effect.
     pub async fn current(&self) -> Result<Option<Promotion>> {
-        Ok(read(&self.0, DOCUMENT).await?.filter(|one| !one.cancelled))
+        Ok(read(&self.0, DOCUMENT)
+            .await?
+            .filter(|promotion| !promotion.cancelled))
     }
 
     /// Promotes `standby`, or returns its promotion if that is in effect. Fails with a [`Rival`].
@@ -68,7 +70,7 @@ impl Promotions {
             _ => {}
         }
         let own = Promotion {
-            id: latest.map_or(now_ms, |one| now_ms.max(one.id.saturating_add(1))),
+            id: latest.map_or(now_ms, |latest| now_ms.max(latest.id.saturating_add(1))),
             standby: standby.clone(),
             cancelled: false,
         };
@@ -87,14 +89,17 @@ impl Promotions {
     /// Cancels whatever `standby` has claimed. Fails with a [`Rival`] if another was promoted.
     pub async fn withdraw(&self, standby: &ClusterId) -> Result<()> {
         let current = self.current().await?;
-        if let Some(own) = current.clone().filter(|one| one.standby == *standby) {
+        if let Some(own) = current
+            .clone()
+            .filter(|promotion| promotion.standby == *standby)
+        {
             cancel(&self.0, DOCUMENT, own).await?;
         }
         let (claims, name) = (self.0.child(CLAIMS), claim_name(standby));
-        if let Some(own) = read(&claims, &name).await?.filter(|one| !one.cancelled) {
+        if let Some(own) = read(&claims, &name).await?.filter(|claim| !claim.cancelled) {
             cancel(&claims, &name, own).await?;
         }
-        match current.filter(|one| one.standby != *standby) {
+        match current.filter(|promotion| promotion.standby != *standby) {
             Some(other) => bail!(Rival::Promoted(other.standby)),
             None => Ok(()),
         }
@@ -114,7 +119,7 @@ impl Promotions {
         let (folder, mut claims) = (self.0.child(CLAIMS), Vec::new());
         let select = |name: &str, _| name.ends_with(".json").then(|| name.to_owned());
         for name in folder.list(None, select).await? {
-            claims.extend(read(&folder, &name).await?.filter(|one| !one.cancelled));
+            claims.extend(read(&folder, &name).await?.filter(|claim| !claim.cancelled));
         }
         Ok(claims)
     }

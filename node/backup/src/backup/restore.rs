@@ -201,7 +201,7 @@ async fn plan(env: &Env, call: &Restore, mode: Mode) -> Result<Plan> {
     let source = catalog::find_source(&root, call.source.as_ref(), cluster).await?;
     if mode == Mode::Promotion {
         let current = Promotions::of(&root, &source).current().await?;
-        if let Some(other) = current.filter(|one| one.standby != *cluster) {
+        if let Some(other) = current.filter(|promotion| promotion.standby != *cluster) {
             bail!(Rival::Promoted(other.standby));
         }
         return Plan::new(&root, source, *group, call.target, &*env.clock).await;

@@ -5,7 +5,7 @@
 //! take them as they are, even if the archive is gone by then.
 
 mod decide;
-mod follower;
+mod driver;
 mod ordering;
 mod peers;
 mod reader;
@@ -36,7 +36,7 @@ use tokio::sync::{OwnedMutexGuard, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{Backups, download::Guarded};
-use follower::Follower;
+use driver::Driver;
 pub use peers::{Inspection, InspectionRequest, PATH as INSPECT_PATH};
 use replica::Replica;
 
@@ -112,8 +112,8 @@ impl Backups {
                 stop: CancellationToken::new(),
                 stopped: CancellationToken::new(),
             });
-            let follower = Follower::new(&standby, &group.consensus, tokens);
-            group.env.tasks.spawn_brief("standby", follower.run());
+            let driver = Driver::new(&standby, &group.consensus, tokens);
+            group.env.tasks.spawn_brief("standby", driver.run());
             standby
         });
         if *standby.call.borrow() != call {
@@ -126,7 +126,7 @@ impl Backups {
     }
 
     pub(super) fn follower_status(&self) -> Option<FollowerStatus> {
-        self.standby.lock().as_ref().map(|one| one.status())
+        self.standby.lock().as_ref().map(|standby| standby.status())
     }
 
     pub(super) fn source_moved(&self) -> Option<Moved> {
@@ -140,7 +140,7 @@ impl Backups {
         question: InspectionRequest,
     ) -> Result<Inspection, Problem> {
         let standby = self.standby.lock().clone();
-        let standby = standby.filter(|one| question.is_for(&one.call.borrow()));
+        let standby = standby.filter(|standby| question.is_for(&standby.call.borrow()));
         let inspection = match standby {
             Some(standby) => {
                 let inspect =

@@ -26,12 +26,12 @@ pub(super) fn start(archive: Arc<Archive>) {
         tokio::select! {
             biased;
             () = archive.env.tasks.stopping() => {}
-            () = look(&archive) => archive.router.writer().startup().open(),
+            () = check_for_promotion(&archive) => archive.router.writer().startup().open(),
         }
     });
 }
 
-async fn look(archive: &Archive) {
+async fn check_for_promotion(archive: &Archive) {
     let Archive { env, consensus, .. } = archive;
     // A standby may be promoted for as long as the group lacks a quorum.
     let mut leadership = consensus.leadership();

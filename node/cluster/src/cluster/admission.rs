@@ -28,7 +28,7 @@ use super::{
     requests::{ADMIT, OWN_VOLUME},
     rpc::MEMBER_WAIT,
 };
-use ledger::{Ledger, Volumes};
+use ledger::{CopyLedger, Volumes};
 
 pub(super) use ledger::Claim;
 
@@ -40,11 +40,11 @@ const BYTES_PER_BATCH: u64 = 8 * MIB;
 /// A node's records of copies, by their destination. That is its own group, unless the destination's
 /// leader runs a release without admission.
 #[derive(Default)]
-pub(super) struct Admission(Mutex<BTreeMap<GroupId, Destination>>);
+pub(super) struct CopyAdmission(Mutex<BTreeMap<GroupId, Destination>>);
 
 #[derive(Default)]
 struct Destination {
-    ledger: Ledger,
+    ledger: CopyLedger,
     volumes: Volumes,
     measured: Mono,
     batches_left: u64,
@@ -108,8 +108,15 @@ pub async fn admit_import(cluster: &Coordinator, partition: &Partition) -> Resul
 async fn check_space(cluster: &Coordinator, group: GroupId, claim: &Claim) -> Result<()> {
     if claim.is_first() || !use_measurement(cluster, group) {
         let volumes = measure_volumes(cluster, group).await?;
-        let known = volumes.values().filter(|one| one.disk.capacity_bytes > 0);
-        let spare = known.map(|one| one.disk.free_bytes.saturating_sub(one.min_free_bytes()));
+        let known = volumes
+            .values()
+            .filter(|volume| volume.disk.capacity_bytes > 0);
+        let spare = known.map(|volume| {
+            volume
+                .disk
+                .free_bytes
+                .saturating_sub(volume.min_free_bytes())
+        });
         let mut all = cluster.admission.0.lock();
         let destination = all.entry(group).or_default();
         destination.batches_left = spare.min().unwrap_or(u64::MAX) / BYTES_PER_BATCH;
@@ -152,8 +159,8 @@ async fn measure_volumes(cluster: &Coordinator, group: GroupId) -> Result<Volume
         cluster.other_members()
     } else {
         let all = cluster.groups.addresses()?;
-        let nodes = all.iter().filter(|one| one.group == group);
-        let nodes = nodes.flat_map(|one| &one.nodes);
+        let nodes = all.iter().filter(|addresses| addresses.group == group);
+        let nodes = nodes.flat_map(|addresses| &addresses.nodes);
         nodes.map(|node| node.admin.clone()).collect()
     };
     let origin = cluster.origin(0, cluster.group.now() + MEMBER_WAIT);

@@ -194,7 +194,7 @@ impl Deployer {
         for warning in &warnings {
             warn!(hash, "{warning}");
         }
-        let warnings = warnings.iter().map(|one| format!("{WARNING}{one}"));
+        let warnings = warnings.iter().map(|warning| format!("{WARNING}{warning}"));
         Ok((Arc::new(manifest), warnings.collect()))
     }
 

@@ -167,7 +167,7 @@ impl Coordinator {
         }
         Ok(match &*self.groups.addresses()? {
             [] => vec![self.group.id()],
-            all => all.iter().map(|one| one.group).collect(),
+            all => all.iter().map(|addresses| addresses.group).collect(),
         })
     }
 

@@ -205,7 +205,12 @@ impl Move<'_> {
         let bytes = group.stored(view.bytes_of(&self.partition, &[]))?;
         let bytes = bytes.unwrap_or(0);
         let totals = view.committed_totals();
-        let total = |spaces: &[Space]| spaces.iter().map(|one| totals.bytes_in(*one)).sum::<u64>();
+        let total = |spaces: &[Space]| {
+            spaces
+                .iter()
+                .map(|space| totals.bytes_in(*space))
+                .sum::<u64>()
+        };
         // Receipts are not measured by partition, so it counts for its share of the group's.
         let share = bytes as f64 / total(&COUNTED).max(bytes).max(1) as f64;
         let receipts = (total(&[Space::Receipts, Space::ReceiptsByAge]) as f64 * share) as u64;

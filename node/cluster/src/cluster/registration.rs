@@ -237,7 +237,7 @@ fn check_addresses(groups: &[GroupAddresses]) -> std::result::Result<(), String>
     let in_order = groups
         .iter()
         .zip(0..)
-        .all(|(one, number)| one.group.0 == number);
+        .all(|(addresses, number)| addresses.group.0 == number);
     if !in_order || !(1..=MAX_GROUPS as usize).contains(&groups.len()) {
         return Err(format!(
             "list 1 to {MAX_GROUPS} groups, numbered in order from 0"

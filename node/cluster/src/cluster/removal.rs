@@ -44,11 +44,11 @@ impl RemovalState {
             destinations.extend(
                 partition
                     .tenancy(view)?
-                    .and_then(|one| one.state.destination()),
+                    .and_then(|tenancy| tenancy.state.destination()),
             );
         }
         let groups = catalog::config(view)?.unwrap_or_default().groups;
-        for group in groups.iter().map(|one| one.group) {
+        for group in groups.iter().map(|addresses| addresses.group) {
             if List::Abandoned(group).count(view)? > 0 {
                 destinations.insert(group);
             }
@@ -66,7 +66,9 @@ impl RemovalState {
 fn obstacle(all: &[RemovalState]) -> Option<String> {
     let (last, others) = all.split_last()?;
     let group = GroupId(others.len() as u32);
-    let is_target = others.iter().any(|one| one.destinations.contains(&group));
+    let is_target = others
+        .iter()
+        .any(|other| other.destinations.contains(&group));
     let why = match last.partitions {
         1 => "still holds 1 partition".to_owned(),
         count @ 2.. => format!("still holds {count} partitions"),

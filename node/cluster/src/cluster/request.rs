@@ -19,8 +19,28 @@ use super::{Coordinator, Result, rpc::PATH};
 /// A request with the body `B` and the response `R`.
 pub(super) struct GroupRequest<B, R> {
     pub number: u32,
-    needs_registration: fn(&B) -> bool,
+    served: Served<B>,
     handler: Handler<B, R>,
+}
+
+/// When a group serves a request to another node.
+pub(super) enum Served<B> {
+    /// Registration itself or the group's own followers send the request.
+    Always,
+    /// Only once the group is registered.
+    Registered,
+    /// The same, for the bodies that this function selects.
+    RegisteredIf(fn(&B) -> bool),
+}
+
+impl<B> Served<B> {
+    fn needs_registration(&self, body: &B) -> bool {
+        match self {
+            Self::Always => false,
+            Self::Registered => true,
+            Self::RegisteredIf(selects) => selects(body),
+        }
+    }
 }
 
 type Reader<B, R> = fn(&Coordinator, &StateView, &B) -> Result<R>;
@@ -35,36 +55,36 @@ enum Handler<B, R> {
 /// A request that any member serves from a fresh view.
 pub(super) const fn read<B, R>(
     number: u32,
-    needs_registration: fn(&B) -> bool,
+    served: Served<B>,
     reader: Reader<B, R>,
 ) -> GroupRequest<B, R> {
     GroupRequest {
         number,
-        needs_registration,
+        served,
         handler: Handler::Read(reader),
     }
 }
 
 pub(super) const fn on_any<B, R>(
     number: u32,
-    needs_registration: fn(&B) -> bool,
+    served: Served<B>,
     task: Task<B, R>,
 ) -> GroupRequest<B, R> {
     GroupRequest {
         number,
-        needs_registration,
+        served,
         handler: Handler::OnAny(task),
     }
 }
 
 pub(super) const fn on_leader<B, R>(
     number: u32,
-    needs_registration: fn(&B) -> bool,
+    served: Served<B>,
     task: Task<B, R>,
 ) -> GroupRequest<B, R> {
     GroupRequest {
         number,
-        needs_registration,
+        served,
         handler: Handler::OnLeader(task),
     }
 }
@@ -156,7 +176,7 @@ impl<B: Serialize + DeserializeOwned + Send + Sync, R: Serialize> Serve for Grou
     ) -> Fut<'a, Result<Value>> {
         Box::pin(async move {
             let body = self.body(envelope)?;
-            if envelope.is_from_peer && (self.needs_registration)(&body) {
+            if envelope.is_from_peer && self.served.needs_registration(&body) {
                 cluster.check_registered()?;
             }
             let group = &cluster.group;

@@ -31,7 +31,11 @@ use super::{
     locate::Inspection,
     migrations::{HistoryStatus, examine},
     removal::RemovalState,
-    request::{GroupRequest, Serve, on_any, on_leader, read},
+    request::{
+        GroupRequest, Serve,
+        Served::{Always, Registered, RegisteredIf},
+        on_any, on_leader, read,
+    },
     roster, status, usage,
     validation::{Report, Validate},
     variables,
@@ -42,35 +46,37 @@ const HISTORY_PAGE: usize = 8;
 
 /// The group's records of a partition.
 pub(super) static INSPECT: GroupRequest<Partition, Inspection> =
-    read(0, registered, |cluster, view, partition| {
+    read(0, Registered, |cluster, view, partition| {
         cluster.inspect_fully(view, partition)
     });
 
 /// The same, but without a quorum round trip if the node serves the partition.
 pub(super) static LOCATE: GroupRequest<Partition, Inspection> =
-    on_any(1, registered, |cluster, origin, partition| {
+    on_any(1, Registered, |cluster, origin, partition| {
         Box::pin(cluster.inspect_quickly(partition, origin.deadline))
     });
 
 pub(super) static STATUS: GroupRequest<(), status::GroupStatus> =
-    read(2, open, |cluster, view, ()| status::of_group(cluster, view));
+    read(2, Always, |cluster, view, ()| {
+        status::of_group(cluster, view)
+    });
 
 /// A page of the partitions after this name.
 pub(super) static LIST: GroupRequest<String, status::Page> =
-    read(3, registered, |cluster, view, after| {
+    read(3, Registered, |cluster, view, after| {
         status::list_page(cluster, view, after)
     });
 
 /// A command for the leader.
 pub(super) static RUN: GroupRequest<Arc<Command>, ()> = on_leader(
     4,
-    |command| is_arrival(command),
+    RegisteredIf(|command| is_arrival(command)),
     |cluster, origin, command| Box::pin(run(cluster, command, origin.deadline)),
 );
 
 /// Like `LIST`, but the raw records, including tombstones.
 pub(super) static TENANCIES: GroupRequest<String, Vec<(Partition, Tenancy)>> =
-    read(5, open, |cluster, view, after| {
+    read(5, Always, |cluster, view, after| {
         cluster
             .group
             .stored(List::Tenancies.page(view, after, 1_000))
@@ -78,90 +84,91 @@ pub(super) static TENANCIES: GroupRequest<String, Vec<(Partition, Tenancy)>> =
 
 /// A dry run of a deployment in the group's partitions.
 pub(super) static VALIDATE: GroupRequest<Validate, Report> =
-    on_any(6, registered, |cluster, origin, call| {
+    on_any(6, Registered, |cluster, origin, call| {
         Box::pin(cluster.validator.validate(call, origin.deadline))
     });
 
 /// The load of the partitions on all members of the group.
 pub(super) static GROUP_LOADS: GroupRequest<(), usage::Loads> =
-    on_any(7, open, |cluster, origin, ()| {
+    on_any(7, Always, |cluster, origin, ()| {
         Box::pin(usage::group_loads(cluster, origin).map(Ok))
     });
 
 /// The same for the receiving node.
-pub(super) static OWN_LOADS: GroupRequest<(), usage::Loads> = on_any(8, open, |cluster, _, ()| {
-    Box::pin(async { Ok(usage::own_loads(cluster)) })
-});
+pub(super) static OWN_LOADS: GroupRequest<(), usage::Loads> =
+    on_any(8, Always, |cluster, _, ()| {
+        Box::pin(async { Ok(usage::own_loads(cluster)) })
+    });
 
 /// A request about the restores of a partition.
 pub(super) static RESTORE: GroupRequest<(Partition, RestoreAction), RestoreReport> =
-    on_leader(9, open, |cluster, origin, (partition, action)| {
+    on_leader(9, Always, |cluster, origin, (partition, action)| {
         Box::pin(cluster.restorer.act(partition, action, origin.deadline))
     });
 
 /// The state that decides whether the group can be removed.
 pub(super) static TIES: GroupRequest<(), RemovalState> =
-    read(10, registered, |cluster, view, ()| {
+    read(10, Registered, |cluster, view, ()| {
         cluster.group.stored(RemovalState::read(view))
     });
 
 /// A partition's bundle and error rate.
 pub(super) static CANARY: GroupRequest<Partition, CanaryInfo> =
-    on_any(11, open, |cluster, origin, partition| {
+    on_any(11, Always, |cluster, origin, partition| {
         Box::pin(canaries::describe(cluster, partition, origin))
     });
 
 /// Its calls and errors on the receiving node.
 pub(super) static OWN_OUTCOMES: GroupRequest<Partition, Outcomes> =
-    on_any(12, open, |cluster, _, partition| {
+    on_any(12, Always, |cluster, _, partition| {
         Box::pin(async { Ok(cluster.group.workers.meters().outcomes(partition.name())) })
     });
 
 /// The partitions in which this queue has a due message.
 pub(super) static DUE: GroupRequest<String, Option<Vec<(u64, String)>>> =
-    on_any(13, open, |cluster, _, queue| {
+    on_any(13, Always, |cluster, _, queue| {
         Box::pin(roster::own_due(cluster, queue))
     });
 
 /// The members of the group that lack values for these variables.
 pub(super) static GROUP_VARIABLES: GroupRequest<Declarations, variables::Shortages> =
-    on_any(14, open, |cluster, origin, declared| {
+    on_any(14, Always, |cluster, origin, declared| {
         Box::pin(variables::group_shortages(cluster, declared, origin).map(Ok))
     });
 
 /// The same for the receiving node.
 pub(super) static OWN_VARIABLES: GroupRequest<Declarations, variables::Shortages> =
-    on_any(15, open, |cluster, _, declared| {
+    on_any(15, Always, |cluster, _, declared| {
         Box::pin(variables::own_shortage(cluster, declared).map(Ok))
     });
 
 /// The partitions in which a deployment would leave rows unmigrated.
 pub(super) static SURVEY_MIGRATIONS: GroupRequest<MigrationSurvey, MigrationSurvey> =
-    read(16, registered, |cluster, view, survey| {
+    read(16, Registered, |cluster, view, survey| {
         cluster.group.stored(examine(view, survey.clone()))
     });
 
 /// The status of the group's copy of the migration history.
 pub(super) static MIGRATION_HISTORY: GroupRequest<(), HistoryStatus> =
-    read(17, open, |cluster, view, ()| {
+    read(17, Always, |cluster, view, ()| {
         cluster.group.stored(HistoryStatus::read(view))
     });
 
 /// Admits the next batch of a move into the group.
 pub(super) static ADMIT: GroupRequest<admission::Claim, ()> =
-    on_leader(18, registered, |cluster, _, claim| {
+    on_leader(18, Registered, |cluster, _, claim| {
         Box::pin(admission::admit(cluster, claim))
     });
 
 /// The receiving node's volume.
 pub(super) static OWN_VOLUME: GroupRequest<(), (MemberId, Volume)> =
-    on_any(19, open, |cluster, _, ()| {
+    on_any(19, Always, |cluster, _, ()| {
         Box::pin(admission::own_volume(cluster).map(Ok))
     });
 
 /// A page of the restores of deleted partitions, after this name.
 pub(super) static HISTORIES: GroupRequest<String, Vec<(Partition, History)>> =
-    read(20, open, |cluster, view, after| {
+    read(20, Always, |cluster, view, after| {
         cluster
             .group
             .stored(History::page(view, after, HISTORY_PAGE))
@@ -169,26 +176,26 @@ pub(super) static HISTORIES: GroupRequest<String, Vec<(Partition, History)>> =
 
 /// A page of a partition's files, after this position.
 pub(super) static FILES: GroupRequest<(Partition, Vec<u8>), Page> =
-    read(21, registered, |cluster, view, (partition, after)| {
+    read(21, Registered, |cluster, view, (partition, after)| {
         files::check_served(cluster, view, partition)?;
         cluster.group.stored(page(&partition.within(view), after))
     });
 
 /// Those of these objects that no row of the partition refers to.
 pub(super) static UNUSED_FILES: GroupRequest<(Partition, Vec<String>), Unused> =
-    read(22, registered, |cluster, view, (partition, objects)| {
+    read(22, Registered, |cluster, view, (partition, objects)| {
         files::own_unused_files(cluster, view, partition, objects)
     });
 
 /// A page of the revocations in `_`, from the row with this id.
 pub(super) static REVOCATIONS: GroupRequest<String, Vec<Revocation>> =
-    read(23, registered, |cluster, view, first| {
+    read(23, Registered, |cluster, view, first| {
         cluster.group.stored(revocations::page(view, first))
     });
 
 /// A page of the count of the rows that these rules would let expire.
 pub(super) static COUNT_EXPIRED: GroupRequest<(ExpiryRules, ExpiryPosition), ExpiryPage> =
-    on_any(24, registered, |cluster, origin, (rules, from)| {
+    on_any(24, Registered, |cluster, origin, (rules, from)| {
         Box::pin(expiry::own_page(
             &cluster.group,
             rules,
@@ -199,13 +206,13 @@ pub(super) static COUNT_EXPIRED: GroupRequest<(ExpiryRules, ExpiryPosition), Exp
 
 /// What tells the cluster from others with the same id, if the group has an id yet.
 pub(super) static FOLDER_OWNER: GroupRequest<(), Option<String>> =
-    read(25, registered, |cluster, view, ()| {
+    read(25, Registered, |cluster, view, ()| {
         cluster.group.stored(files::owner_of(view))
     });
 
 /// Like `FILES`, with hashes and the data for an undo.
 pub(super) static FILE_INVENTORY: GroupRequest<(Partition, FilePosition), FileInventory> =
-    read(26, registered, |cluster, view, (partition, from)| {
+    read(26, Registered, |cluster, view, (partition, from)| {
         files::check_served(cluster, view, partition)?;
         cluster
             .group
@@ -214,7 +221,7 @@ pub(super) static FILE_INVENTORY: GroupRequest<(Partition, FilePosition), FileIn
 
 /// What a bundle, given as its source and the JSON of its manifest, would add to the group.
 pub(super) static PREDICT_GROWTH: GroupRequest<(String, String), growth::Response> =
-    on_any(27, registered, |cluster, origin, bundle| {
+    on_any(27, Registered, |cluster, origin, bundle| {
         Box::pin(growth::own_growth(&cluster.group, bundle, origin.deadline))
     });
 
@@ -225,16 +232,6 @@ pub(super) static ALL: &[&dyn Serve] = &[
     &SURVEY_MIGRATIONS, &MIGRATION_HISTORY, &ADMIT, &OWN_VOLUME, &HISTORIES, &FILES, &UNUSED_FILES,
     &REVOCATIONS, &COUNT_EXPIRED, &FOLDER_OWNER, &FILE_INVENTORY, &PREDICT_GROWTH,
 ];
-
-/// Only a registered group serves the request to another node.
-fn registered<B>(_: &B) -> bool {
-    true
-}
-
-/// Registration itself or the group's own followers send the request.
-fn open<B>(_: &B) -> bool {
-    false
-}
 
 fn is_arrival(command: &Command) -> bool {
     use Change::{Activate, Offer, Receive};

@@ -43,8 +43,9 @@ impl Survey {
         let records = self.responses.iter();
         records
             .filter_map(|(group, found)| Some((*group, found.tenancy.as_ref()?)))
-            .filter(|(_, one)| {
-                one.state.serves() || matches!(one.state, State::Frozen(_) | State::Swapping)
+            .filter(|(_, tenancy)| {
+                tenancy.state.serves()
+                    || matches!(tenancy.state, State::Frozen(_) | State::Swapping)
             })
     }
 
@@ -158,10 +159,10 @@ fn repair(
 ) -> Option<(GroupId, Vec<(u64, Change)>)> {
     let newest = survey.newest()?.1;
     if disagreement == Disagreement::TwoGroups {
-        let (group, outdated) = survey.copies().find(|(group, one)| {
+        let (group, outdated) = survey.copies().find(|(group, tenancy)| {
             behind.contains(group)
-                && one.epoch < newest.epoch
-                && matches!(one.state, State::Active(_))
+                && tenancy.epoch < newest.epoch
+                && matches!(tenancy.state, State::Active(_))
         })?;
         return Some((group, vec![(outdated.epoch, Change::Delete)]));
     }

@@ -106,7 +106,7 @@ impl Roster {
         let known = self
             .declarations
             .iter()
-            .position(|one| one.name == summary.name);
+            .position(|known| known.name == summary.name);
         let jobs = Jobs {
             declaration: known.unwrap_or(self.declarations.len()),
             pending: summary.pending,
@@ -188,7 +188,7 @@ async fn update(cluster: &Coordinator, roster: &mut Roster) -> Result<()> {
             let names = names.iter().filter_map(|name| str::from_utf8(name).ok());
             names
                 .flat_map(Partition::new)
-                .filter(|one| !one.is_root())
+                .filter(|partition| !partition.is_root())
                 .collect()
         }
         None => {
@@ -222,7 +222,10 @@ pub(super) async fn own_due(
     let group = &cluster.group;
     let mut roster = cluster.roster.lock().await;
     update(cluster, &mut roster).await?;
-    let mut declared = roster.declarations.iter().any(|one| one.name == queue);
+    let mut declared = roster
+        .declarations
+        .iter()
+        .any(|declaration| declaration.name == queue);
     let mut due = Vec::new();
     for (partition, all) in &roster.jobs {
         let jobs = all
@@ -327,10 +330,16 @@ pub async fn tenants(cluster: &Coordinator, jobs: &mut Vec<Summary>) -> Result<T
         }
     }
     let tops = busiest.into_iter().chain(fullest).chain([largest]);
-    let named: BTreeSet<_> = tops.flat_map(|top| top.0).map(|(_, one)| one).collect();
+    let named: BTreeSet<_> = tops
+        .flat_map(|top| top.0)
+        .map(|(_, partition)| partition)
+        .collect();
     let root = cluster.serves(&Partition::ROOT)?.then_some(Partition::ROOT);
     let quota = |partition| roster.quotas.get(partition).copied().unwrap_or_default();
-    let samples = root.iter().chain(&named).map(|one| sample(one, quota(one)));
+    let samples = root
+        .iter()
+        .chain(&named)
+        .map(|partition| sample(partition, quota(partition)));
     Ok(Tenants {
         samples: samples.collect(),
         refusals: meters.refusals(),

@@ -25,11 +25,11 @@ impl Load {
 
 pub(super) fn own_loads(cluster: &Coordinator) -> Loads {
     let all = cluster.group.workers.meters().activity().into_iter();
-    all.map(|(name, one)| {
+    all.map(|(name, activity)| {
         let load = Load(
-            one.calls_per_second as f32,
-            one.cpu_cores as f32,
-            one.watches,
+            activity.calls_per_second as f32,
+            activity.cpu_cores as f32,
+            activity.watches,
         );
         (name, load)
     })

@@ -29,7 +29,7 @@ const TURN: Duration = Duration::from_secs(1);
 /// Chunks are copied in slices, because each keeps its whole read buffer alive.
 const SLICE_BYTES: usize = 32 << 10;
 /// How long a download waits for a slot and for memory.
-const PATIENCE: Duration = Duration::from_secs(30);
+const SLOT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A file that its caller may read.
 #[derive(Debug, Clone, Deserialize)]
@@ -111,7 +111,7 @@ impl Files {
             let slot = (slot.await, self.reserve_buffers(&rows.partition).await?);
             Result::Ok((slot, self.reserve_turn(&range).await))
         };
-        let admitted = env.within(PATIENCE, admitted).await;
+        let admitted = env.within(SLOT_TIMEOUT, admitted).await;
         let busy = || overloaded("too many downloads at once; retry shortly");
         let (slot, memory) = admitted.ok_or_else(busy)??;
         let Found { key, note, body } = self.find(rows, file, &range).await?;

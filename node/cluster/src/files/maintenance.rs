@@ -231,7 +231,8 @@ impl Files {
         let deployment = self
             .group
             .stored(deploy::current(&*self.group.consensus.view()))?;
-        let is_declared = deployment.is_some_and(|one| !one.manifest.files.is_empty());
+        let is_declared =
+            deployment.is_some_and(|deployment| !deployment.manifest.files.is_empty());
         let objects = format!("{}/files", self.own_folder()?);
         if !is_declared && store.folders(&objects).await?.is_empty() {
             return Ok(interval.min(5 * POLL));

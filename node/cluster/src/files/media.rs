@@ -138,7 +138,7 @@ impl File {
             return Ok(None);
         };
         match parsed.validate(self.size) {
-            Ok(ranges) => Ok(ranges.first().map(|one| *one.start()..*one.end() + 1)),
+            Ok(ranges) => Ok(ranges.first().map(|range| *range.start()..*range.end() + 1)),
             Err(_) => {
                 let detail = format!("the range lies outside the file's {} bytes", self.size);
                 Err(errors::RANGE_NOT_SATISFIABLE.problem(detail).into())

@@ -24,9 +24,9 @@ use serde_json::{Value, value::RawValue};
 use super::Result;
 
 /// How long a read is repeated after errors that may pass, such as an election.
-const READ_PATIENCE: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for a write. It is longer, because giving up wastes a whole upload.
-const WRITE_PATIENCE: Duration = Duration::from_secs(45);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(45);
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 const TRANSIENT: [&str; 4] = [
@@ -97,13 +97,13 @@ impl Rows {
     /// Runs a query that sees every earlier write.
     pub(super) async fn query(&self, name: &str, args: &Value) -> Result<Reply> {
         let class = Some((header::READ, "fresh"));
-        self.send(&format!("q/{name}"), class, Some(args), READ_PATIENCE)
+        self.send(&format!("q/{name}"), class, Some(args), READ_TIMEOUT)
             .await
     }
 
     pub(super) async fn mutate(&self, name: &str, key: &str, args: &Value) -> Result<Reply> {
         let key = Some((header::IDEMPOTENCY_KEY, key));
-        self.send(&format!("m/{name}"), key, Some(args), WRITE_PATIENCE)
+        self.send(&format!("m/{name}"), key, Some(args), WRITE_TIMEOUT)
             .await
     }
 
@@ -114,7 +114,7 @@ impl Rows {
             result: Option<Box<RawValue>>,
         }
         let path = format!("receipts/{key}");
-        let reply = match self.send(&path, None, None, READ_PATIENCE).await {
+        let reply = match self.send(&path, None, None, READ_TIMEOUT).await {
             Err(problem) if problem.code == code::UNKNOWN_RECEIPT => return Ok(None),
             reply => reply?,
         };
@@ -124,7 +124,7 @@ impl Rows {
         }))
     }
 
-    /// Repeats a request until it has a definite outcome, or the patience runs out.
+    /// Repeats a request until it has a definite outcome, or the timeout has passed.
     async fn send(
         &self,
         path: &str,

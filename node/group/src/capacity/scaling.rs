@@ -64,7 +64,7 @@ impl Monitor {
             let balance = env.memory().balance();
             let free_bytes = match balance.limits.budget {
                 u64::MAX => 0,
-                _ => balance.room_for(0),
+                _ => balance.available_for(0),
             };
             let before = workers.extra();
             let extra = decide(Observation {

@@ -27,7 +27,7 @@ impl Tenant<'_> {
         let statuses = catch_up::statuses(&*group, &self.partition);
         let mut statuses = self.group.stored(statuses)?;
         if is_reverted(Fix::SkippedTenantUnfinished) {
-            statuses.retain(|one| one.progress.until.as_deref() != Some(NOT_STARTED));
+            statuses.retain(|status| status.progress.until.as_deref() != Some(NOT_STARTED));
         }
         Ok(statuses)
     }

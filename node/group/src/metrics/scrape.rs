@@ -139,8 +139,11 @@ fn jobs(scrape: &mut Scrape, observed: &Observed) {
 }
 
 fn backup(scrape: &mut Scrape, report: &Report) {
-    let follower = report.backup.as_ref().and_then(|one| one.follower.as_ref());
-    if let Some(ms) = follower.and_then(|one| one.lag_ms) {
+    let follower = report
+        .backup
+        .as_ref()
+        .and_then(|backup| backup.follower.as_ref());
+    if let Some(ms) = follower.and_then(|follower| follower.lag_ms) {
         scrape.seconds("flower_standby_lag_seconds", ms);
     }
     let Some(backup) = report.backup.as_ref().filter(|backup| backup.enabled) else {

@@ -85,8 +85,8 @@ impl TenantSample {
 
 impl Tenants {
     pub(super) fn gather(&self, scrape: &mut Scrape) {
-        self.top(scrape, "flower_partition_cpu_cores", &[], |one| {
-            Some(one.activity.cpu_cores)
+        self.top(scrape, "flower_partition_cpu_cores", &[], |sample| {
+            Some(sample.activity.cpu_cores)
         });
         for (kind, label, usage) in [
             (
@@ -102,10 +102,10 @@ impl Tenants {
             (QuotaKind::Watches, "watches", "flower_partition_watches"),
         ] {
             let (quota, index) = (&[label], kind as usize);
-            self.top(scrape, usage, &[], |one| one.used(kind));
-            let ratio = |one: &TenantSample| one.used_ratio(kind);
+            self.top(scrape, usage, &[], |sample| sample.used(kind));
+            let ratio = |sample: &TenantSample| sample.used_ratio(kind);
             self.top(scrape, "flower_partition_quota_used_ratio", quota, ratio);
-            let refusals = |one: &TenantSample| Some(one.activity.refusals_per_second[index]);
+            let refusals = |sample: &TenantSample| Some(sample.activity.refusals_per_second[index]);
             self.top(
                 scrape,
                 "flower_partition_refusals_per_second",
@@ -128,7 +128,8 @@ impl Tenants {
         labels: &[&str],
         value: impl Fn(&TenantSample) -> Option<f64>,
     ) {
-        let known = (self.samples.iter()).filter_map(|one| Some((&*one.name, value(one)?)));
+        let known =
+            (self.samples.iter()).filter_map(|sample| Some((&*sample.name, value(sample)?)));
         let (root, mut named): (Vec<_>, Vec<_>) = known
             .filter(|(name, value)| *value > 0.0 || *name == PartitionId::ROOT)
             .partition(|(name, _)| *name == PartitionId::ROOT);

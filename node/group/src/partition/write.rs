@@ -6,12 +6,12 @@
 
 pub(crate) mod backfill;
 mod driver;
+mod memory_wait;
 mod observe;
 pub mod prepare;
 mod proposer;
 mod quota;
 pub(crate) mod relay;
-mod room;
 pub mod route;
 pub mod scheduler;
 mod startup;

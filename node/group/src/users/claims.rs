@@ -38,7 +38,8 @@ impl ClaimRules {
             ));
         };
         let extra = &self.options.extra_audiences;
-        let accepted = |one: &&str| *one == audience || extra.iter().any(|other| other == one);
+        let accepted =
+            |claimed: &&str| *claimed == audience || extra.iter().any(|other| other == claimed);
         match given.iter().any(accepted) {
             true => Ok(()),
             false => Err(format!("its '{name}' claim must include '{audience}'")),
@@ -75,7 +76,7 @@ fn find<'a>(claims: &'a Claims, name: &str) -> Option<&'a Value> {
 fn strings(value: &Value) -> Option<Vec<&str>> {
     match value {
         Value::Array(items) => items.iter().map(Value::as_str).collect(),
-        other => other.as_str().map(|one| vec![one]),
+        other => other.as_str().map(|name| vec![name]),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{convert::Infallible, sync::Arc};
 
 use flower_api::{internal::errors, wire::Problem};
-use flower_runtime::{config::UserSettings, net::admission::Admission};
+use flower_runtime::{config::UserSettings, net::token_bucket::TokenBucket};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -12,17 +12,17 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const TRACKED: usize = 10_000;
 
 struct Quota {
-    requests: Mutex<Admission>,
+    requests: Mutex<TokenBucket>,
     watches: Arc<Semaphore>,
 }
 
-pub struct Quotas {
+pub struct CallerLimits {
     rate: u64,
     watches: u64,
     callers: Cache<String, Arc<Quota>>,
 }
 
-impl Quotas {
+impl CallerLimits {
     pub fn new(&UserSettings { rate, watches, .. }: &UserSettings) -> Self {
         Self {
             rate,
@@ -57,7 +57,7 @@ impl Quotas {
     fn of(&self, caller: &str) -> Arc<Quota> {
         let Ok(quota) = self.callers.get_or_insert_with(caller, || {
             Ok::<_, Infallible>(Arc::new(Quota {
-                requests: Mutex::new(Admission::new(self.rate)),
+                requests: Mutex::new(TokenBucket::new(self.rate)),
                 watches: Arc::new(Semaphore::new(self.watches as usize)),
             }))
         });

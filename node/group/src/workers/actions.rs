@@ -114,7 +114,11 @@ impl ActionWorkers {
 
     /// Resolves when so many threads are stuck that the node must restart.
     pub async fn exhausted(&self) {
-        let each = self.0.threads.iter().map(|one| Box::pin(one.exhausted()));
+        let each = self
+            .0
+            .threads
+            .iter()
+            .map(|thread| Box::pin(thread.exhausted()));
         futures::future::select_all(each).await;
     }
 

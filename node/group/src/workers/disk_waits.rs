@@ -19,9 +19,6 @@ use super::{
     pool::{Pool, Running},
 };
 
-/// Waits for the reads of parked calls in the order in which they began. All are in flight at once.
-const THREAD: ThreadId = ThreadId::Worker(201);
-
 /// A call is repeated at most this often before it keeps a worker, and only if it is this short.
 const MAX_PARKS: u32 = 8;
 const SHORT_CALL: Duration = Duration::from_millis(2);
@@ -235,7 +232,12 @@ impl Workers {
             pool.reads.ended = number;
             workers.reschedule(pool, None, workers.0.env.clock.mono());
         };
-        if let Err(error) = self.0.env.lanes.submit(THREAD, Box::new(wait)) {
+        if let Err(error) = self
+            .0
+            .env
+            .lanes
+            .submit(ThreadId::DISK_WAITS, Box::new(wait))
+        {
             self.0.env.tasks.fail(Fatal::new(error.to_string()));
         }
         waits

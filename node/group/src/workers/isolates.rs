@@ -358,7 +358,7 @@ impl Isolates {
     /// Compiling briefly takes several times the memory of the result, and all threads do it after
     /// a deployment. With little memory left they take turns, for a part of their time limit.
     fn load_turn(&self) -> Option<MutexGuard<'_, ()>> {
-        let free = self.memory.account().balance().room_for(0);
+        let free = self.memory.account().balance().available_for(0);
         let max_wait = Duration::from_millis(self.limits.wall_ms.saturating_mul(LOAD_FACTOR / 3));
         let is_short = free < self.limits.heap_bytes;
         is_short.then(|| self.bundles.load_turn.try_lock_for(max_wait))?
@@ -374,7 +374,8 @@ impl Isolates {
 
     /// The retention that a mutation declares, if its bundle served the last call.
     pub(crate) fn retention_ms(&self, hash: &str, mutation: &str) -> Option<u64> {
-        let deployment = Some(self.kept.as_ref()?.deployment()).filter(|one| one.hash == hash)?;
+        let deployment =
+            Some(self.kept.as_ref()?.deployment()).filter(|deployment| deployment.hash == hash)?;
         deployment.manifest.functions.get(mutation)?.retention_ms
     }
 

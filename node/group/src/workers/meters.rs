@@ -9,7 +9,7 @@ use flower_api::{
     wire::{self, Problem},
 };
 use flower_engine::partition::Partition;
-use flower_runtime::{env::Clock, net::admission::Admission};
+use flower_runtime::{env::Clock, net::token_bucket::TokenBucket};
 use parking_lot::Mutex;
 
 use crate::metrics::{Activity, QuotaKind};
@@ -44,7 +44,7 @@ struct Meter {
     previous: Counts,
     watches: u64,
     /// The rate limit, and its token bucket.
-    bucket: Option<(u64, Admission)>,
+    bucket: Option<(u64, TokenBucket)>,
 }
 
 /// The events of one window.
@@ -145,7 +145,7 @@ impl Meter {
     fn admit(&mut self, limit: Option<u64>, now_ms: u64) -> bool {
         if let Some(limit) = limit {
             self.bucket.take_if(|(rate, _)| *rate != limit);
-            let (_, bucket) = (self.bucket).get_or_insert_with(|| (limit, Admission::new(limit)));
+            let (_, bucket) = (self.bucket).get_or_insert_with(|| (limit, TokenBucket::new(limit)));
             if bucket.admit(now_ms).is_err() {
                 return false;
             }

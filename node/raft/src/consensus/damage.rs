@@ -138,14 +138,15 @@ impl DamageMonitor {
                 elected.take_if(|(last, _)| *last != term);
                 let (_, since) = *elected.get_or_insert((term, now));
                 let mut followers = self.local.followers(&metrics);
-                followers.retain(|one| {
-                    voters.contains(&one.member.0)
-                        && one.matched >= metrics.purged.map(|id| id.index).max(Some(0))
-                        && (one.contact_ms).is_some_and(|ms| u128::from(ms) < REACHABLE.as_millis())
+                followers.retain(|follower| {
+                    voters.contains(&follower.member.0)
+                        && follower.matched >= metrics.purged.map(|id| id.index).max(Some(0))
+                        && (follower.contact_ms)
+                            .is_some_and(|ms| u128::from(ms) < REACHABLE.as_millis())
                 });
-                followers.sort_by_key(|one| one.lag_entries);
+                followers.sort_by_key(|follower| follower.lag_entries);
                 MemberRole::Leader {
-                    followers: followers.iter().map(|one| one.member).collect(),
+                    followers: followers.iter().map(|follower| follower.member).collect(),
                     voters: voters.len(),
                     is_new: now - since < REACHABLE,
                 }

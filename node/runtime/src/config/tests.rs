@@ -81,7 +81,7 @@ fn the_operator_reads_the_workload_as_the_node_does() {
     };
     assert_eq!(config(&pairs).unwrap().workload(), expected);
     let value = |name: &str| {
-        let setting = SETTINGS.iter().find(|one| one.variable() == name)?;
+        let setting = SETTINGS.iter().find(|setting| setting.variable() == name)?;
         let given = pairs.iter().find(|(flag, _)| *flag == setting.flag)?;
         Some(given.1)
     };
@@ -199,7 +199,7 @@ fn every_limit_that_an_error_names_is_a_setting() {
     let known: Vec<String> = SETTINGS.iter().map(Setting::variable).collect();
     assert!(flower_engine::limits::setting::ALL.len() > 15);
     for name in flower_engine::limits::setting::ALL {
-        assert!(known.iter().any(|one| one == name), "{name}");
+        assert!(known.iter().any(|known| known == name), "{name}");
     }
 }
 

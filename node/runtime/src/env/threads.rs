@@ -21,6 +21,16 @@ pub enum ThreadId {
     Backup,
 }
 
+impl ThreadId {
+    // Their numbers are above those of the threads that run JavaScript.
+    /// Hashes passwords.
+    #[doc(hidden)]
+    pub const PASSWORDS: Self = Self::Worker(200);
+    /// Waits for the pages of parked calls.
+    #[doc(hidden)]
+    pub const DISK_WAITS: Self = Self::Worker(201);
+}
+
 impl fmt::Display for ThreadId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -51,7 +51,7 @@ impl Balance {
     }
 
     /// The size to which something of `bytes` can grow, or must shrink, to meet the budget.
-    pub fn room_for(&self, bytes: u64) -> u64 {
+    pub fn available_for(&self, bytes: u64) -> u64 {
         let others = self.used().saturating_sub(bytes);
         self.limits.budget.saturating_sub(others)
     }
@@ -66,7 +66,7 @@ impl Balance {
 
     /// Whether the large writes that have reserved memory can proceed. They also do if other work
     /// holds so little that waiting for it would not help.
-    pub fn has_room_for_writes(&self) -> bool {
+    pub fn has_memory_for_writes(&self) -> bool {
         let reserved = &self.reserved;
         let others = reserved.total() - reserved[Owner::Heaps] - reserved[Owner::LargeWrites];
         self.excess() == 0 || others <= 2 * self.limits.allowance
@@ -129,7 +129,7 @@ impl Ledger {
     }
 
     pub fn held_by(&self, partition: Option<&Partition>) -> ByOwner {
-        let held = partition.and_then(|one| self.partitions.get(one));
+        let held = partition.and_then(|partition| self.partitions.get(partition));
         held.copied().unwrap_or_default()
     }
 

@@ -102,8 +102,12 @@ struct Clients {
 impl Clients {
     fn poll(&mut self) {
         let held = &mut self.held;
-        self.waiting
-            .retain_mut(|one| one.now_or_never().map(|one| held.push(one)).is_none());
+        self.waiting.retain_mut(|waiting| {
+            waiting
+                .now_or_never()
+                .map(|waiting| held.push(waiting))
+                .is_none()
+        });
     }
 
     fn apply(&mut self, account: &Account, step: &Step) {
@@ -147,7 +151,7 @@ proptest! {
                 let is_exempt = owner == Owner::Connections && exempt > 0;
                 prop_assert!(is_exempt || after.used() - exempt <= LIMITS.maximum, "{after:?}");
             }
-            let transfers = clients.held.iter().filter(|one| one.holder.owner == Owner::Transfers);
+            let transfers = clients.held.iter().filter(|held| held.holder.owner == Owner::Transfers);
             prop_assert!(transfers.count() <= 1 || after.reserved[Owner::Transfers] <= CEILING);
         }
 
@@ -183,7 +187,7 @@ fn a_large_write_waits_only_for_memory_that_other_work_will_free() {
         for copies in [0, 80] {
             account.record(limits, measured + copies, 0);
             assert_eq!(account.balance().unreserved, 20);
-            assert_eq!(account.balance().has_room_for_writes(), expected);
+            assert_eq!(account.balance().has_memory_for_writes(), expected);
         }
         account.record(limits, measured - 15, 0);
         assert_eq!(account.balance().unreserved, 5);

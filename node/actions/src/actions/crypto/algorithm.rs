@@ -142,14 +142,14 @@ impl Hash {
 }
 
 fn label<T: PartialEq>(known: &[(T, &'static str)], wanted: T) -> &'static str {
-    let found = known.iter().find(|(one, _)| *one == wanted);
+    let found = known.iter().find(|(name, _)| *name == wanted);
     found.map_or("", |(_, label)| label)
 }
 
 /// Looks up a name, ignoring case.
 pub(super) fn find<T: Copy>(known: &[(T, &str)], name: &str) -> Result<T> {
     let found = (known.iter()).find(|(_, label)| label.eq_ignore_ascii_case(name));
-    found.map(|(one, _)| *one).ok_or_else(|| {
+    found.map(|(name, _)| *name).ok_or_else(|| {
         let labels = Vec::from_iter(known.iter().map(|(_, label)| *label)).join(", ");
         Error::NotSupported(format!(
             "'{name:.32}' is not supported here; use one of {labels}"

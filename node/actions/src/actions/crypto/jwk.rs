@@ -121,7 +121,7 @@ fn on_curve(jwk: &Jwk, kind: Kind, curve: Curve) -> Result<Vec<u8>> {
 pub(super) fn check_restrictions(jwk: &Jwk, key: &Key) -> Result<()> {
     let algorithms = algorithms(key);
     if let Some(given) = jwk.get("alg").filter(|_| !algorithms.is_empty())
-        && !algorithms.iter().any(|one| given == one)
+        && !algorithms.iter().any(|algorithm| given == algorithm)
     {
         return Err(invalid("alg", &algorithms.join(" or ")));
     }
@@ -131,14 +131,15 @@ pub(super) fn check_restrictions(jwk: &Jwk, key: &Key) -> Result<()> {
     }
     if let Some(operations) = jwk.get("key_ops") {
         let operations = operations.as_array().filter(|all| all.len() <= 64);
-        let count = |one: &Value| {
+        let count = |operation: &Value| {
             operations
                 .into_iter()
                 .flatten()
-                .filter(|other| *other == one)
+                .filter(|other| *other == operation)
                 .count()
         };
-        let is_distinct = operations.is_some_and(|all| all.iter().all(|one| count(one) == 1));
+        let is_distinct =
+            operations.is_some_and(|all| all.iter().all(|operation| count(operation) == 1));
         if !is_distinct || key.usages.iter().any(|usage| count(&json!(usage)) == 0) {
             let what = format!("a list that has each of {} once", json!(key.usages));
             return Err(invalid("key_ops", &what));

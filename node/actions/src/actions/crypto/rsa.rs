@@ -116,7 +116,10 @@ pub(super) fn components(kind: Kind, der: &[u8]) -> Result<Vec<Vec<u8>>> {
         let key = RsaPublicKeyRef::from_der(der).map_err(Error::invalid_key)?;
         vec![key.modulus, key.public_exponent]
     };
-    Ok(numbers.iter().map(|one| one.as_bytes().to_vec()).collect())
+    Ok(numbers
+        .iter()
+        .map(|number| number.as_bytes().to_vec())
+        .collect())
 }
 
 pub(super) fn parse_spki(der: &[u8]) -> Result<Vec<u8>> {

@@ -13,7 +13,7 @@ use http::{HeaderMap, header::CONTENT_ENCODING};
 use parking_lot::Mutex;
 
 use super::Source;
-use crate::actions::memory::{Account, Reservation};
+use crate::actions::memory::{Account, PoolReservation};
 
 const MAX_CODINGS: usize = 5;
 /// More than the window of deflate, so that its decoder holds back no output while it waits.
@@ -253,7 +253,7 @@ fn decoded(chunks: ResponseBody, coding: Coding) -> ResponseBody {
 
 /// The decompressed body. The decoder's window counts against `memory` as it fills.
 pub(in crate::actions) fn decode(source: Source, coding: Coding, memory: Arc<Account>) -> Source {
-    let (mut window, mut remaining) = (Vec::<Reservation>::new(), coding.window_bytes());
+    let (mut window, mut remaining) = (Vec::<PoolReservation>::new(), coding.window_bytes());
     let chunks = decoded(source.chunks, coding).map(move |chunk| {
         let chunk = chunk?;
         let bytes = chunk.len().min(remaining);

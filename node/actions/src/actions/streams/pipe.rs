@@ -8,7 +8,7 @@ use futures::{StreamExt, stream};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-use crate::actions::memory::{Account, Reservation};
+use crate::actions::memory::{Account, PoolReservation};
 
 /// A pipe has room while it holds less than this.
 const CAPACITY_BYTES: usize = 32 << 10;
@@ -28,7 +28,7 @@ pub(in crate::actions) struct Writer {
 /// A chunk that counts against the memory of actions until it has been sent.
 struct Chunk {
     bytes: Bytes,
-    _memory: Reservation,
+    _memory: PoolReservation,
 }
 
 impl AsRef<[u8]> for Chunk {

@@ -56,13 +56,13 @@ impl Destination {
             .ownership
             .origin()?
             .context("the group has no id yet")?;
-        let is_ours = |one: &Origin| one.has_same_owner(&own);
+        let is_ours = |origin: &Origin| origin.has_same_owner(&own);
         let first = Origin::read(&stores.first).await?.filter(is_ours);
         let first =
             first.context("the first store does not hold this group's archive at present")?;
         let stored = Origin::read(&stores.second).await?;
         ensure!(
-            first.encrypted || !stored.as_ref().is_some_and(|one| one.encrypted),
+            first.encrypted || !stored.as_ref().is_some_and(|origin| origin.encrypted),
             "the second store holds an encrypted archive, which takes no plaintext; give the copy \
              a new prefix too"
         );

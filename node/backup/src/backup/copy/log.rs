@@ -48,7 +48,12 @@ impl Source {
         Self {
             head: catalog.head.clone(),
             clock: catalog.clock.clone(),
-            snapshots: Vec::from_iter(catalog.manifests.iter().map(|one| one.point.clone())),
+            snapshots: Vec::from_iter(
+                catalog
+                    .manifests
+                    .iter()
+                    .map(|manifest| manifest.point.clone()),
+            ),
         }
     }
 }

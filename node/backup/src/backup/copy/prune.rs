@@ -160,7 +160,9 @@ impl Pruner {
             let mut catalog = Catalog::read(&timeline).await?;
             catalog.check_objects(&timeline).await?;
             let oldest = oldest_needed(&catalog, self.rules.retention_ms, self.now_ms);
-            floor = oldest.map_or(old, |one| old.max(Floor::of(*recovery, one.point.id())));
+            floor = oldest.map_or(old, |manifest| {
+                old.max(Floor::of(*recovery, manifest.point.id()))
+            });
             written_ms = catalog.head_ms;
         }
         if floor != old && !self.rules.dry_run {

@@ -115,16 +115,19 @@ impl Entry {
 
     pub fn summary(&self) -> KeptSnapshot {
         let groups = self.groups();
-        let keys = groups.iter().flat_map(|one| one.snapshot.keys.clone());
-        let warnings = self.record.iter().flat_map(|one| one.warnings.clone());
+        let keys = groups.iter().flat_map(|group| group.snapshot.keys.clone());
+        let warnings = self
+            .record
+            .iter()
+            .flat_map(|record| record.warnings.clone());
         KeptSnapshot {
             name: self.name(),
             time_ms: self.time_ms(),
             policy: self.policy(),
             pins: self.pins.clone(),
             groups: groups.len() as u32,
-            bytes: groups.iter().map(|one| one.snapshot.bytes).sum(),
-            files: groups.iter().map(|one| one.files).sum(),
+            bytes: groups.iter().map(|group| group.snapshot.bytes).sum(),
+            files: groups.iter().map(|group| group.files).sum(),
             keys: Vec::from_iter(BTreeSet::from_iter(keys)),
             warnings: warnings.collect(),
             damage: self.damage.clone(),

@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 use super::{
     builder::{Builder, Purpose},
     index::{Entry, Index, KeptFolder},
-    ledger::Ledger,
+    ledger::KeptLedger,
     lists,
     pins::Pins,
     policy::{self, DAY_MS},
@@ -75,7 +75,7 @@ pub(in crate::backup) struct Keeper {
     archiver: Arc<Archiver>,
     builder: Builder,
     pins: Pins,
-    pub ledger: Arc<Ledger>,
+    pub ledger: Arc<KeptLedger>,
     wake: Notify,
     state: Mutex<State>,
     health: Health,
@@ -83,7 +83,7 @@ pub(in crate::backup) struct Keeper {
 
 impl Keeper {
     pub fn new(base: &Base) -> Self {
-        let ledger = Arc::new(Ledger::new(&base.archive));
+        let ledger = Arc::new(KeptLedger::new(&base.archive));
         Self {
             archive: base.archive.clone(),
             term: base.term.clone(),
@@ -166,7 +166,10 @@ impl Keeper {
     /// The time of the oldest snapshot of the timeline, once the archive is known to be sound.
     fn window_start_ms(&self) -> Option<u64> {
         let catalog = self.inventory.catalog();
-        let times = catalog.manifests.iter().map(|one| one.point.time_ms());
+        let times = catalog
+            .manifests
+            .iter()
+            .map(|manifest| manifest.point.time_ms());
         times
             .min()
             .filter(|_| self.inventory.is_audited() && self.archiver.health.error().is_none())
@@ -226,7 +229,11 @@ impl Keeper {
         let (clock, keep) = (&self.archive.env.clock, self.archive.options.keep);
         let (began, failures) = (clock.mono(), &mut history.failures);
         loop {
-            let is_paused = |ms: u64| failures.get(&ms).is_some_and(|one| one.retry_at > began);
+            let is_paused = |ms: u64| {
+                failures
+                    .get(&ms)
+                    .is_some_and(|failure| failure.retry_at > began)
+            };
             let due = policy::next_due(
                 &index.entries,
                 keep,
@@ -291,7 +298,10 @@ fn first_problem(index: &Index, history: &History) -> Result<()> {
             bail!("the kept snapshot '{}' is damaged: {why}", entry.name());
         }
     }
-    let scheduled = index.entries.iter().filter(|one| one.policy().is_some());
+    let scheduled = index
+        .entries
+        .iter()
+        .filter(|entry| entry.policy().is_some());
     let newest_ms = scheduled.map(Entry::time_ms).max();
     match history.failures.last_key_value() {
         Some((ms, failure)) if Some(*ms) > newest_ms => {

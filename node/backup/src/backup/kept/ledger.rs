@@ -30,7 +30,7 @@ const COPY_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Serialize, Deserialize)]
 struct Stored {
-    /// See [`Ledger::archive_name`].
+    /// See [`KeptLedger::archive_name`].
     archive: String,
     snapshots: Vec<Note>,
 }
@@ -121,13 +121,13 @@ fn missing(id: Pair, note: Note, folder: &KeptFolder) -> Entry {
     }
 }
 
-pub(in crate::backup) struct Ledger {
+pub(in crate::backup) struct KeptLedger {
     archive: Arc<Archive>,
     /// Held across requests, so that a deletion is never taken for a loss.
     notes: Mutex<Notes>,
 }
 
-impl Ledger {
+impl KeptLedger {
     pub fn new(archive: &Arc<Archive>) -> Self {
         Self {
             archive: archive.clone(),
@@ -162,7 +162,7 @@ impl Ledger {
         }
     }
 
-    /// Deletes a snapshot of the [`Ledger::index`]. If that fails before its record is gone, it is
+    /// Deletes a snapshot of the [`KeptLedger::index`]. If that fails before its record is gone, it is
     /// noted again.
     pub async fn delete(&self, id: Pair) -> Result<()> {
         let notes = &mut *self.notes.lock().await;

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use super::{
     builder::{Builder, Purpose},
     index::{Entry, Index},
-    ledger::Ledger,
+    ledger::KeptLedger,
     policy,
 };
 use crate::backup::{
@@ -85,7 +85,7 @@ impl Backups {
     }
 
     pub async fn kept(&self) -> Result<Vec<KeptSnapshot>, Problem> {
-        let index = Ledger::new(self.archive()?)
+        let index = KeptLedger::new(self.archive()?)
             .index()
             .await
             .map_err(unavailable)?;
@@ -97,12 +97,12 @@ pub(super) struct Pins {
     archive: Arc<Archive>,
     archiver: Arc<Archiver>,
     builder: Builder,
-    ledger: Arc<Ledger>,
+    ledger: Arc<KeptLedger>,
     requests: Mutex<Vec<(PinSnapshot, Tracker)>>,
 }
 
 impl Pins {
-    pub fn new(base: &Base, ledger: &Arc<Ledger>) -> Self {
+    pub fn new(base: &Base, ledger: &Arc<KeptLedger>) -> Self {
         Self {
             archive: base.archive.clone(),
             archiver: base.archiver.clone(),
@@ -157,8 +157,11 @@ impl Pins {
             None => (self.snapshot_time(&call.name).await?).unwrap_or(self.archive.now_ms()),
         };
         let pin = new_pin(&call, &index, time_ms, self.archive.now_ms())?;
-        let mut same_time = index.entries.iter().filter(|one| one.time_ms() == time_ms);
-        let entry = match named.or(same_time.rfind(|one| one.is_sound())) {
+        let mut same_time = index
+            .entries
+            .iter()
+            .filter(|entry| entry.time_ms() == time_ms);
+        let entry = match named.or(same_time.rfind(|entry| entry.is_sound())) {
             Some(entry) => {
                 let lost = match entry.record {
                     Some(_) if !entry.is_missing => folder.lost_objects(entry).await?,
@@ -201,8 +204,8 @@ impl Pins {
             for recovery in catalog::timelines(&folder).await? {
                 let timeline = catalog::timeline_folder(&folder, recovery);
                 let snapshots = Catalog::read(&timeline).await?.snapshots().into_iter();
-                let named = snapshots.filter(|one| one.name.as_deref() == Some(name));
-                latest = latest.max(named.map(|one| one.at_ms).max());
+                let named = snapshots.filter(|snapshot| snapshot.name.as_deref() == Some(name));
+                latest = latest.max(named.map(|snapshot| snapshot.at_ms).max());
             }
         }
         Ok(latest)

@@ -69,16 +69,17 @@ impl Record {
         let mut records = all.iter().flatten();
         match self.role {
             // Another group may be far ahead, because a restarted follower begins at a snapshot.
-            Role::Receiver => !records.any(|one| {
-                one.has_reached(self.epoch) || (one.role, one.epoch) == (Role::Absent, self.epoch)
+            Role::Receiver => !records.any(|record| {
+                record.has_reached(self.epoch)
+                    || (record.role, record.epoch) == (Role::Absent, self.epoch)
             }),
-            Role::Absent => !records.any(|one| one.has_reached(self.epoch)),
-            _ => records.any(|one| match one.role {
-                Role::Holder => (one.epoch, one.revision) < (self.epoch, self.revision),
+            Role::Absent => !records.any(|record| record.has_reached(self.epoch)),
+            _ => records.any(|record| match record.role {
+                Role::Holder => (record.epoch, record.revision) < (self.epoch, self.revision),
                 // An unfinished move would bring back a partition whose name has been reused.
-                Role::Sender(to) if one.epoch < self.epoch => {
+                Role::Sender(to) if record.epoch < self.epoch => {
                     let theirs = all.get(to.0 as usize).copied().flatten();
-                    !theirs.is_some_and(|theirs| theirs.has_reached(one.epoch))
+                    !theirs.is_some_and(|theirs| theirs.has_reached(record.epoch))
                 }
                 _ => false,
             }),

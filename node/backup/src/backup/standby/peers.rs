@@ -102,12 +102,12 @@ impl Peers {
         });
         let responses = try_join_all(Vec::from_iter(requests)).await?;
         let premature = records.iter().enumerate().find(|(at, (_, own))| {
-            let mut all = Vec::from_iter(responses.iter().map(|one| one.records[*at]));
+            let mut all = Vec::from_iter(responses.iter().map(|response| response.records[*at]));
             all.insert(call.group.0 as usize, Some(*own));
             own.is_premature(&all) && !is_reverted(Fix::StandbyKeepsMoveOrder)
         });
         Ok(Survey {
-            positions: responses.iter().map(|one| one.position).collect(),
+            positions: responses.iter().map(|response| response.position).collect(),
             premature: premature.map(|(_, record)| record.clone()),
         })
     }
@@ -131,7 +131,8 @@ impl Peers {
             return Err(problem.map_or_else(|_| silent(), |problem| problem.detail));
         }
         let inspection = serde_json::from_slice::<Inspection>(&response.body).ok();
-        let is_complete = |one: &Inspection| one.records.len() == question.partitions.len();
+        let is_complete =
+            |response: &Inspection| response.records.len() == question.partitions.len();
         inspection.filter(is_complete).ok_or_else(silent)
     }
 }

@@ -140,8 +140,13 @@ impl Reader {
         let mut damage = None;
         for timeline in catalog::timelines(&group).await?.into_iter().rev() {
             let catalog = Catalog::read(&catalog::timeline_folder(&group, timeline)).await?;
-            let revisions = catalog.manifests.iter().rev().map(|one| one.point.revision);
-            let revisions = revisions.filter(|one| before.is_none_or(|before| *one < before));
+            let revisions = catalog
+                .manifests
+                .iter()
+                .rev()
+                .map(|manifest| manifest.point.revision);
+            let revisions =
+                revisions.filter(|revision| before.is_none_or(|before| *revision < before));
             for target in Vec::from_iter(revisions.map(Target::Revision)) {
                 let plan = Plan::new(&root, source.clone(), call.group, target, &*clock).await?;
                 match self.download(plan, timeline).await {
@@ -211,7 +216,7 @@ impl Reader {
             let last = catalog
                 .manifests
                 .last()
-                .map(|one| (newest, one.point.index));
+                .map(|manifest| (newest, manifest.point.index));
             last > Some((cursor.timeline, cursor.progress.index))
         };
         let mut catalog = Catalog::read(&timeline).await.map_err(unreadable)?;
@@ -387,7 +392,8 @@ impl Reader {
         }
         let point = goal.clone();
         let verify = move |slot: &mut Option<Replica>| {
-            slot.as_ref().map_or(Ok(()), |one| one.verify(&point))
+            slot.as_ref()
+                .map_or(Ok(()), |manifest| manifest.verify(&point))
         };
         if let Err(error) = self.standby.on_disk(verify).await? {
             self.discard().await?;

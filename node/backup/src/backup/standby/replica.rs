@@ -102,8 +102,10 @@ impl Replica {
             stamp_ms: self.number(meta::STAMP)?,
             groups: config
                 .transpose()?
-                .map_or(1, |one| one.groups.len().max(1) as u32),
-            closed_for: successor.filter(|_| is_binding).map(|one| one.promotion),
+                .map_or(1, |roster| roster.groups.len().max(1) as u32),
+            closed_for: successor
+                .filter(|_| is_binding)
+                .map(|successor| successor.promotion),
         })
     }
 

@@ -60,7 +60,7 @@ impl Claim {
 }
 
 #[derive(Default)]
-pub(super) struct Ledger {
+pub(super) struct CopyLedger {
     running: BTreeMap<Partition, Running>,
     failed: BTreeMap<Partition, Failure>,
 }
@@ -82,11 +82,12 @@ struct Failure {
 /// the same during a copy and after that has been discarded.
 fn margin(volumes: &Volumes, base_bytes: u64, size: CopySize) -> i128 {
     let available = volumes.values();
-    let available = available.map(|one| one.disk.free_bytes.saturating_add(one.file_bytes));
+    let available =
+        available.map(|volume| volume.disk.free_bytes.saturating_add(volume.file_bytes));
     i128::from(available.min().unwrap_or(0)) - i128::from(base_bytes) - i128::from(size.plain_bytes)
 }
 
-impl Ledger {
+impl CopyLedger {
     pub fn is_claimed(&self, partition: &Partition, now: Mono) -> bool {
         let running = self.running.get(partition);
         running.is_some_and(|running| now - running.seen < CLAIM_TTL)
@@ -94,12 +95,13 @@ impl Ledger {
 
     /// Records a claim, or says why its copy must stop.
     pub fn admit(&mut self, claim: &Claim, volumes: &Volumes, now: Mono) -> Result<(), String> {
-        self.running.retain(|_, one| now - one.seen < CLAIM_TTL);
-        self.failed.retain(|_, one| now - one.at < FAILURE_TTL);
+        self.running.retain(|_, copy| now - copy.seen < CLAIM_TTL);
+        self.failed
+            .retain(|_, failure| now - failure.at < FAILURE_TTL);
         let previous = self.running.remove(&claim.partition);
         let base_bytes = match previous.filter(|_| !claim.is_first()) {
             Some(previous) => previous.base_bytes,
-            None => (volumes.values().map(|one| one.stored_bytes).max()).unwrap_or(0),
+            None => (volumes.values().map(|volume| volume.stored_bytes).max()).unwrap_or(0),
         };
         let margin = margin(volumes, base_bytes, claim.size);
         if let Some(why) = self.shortage(claim, volumes) {
@@ -111,7 +113,7 @@ impl Ledger {
         }
         let min_gain = i128::from(claim.size.plain_bytes / MIN_GAIN_PART);
         let failure = self.failed.get(&claim.partition);
-        if claim.is_first() && failure.is_some_and(|one| margin <= one.margin + min_gain) {
+        if claim.is_first() && failure.is_some_and(|failure| margin <= failure.margin + min_gain) {
             return Err("an earlier copy ran out of space, and there is no more room since".into());
         }
         if claim.size.plain_bytes > 0 {
@@ -128,7 +130,7 @@ impl Ledger {
 
     /// A copy that has begun is stopped only if it cannot fit, so that noise does not waste it.
     fn shortage(&self, claim: &Claim, volumes: &Volumes) -> Option<String> {
-        let others = self.running.values().map(|one| one.rest);
+        let others = self.running.values().map(|copy| copy.rest);
         let others: Vec<_> = others.filter(|rest| rest.plain_bytes > 0).collect();
         let all = others.iter().fold(claim.rest(), |sum, rest| sum + *rest);
         let (member, why) = volumes.iter().find_map(|(member, volume)| {
@@ -176,7 +178,7 @@ mod tests {
 
     #[test]
     fn a_copy_holds_its_space_until_it_ends_or_falls_silent() {
-        let (mut ledger, now) = (Ledger::default(), Mono::default());
+        let (mut ledger, now) = (CopyLedger::default(), Mono::default());
         let empty = volumes(200, 0, 0);
         assert_eq!(ledger.admit(&claim("a", 100, 0), &empty, now), Ok(()));
         let why = ledger.admit(&claim("b", 50, 0), &empty, now).unwrap_err();
@@ -198,7 +200,7 @@ mod tests {
             (20, 80, now, true),
             (20, 100, now + FAILURE_TTL, true),
         ] {
-            let mut ledger = Ledger::default();
+            let mut ledger = CopyLedger::default();
             let first = ledger.admit(&claim("a", 100, 0), &volumes(200, 0, 0), now);
             let last = ledger.admit(&claim("a", 100, 60), &volumes(20, 180, 60), now);
             assert!(first.is_ok() && last.is_err());

@@ -400,7 +400,7 @@ impl Queries {
     pub(super) fn check_successor(&self, view: &StateView) -> Result<(), Box<Problem>> {
         let successor = flower_engine::partition::Successor::of(view)
             .map_err(|e| unreadable(&self.0.env.tasks, &e))?;
-        successor.map_or(Ok(()), |one| Err(Box::new(one.refusal())))
+        successor.map_or(Ok(()), |successor| Err(Box::new(successor.refusal())))
     }
 
     /// The active deployment of a partition. Every query calls this, so it checks ownership too.

@@ -35,7 +35,7 @@ use flower_runtime::{
     config::WatchLimits,
     env::{Env, Fatal, Mono},
     memory::{self, Reservation},
-    net::{admission::Admission, lifetime},
+    net::{lifetime, token_bucket::TokenBucket},
 };
 use parking_lot::Mutex;
 use rand::{Rng, RngCore, rngs::StdRng};
@@ -87,9 +87,9 @@ struct Inner {
     consensus: Consensus,
     queries: Queries,
     limits: WatchLimits,
-    admission: Mutex<Admission>,
+    admission: Mutex<TokenBucket>,
     /// A lower rate that anonymous callers must pass first.
-    anonymous_admission: Mutex<Admission>,
+    anonymous_admission: Mutex<TokenBucket>,
     slots: Quotas,
     proxied_slots: Quotas,
     /// Open watches that other groups serve.
@@ -161,8 +161,8 @@ impl Watches {
             consensus: consensus.clone(),
             queries: queries.clone(),
             limits,
-            admission: Mutex::new(Admission::new(limits.opens)),
-            anonymous_admission: Mutex::new(Admission::new(limits.opens * 7 / 8)),
+            admission: Mutex::new(TokenBucket::new(limits.opens)),
+            anonymous_admission: Mutex::new(TokenBucket::new(limits.opens * 7 / 8)),
             slots: Quotas::new(limits.watches),
             proxied_slots: Quotas::new(limits.watches),
             proxied: AtomicU64::new(0),

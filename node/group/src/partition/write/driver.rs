@@ -28,8 +28,8 @@ use rand::RngCore;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{
-    Deferred, Writer, WriterParts, observe::Evaluation, prepare, proposer::ToPropose,
-    quota::StorageCheck, room, tracker::Tracker,
+    Deferred, Writer, WriterParts, memory_wait, observe::Evaluation, prepare, proposer::ToPropose,
+    quota::StorageCheck, tracker::Tracker,
 };
 use crate::workers::{Class, Grant, Isolates, JobOptions, Report, Turn};
 
@@ -73,7 +73,7 @@ pub(super) struct Driver {
     waiting: BTreeMap<Ticket, Waiting>,
     /// The reservations of large patches, until those are proposed or dropped.
     large: Vec<(Weak<Patch>, Reservation)>,
-    line: Arc<room::Line>,
+    line: Arc<memory_wait::Line>,
     /// The memory that resumed commands have waited for, until they run.
     resumed: BTreeMap<JobId, Reservation>,
     last_ticket: u64,
@@ -520,8 +520,8 @@ impl Driver {
                 return self.run_effects(effects);
             }
             (Grant::Reserved(memory), Ok((Prepared::Commit { patch, .. }, _))) => {
-                let has_room = has_waited || memory.account().balance().has_room_for_writes();
-                if !has_room && self.sequencer.is_first(job) {
+                let has_memory = has_waited || memory.account().balance().has_memory_for_writes();
+                if !has_memory && self.sequencer.is_first(job) {
                     self.charge(&command, times.1 - times.0);
                     self.parts.metrics.memory.count_postponed_write();
                     return self.set_aside(job, memory.bytes());

@@ -262,7 +262,7 @@ impl Router {
             }
             // Just elected, and the sequencer does not know yet. The command had no effect.
             let leader = self.consensus.leader();
-            let ours = leader.is_some_and(|one| one.member == self.consensus.me().member);
+            let ours = leader.is_some_and(|leader| leader.member == self.consensus.me().member);
             let next = self.env.clock.mono() + POLL_INTERVAL;
             if !ours || next >= deadline {
                 return Err(Box::new(self.who_leads()));

@@ -15,7 +15,7 @@ pub(super) const START_AFTER: Duration = Duration::from_millis(10);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Placement {
     Anywhere,
-    /// The thread that has the action's state. Once another step has held that for `patience`, any
+    /// The thread that has the action's state. Once another step has held that for `max_wait`, any
     /// thread may replay the action.
     Preferred {
         thread: usize,
@@ -86,7 +86,9 @@ impl<T> Turns<T> {
 
     /// Starts the next step that can run now. Returns it with its thread.
     pub fn start(&mut self, now: Mono) -> Option<(usize, T)> {
-        self.threads.iter().find(|one| one.running.is_none())?;
+        self.threads
+            .iter()
+            .find(|thread| thread.running.is_none())?;
         let place = |waiting: &Waiting<T>| Some((waiting.id, self.thread_for(waiting, now)?));
         let (id, thread) = self.queue.iter().find_map(place)?;
         let (_, waiting) = self.queue.start(|waiting| waiting.id == id)?;

@@ -204,7 +204,7 @@ impl LocalMember {
 
     /// Decides whether to accept an authenticated peer. Has no side effects: the caller adopts the
     /// peer's cluster if needed.
-    pub(crate) fn admission(&self, hello: &Hello) -> Admission {
+    pub(crate) fn admission(&self, hello: &Hello) -> PeerDecision {
         let let_in = has_bug(CoreBug::WrongMemberAccepted)
             || hello.purpose == Purpose::Control && has_bug(CoreBug::WipedNodeVotes);
         let mine = self.cluster().filter(|_| hello.group == self.group);
@@ -212,31 +212,31 @@ impl LocalMember {
             return other_recovery(self.recovery(), hello.recovery);
         }
         if hello.addressed != self.member && !let_in {
-            return Admission::Refuse(Refusal::Member(self.member));
+            return PeerDecision::Refuse(Refusal::Member(self.member));
         }
         if hello.group != self.group {
-            return Admission::Refuse(Refusal::Group(self.group));
+            return PeerDecision::Refuse(Refusal::Group(self.group));
         }
         match self.cluster() {
-            Some(mine) if mine == hello.cluster => Admission::Accept,
-            Some(mine) => Admission::Refuse(Refusal::Cluster(mine)),
-            None => Admission::Adopt,
+            Some(mine) if mine == hello.cluster => PeerDecision::Accept,
+            Some(mine) => PeerDecision::Refuse(Refusal::Cluster(mine)),
+            None => PeerDecision::Adopt,
         }
     }
 }
 
 /// Handles a peer of the same group with a different recovery. Two concurrent recoveries (an
 /// administrator's mistake) do not stop each other, because a person must choose between them.
-fn other_recovery(ours: Option<Recovery>, theirs: Option<Recovery>) -> Admission {
+fn other_recovery(ours: Option<Recovery>, theirs: Option<Recovery>) -> PeerDecision {
     match theirs.filter(|theirs| theirs.is_later(ours)) {
-        Some(theirs) => Admission::Outlived(theirs),
-        None => Admission::Refuse(Refusal::OtherLife(ours)),
+        Some(theirs) => PeerDecision::Outlived(theirs),
+        None => PeerDecision::Refuse(Refusal::OtherLife(ours)),
     }
 }
 
 /// The decision about a connecting peer.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Admission {
+pub(crate) enum PeerDecision {
     Accept,
     /// This node has no cluster yet, so it adopts the peer's and accepts the peer.
     Adopt,
@@ -291,18 +291,18 @@ mod tests {
         };
         let (first, second) = (Some(recovery(1, 7)), Some(recovery(2, 7)));
         let beside = Some(recovery(1, 8));
-        let other = |ours| Admission::Refuse(Refusal::OtherLife(ours));
+        let other = |ours| PeerDecision::Refuse(Refusal::OtherLife(ours));
         for (mine, theirs, verdict) in [
-            (first, first, Admission::Accept),
-            (None, first, Admission::Outlived(recovery(1, 7))),
-            (first, second, Admission::Outlived(recovery(2, 7))),
+            (first, first, PeerDecision::Accept),
+            (None, first, PeerDecision::Outlived(recovery(1, 7))),
+            (first, second, PeerDecision::Outlived(recovery(2, 7))),
             (first, None, other(first)),
             (second, first, other(second)),
             (first, beside, other(first)),
         ] {
             // The addressed member does not matter: abandoned members still use the old ids.
             for addressed in [2, 3] {
-                if addressed == 3 && verdict == Admission::Accept {
+                if addressed == 3 && verdict == PeerDecision::Accept {
                     continue;
                 }
                 let hello = Hello {
@@ -320,9 +320,9 @@ mod tests {
 
     #[test]
     fn accepts_only_peers_that_address_this_member_cluster_and_group() {
-        let refuse = Admission::Refuse;
+        let refuse = PeerDecision::Refuse;
         for (mine, hello, verdict) in [
-            (Some("c"), hello("c", 2, 0), Admission::Accept),
+            (Some("c"), hello("c", 2, 0), PeerDecision::Accept),
             (
                 Some("c"),
                 hello("d", 2, 0),
@@ -338,7 +338,7 @@ mod tests {
                 hello("c", 2, 1),
                 refuse(Refusal::Group(GroupId(0))),
             ),
-            (None, hello("c", 2, 0), Admission::Adopt),
+            (None, hello("c", 2, 0), PeerDecision::Adopt),
             (None, hello("c", 3, 0), refuse(Refusal::Member(MemberId(2)))),
             (None, hello("c", 2, 1), refuse(Refusal::Group(GroupId(0)))),
         ] {

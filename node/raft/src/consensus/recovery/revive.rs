@@ -73,7 +73,7 @@ pub(crate) async fn carry_out(
         Some(why)
     } else {
         let back = FinalSurvey::new(env, secrets, &accepted, identity, vote);
-        back.objection().await
+        back.recheck_safety().await
     };
     let work = move || {
         let disk = open.dir.disk().clone();
@@ -178,7 +178,7 @@ impl<'a> FinalSurvey<'a> {
     }
 
     /// Repeats the safety checks made at acceptance, and returns the first objection.
-    async fn objection(&self) -> Option<String> {
+    async fn recheck_safety(&self) -> Option<String> {
         let Accepted {
             voters, given_up, ..
         } = self.accepted;

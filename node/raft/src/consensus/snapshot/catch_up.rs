@@ -92,7 +92,7 @@ fn purge_point(
     followers: &[FollowerLag],
     covered: Option<u64>,
 ) -> Result<u64, String> {
-    let target = followers.iter().find(|one| one.member == member);
+    let target = followers.iter().find(|follower| follower.member == member);
     let target =
         target.ok_or_else(|| format!("member {member} is not a follower of this leader"))?;
     let others = followers.iter().map(|follower| follower.matched);

@@ -114,7 +114,7 @@ impl Receiver {
         read: &mut ReadHalf<Stream>,
         write: &mut WriteHalf<Stream>,
     ) -> Result<Verified, String> {
-        let disk = space::look(&self.env).await.unwrap_or_default();
+        let disk = space::measure_disk(&self.env).await.unwrap_or_default();
         (self.refusals.lock()).admit(self.env.clock.mono(), &disk, total_bytes)?;
         let bytes = total_bytes.min(SNAPSHOT_CACHE_BYTES) + WINDOW_BYTES;
         let _memory = self.env.claim_memory(Owner::Snapshots, bytes).await;
@@ -148,7 +148,7 @@ impl Receiver {
     ) -> Result<Bytes, String> {
         if progress.received_bytes - progress.checked_bytes >= SPACE_CHECK_BYTES {
             progress.checked_bytes = progress.received_bytes;
-            let disk = space::look(&self.env).await;
+            let disk = space::measure_disk(&self.env).await;
             if let Some(why) = disk.and_then(|disk| space::why_full(&disk)) {
                 self.note_overflow(progress).await;
                 return Err(why);

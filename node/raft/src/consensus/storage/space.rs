@@ -96,7 +96,7 @@ impl Space {
     /// # Errors
     /// The reason, if it accepts none.
     pub(crate) async fn takes(&self, env: &Env, costs: &[u64]) -> Result<usize, String> {
-        let disk = look(env).await.unwrap_or_else(|| self.disk());
+        let disk = measure_disk(env).await.unwrap_or_else(|| self.disk());
         match why_full(&disk) {
             None => Ok(costs.len()),
             Some(why) => Some(fitting(&disk, costs)).filter(|n| *n > 0).ok_or(why),
@@ -256,7 +256,7 @@ async fn keep_looking(env: &Env, send: &watch::Sender<Disk>, latest: &Mutex<Meas
 }
 
 /// Measures free space now; `None` if the system does not report it.
-pub async fn look(env: &Env) -> Option<Disk> {
+pub async fn measure_disk(env: &Env) -> Option<Disk> {
     measure(env).await.map(|measurement| measurement.disk)
 }
 

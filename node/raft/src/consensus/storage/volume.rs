@@ -62,7 +62,7 @@ impl LocalVolume {
     /// On a leader, the reason to abort a backfill for lack of disk space, if any. Measures the
     /// volume again, because a backfill can write a lot within a second.
     pub async fn backfill_shortage(&self) -> Option<String> {
-        let disk = space::look(&self.local.env).await;
+        let disk = space::measure_disk(&self.local.env).await;
         let disk = disk.unwrap_or_else(|| self.disk());
         let mut full = self.members_out_of_space();
         if space::is_short(&disk) {

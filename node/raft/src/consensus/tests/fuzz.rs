@@ -66,7 +66,10 @@ fn depth<T>(bytes: &[u8], decoded: std::io::Result<T>) -> Depth {
 
 /// Checks that accepted input round-trips.
 fn message<T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(seed: u64, valid: &[T]) {
-    let valid: Vec<Vec<u8>> = valid.iter().map(|one| encode(one).to_vec()).collect();
+    let valid: Vec<Vec<u8>> = valid
+        .iter()
+        .map(|message| encode(message).to_vec())
+        .collect();
     let tally = fuzz(
         seed,
         &valid,

@@ -43,7 +43,7 @@ impl Claim {
         match reserved.saturating_sub(memory.bytes()) {
             0 => {
                 memory.set(bytes);
-                memory.account().balance().has_room_for_writes()
+                memory.account().balance().has_memory_for_writes()
             }
             // One entry is logged while another is applied. Any others wait on the disk.
             earlier => earlier >= 2 * bytes || memory.try_grow_to(bytes),

@@ -45,7 +45,7 @@ use crate::consensus::{
     clock::AgreedClock,
     damage,
     failover::Failover,
-    members::identity::Admission,
+    members::identity::PeerDecision,
     snapshot::{receive::Receiver, refusals::Refusals, transfer::Outgoing},
     storage::{
         retained,
@@ -200,13 +200,13 @@ impl Server {
     async fn admission(&self, hello: Hello) -> Result<Welcome, Refusal> {
         let me = self.links.me();
         match me.admission(&hello) {
-            Admission::Accept => {}
-            Admission::Refuse(refusal) => return Err(refusal),
-            Admission::Outlived(by) => {
+            PeerDecision::Accept => {}
+            PeerDecision::Refuse(refusal) => return Err(refusal),
+            PeerDecision::Outlived(by) => {
                 self.links.outlived(by).await;
                 return Err(Refusal::Outlived(by));
             }
-            Admission::Adopt => {
+            PeerDecision::Adopt => {
                 let initialized = self.raft.is_initialized().await;
                 if !matches!(initialized, Ok(false)) {
                     return Err(Refusal::State("it has data but no cluster id".into()));

@@ -180,7 +180,9 @@ fn allowed_addresses(policy: &Policy, name: &str) -> io::Result<Vec<SocketAddr>>
     };
     let found = dns_lookup::getaddrinfo(Some(name), None, Some(hints))?;
     let found = found.collect::<io::Result<Vec<_>>>()?;
-    let canonical = found.iter().find_map(|one| one.canonname.as_deref());
+    let canonical = found
+        .iter()
+        .find_map(|address| address.canonname.as_deref());
     let mut allowed = Vec::new();
     let mut refusal = None;
     for one in &found {

@@ -160,8 +160,9 @@ impl Files {
     }
 
     fn status(&self, chain: &[CertificateDer], cas: &[CertificateDer]) -> TlsStatus {
-        let expiry_ms =
-            |one: X509Certificate| one.validity().not_after.timestamp().max(0) as u64 * 1_000;
+        let expiry_ms = |certificate: X509Certificate| {
+            certificate.validity().not_after.timestamp().max(0) as u64 * 1_000
+        };
         let issuers = parsed(cas).filter(|ca| parsed(chain).any(|c| c.issuer() == ca.subject()));
         TlsStatus {
             mode: self.mode,

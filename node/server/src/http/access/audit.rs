@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 use axum::response::Response;
 use flower_api::internal::wrapped;
 use flower_group::users::grants::Grant;
-use flower_runtime::{log::AUDIT, net::admission::Admission};
+use flower_runtime::{log::AUDIT, net::token_bucket::TokenBucket};
 use http::{Method, StatusCode, Uri};
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -192,14 +192,14 @@ impl Drop for Entry {
 
 /// Limits the lines for requests without a valid token, which anyone can send.
 pub(crate) struct Throttle {
-    admission: Admission,
+    admission: TokenBucket,
     suppressed: u64,
 }
 
 impl Throttle {
     pub fn new() -> Self {
         Self {
-            admission: Admission::new(UNAUTHENTICATED_RATE),
+            admission: TokenBucket::new(UNAUTHENTICATED_RATE),
             suppressed: 0,
         }
     }

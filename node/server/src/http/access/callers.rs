@@ -13,7 +13,7 @@ use flower_group::{
     partition::read::watch::Allowed,
     users::{
         ClaimRules, Issuer, User, dev, outdated,
-        quota::Quotas,
+        quota::CallerLimits,
         tokens::{Api, Tokens, bearer},
     },
 };
@@ -51,7 +51,7 @@ pub(crate) struct Callers {
     issuer: Option<Arc<Issuer>>,
     claims: ClaimRules,
     dev: OnceLock<Arc<Issuer>>,
-    quotas: OnceLock<Quotas>,
+    quotas: OnceLock<CallerLimits>,
     pub rules: RuleCache,
 }
 
@@ -427,10 +427,10 @@ impl Access {
             .map_err(|why| Box::new(unauthenticated(why.to_string())))
     }
 
-    fn quotas(&self) -> &Quotas {
+    fn quotas(&self) -> &CallerLimits {
         self.callers
             .quotas
-            .get_or_init(|| Quotas::new(&self.context.settings.users))
+            .get_or_init(|| CallerLimits::new(&self.context.settings.users))
     }
 }
 

@@ -27,7 +27,7 @@ use file::RevocationFile;
 
 const INTERVAL: Duration = Duration::from_millis(400);
 /// The time limit for one page, and for a call's wait for the first copy.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// Each save writes the whole copy, so a large one is saved less often.
 const SAVED_BYTES_PER_SECOND: f64 = 500_000.0;
 const SAVE_RETRY: Duration = Duration::from_secs(10);
@@ -73,7 +73,7 @@ impl RevocationFeed {
             self.needed.notify_one();
             let mut has_tried = self.has_tried.subscribe();
             let tried = async { drop(has_tried.wait_for(|has_tried| *has_tried).await) };
-            self.env.within(PATIENCE, tried).await;
+            self.env.within(TIMEOUT, tried).await;
         }
     }
 
@@ -182,7 +182,7 @@ impl RevocationFeed {
     /// Returns false if the copy's last row is gone.
     async fn read_into(&self, node: &Components, copy: &RwLock<Revocations>) -> Result<bool> {
         loop {
-            let deadline = self.env.clock.mono() + PATIENCE;
+            let deadline = self.env.clock.mono() + TIMEOUT;
             let last = copy.read().last().to_owned();
             let page = node.cluster.revocations(&last, deadline).await?;
             let later = match page.split_first() {
@@ -213,7 +213,7 @@ impl RevocationFeed {
     }
 
     pub async fn save_before_stop(&self) {
-        if let Some(Err(error)) = self.env.within(PATIENCE, self.save()).await {
+        if let Some(Err(error)) = self.env.within(TIMEOUT, self.save()).await {
             warn!(%error, "cannot save revocations; after the restart, the latest need group 0");
         }
     }

@@ -85,7 +85,9 @@ impl Rules {
                 "no query allows anonymous callers; send a token in the header \
                  'Authorization: Bearer <token>'",
             )),
-            UserRequest::Watch(all) if all.iter().any(|one| query(&one.name).is_none()) => None,
+            UserRequest::Watch(all) if all.iter().any(|watched| query(&watched.name).is_none()) => {
+                None
+            }
             UserRequest::Watch(all) => query(&all[0].name),
         }
     }

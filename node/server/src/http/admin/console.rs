@@ -172,10 +172,12 @@ fn known_nodes(report: &Report, admin_above_peer: i32) -> Vec<(GroupId, Option<M
         Some((own, Some(*member), admin_address(peer, admin_above_peer)?))
     });
     let groups = report.partitioning.iter().flat_map(|all| &all.groups);
-    let others = groups.filter(|one| one.group != own).flat_map(|one| {
-        let nodes = one.nodes.iter();
-        nodes.map(|node| (one.group, None, node.admin.clone()))
-    });
+    let others = groups
+        .filter(|addresses| addresses.group != own)
+        .flat_map(|addresses| {
+            let nodes = addresses.nodes.iter();
+            nodes.map(|node| (addresses.group, None, node.admin.clone()))
+        });
     members.chain(others).collect()
 }
 
@@ -185,7 +187,9 @@ async fn group_backup(call: AdminCall, _: TakeBackup) -> Result<Job> {
     let group = call.parts.uri.path().rsplit('/').nth(1);
     let group = group.and_then(|group| group.parse().ok()).map(GroupId);
     let addresses = node.cluster.groups.addresses()?;
-    let registered = addresses.iter().find(|one| Some(one.group) == group);
+    let registered = addresses
+        .iter()
+        .find(|addresses| Some(addresses.group) == group);
     let registered = registered.ok_or_else(|| {
         malformed("no such group is registered; GET /v1/admin/groups lists the groups")
     })?;

@@ -97,12 +97,14 @@ fn other_nodes(node: &Components) -> Result<Vec<String>> {
         .filter(|(member, _)| **member != consensus.me().member)
         .filter_map(|(_, peer)| admin_address(peer, above));
     let groups = node.cluster.groups.addresses()?;
-    let others = groups.iter().filter(|one| one.group != node.group.id());
+    let others = groups
+        .iter()
+        .filter(|addresses| addresses.group != node.group.id());
     Ok(members
         .chain(
             others
-                .flat_map(|one| &one.nodes)
-                .map(|one| one.admin.clone()),
+                .flat_map(|addresses| &addresses.nodes)
+                .map(|node| node.admin.clone()),
         )
         .collect())
 }

@@ -178,7 +178,7 @@ impl<'a> FileCall<'a> {
         let who = FileCaller::of(&identity.caller());
         if self
             .header(&header::CONTENT_ENCODING)?
-            .is_some_and(|one| one != "identity")
+            .is_some_and(|encoding| encoding != "identity")
         {
             let detail = "an upload cannot have a Content-Encoding; send the file as it is";
             return Err(errors::UNSUPPORTED_TYPE.problem(detail).into());

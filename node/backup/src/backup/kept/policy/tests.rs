@@ -168,20 +168,22 @@ fn a_snapshot_outlasts_its_last_pin_and_any_doubt() {
         !expired(&[entry], policy(0, 0, 0), |own| own, 100, 200).is_empty()
     };
     let over = || pin("pinned", 100, false);
-    assert!(is_expired(&|one| one.pins = vec![over()]));
+    assert!(is_expired(&|entry| entry.pins = vec![over()]));
     assert!(!is_expired(&|_| {}), "its pin is lost");
-    assert!(!is_expired(&|one| one.pins = vec![pin("pinned", 101, true)]));
-    assert!(!is_expired(&|one| {
-        one.pins = vec![pin("pinned", 50, true), pin("other", 101, false)];
+    assert!(!is_expired(
+        &|entry| entry.pins = vec![pin("pinned", 101, true)]
+    ));
+    assert!(!is_expired(&|entry| {
+        entry.pins = vec![pin("pinned", 50, true), pin("other", 101, false)];
     }));
-    assert!(!is_expired(&|one| {
-        (one.pins, one.has_corrupt_pin) = (vec![over()], true);
+    assert!(!is_expired(&|entry| {
+        (entry.pins, entry.has_corrupt_pin) = (vec![over()], true);
     }));
     assert!(!is_expired(
-        &|one| (one.pins, one.record) = (vec![over()], None)
+        &|entry| (entry.pins, entry.record) = (vec![over()], None)
     ));
-    assert!(is_expired(&|one| {
-        (one.pins, one.record) = (vec![pin("pinned", 50, true)], None);
+    assert!(is_expired(&|entry| {
+        (entry.pins, entry.record) = (vec![pin("pinned", 50, true)], None);
     }));
 }
 

@@ -28,7 +28,7 @@ pub struct Frame {
 
 impl Frame {
     /// The event that opens a watch.
-    pub fn opened(watch: String, revision: Revision) -> Self {
+    pub fn open(watch: String, revision: Revision) -> Self {
         let mut open = Self::default().event(frame::OPEN, None, &Opened { watch, revision });
         open.to = Some(revision);
         open
@@ -256,7 +256,7 @@ mod tests {
             "retry: 70\nevent: moved\ndata: {\"why\":\"stops\",\"retryMs\":70}\n\n"
         );
         assert_eq!(
-            text(Frame::opened("w".into(), Revision(4))),
+            text(Frame::open("w".into(), Revision(4))),
             "event: open\ndata: {\"watch\":\"w\",\"revision\":4}\n\n"
         );
         assert!(text(Frame::comment()).starts_with(':'));

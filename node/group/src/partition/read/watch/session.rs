@@ -119,7 +119,7 @@ impl Session {
         let (env, outbox) = (self.watches.0.env.clone(), self.outbox.clone());
         let stall = Duration::from_millis(self.watches.0.limits.stall_ms);
         let closing = self.watches.0.closing.clone();
-        outbox.put(Frame::opened(self.id.to_string(), self.from), None);
+        outbox.put(Frame::open(self.id.to_string(), self.from), None);
         let expiry = self.watches.clone().expiry(self.partition.clone());
         let interrupted = async {
             tokio::select! {

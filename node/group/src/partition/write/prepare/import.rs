@@ -60,7 +60,7 @@ pub(super) fn step(
         Step::Page { at } if *at != mark.written.imported() => Ok(reply(mark.progress(false))),
         Step::Page { .. } => match page(&*view, &deployment, &mut mark, &call.lines)? {
             BatchOutcome::Done(prepared) => Ok(prepared),
-            BatchOutcome::Roots(roots) => built(build(view, &roots), &before, &mark),
+            BatchOutcome::Roots(roots) => finish_backfill_step(build(view, &roots), &before, &mark),
         },
         Step::Build { .. } if mark.all_built => Ok(reply(mark.progress(false))),
         Step::Build { most } => {
@@ -69,7 +69,7 @@ pub(super) fn step(
             if roots.is_empty() {
                 return Ok(moved(PatchBuilder::new(), &mark));
             }
-            built(build(view, &roots), &before, &mark)
+            finish_backfill_step(build(view, &roots), &before, &mark)
         }
     }
 }
@@ -186,7 +186,7 @@ fn moved(mut patch: PatchBuilder, mark: &Mark) -> Prepared {
 
 /// Advances the import's mark from `before` to `after` once nothing is left to evaluate. Otherwise
 /// the step is resent and resumes where this one ended.
-fn built(
+fn finish_backfill_step(
     done: Result<(PatchBuilder, bool), CallError>,
     before: &Mark,
     after: &Mark,

@@ -170,7 +170,10 @@ impl Agenda {
                 if is_held {
                     break;
                 }
-                let declared = manifest.actions.get(name).and_then(|one| one.concurrency);
+                let declared = manifest
+                    .actions
+                    .get(name)
+                    .and_then(|action| action.concurrency);
                 let free_slots = declared.map_or(capacity, |limit| {
                     let claims = self.running.iter();
                     let claims = claims.filter(|run| run.0 == *partition && run.1.name == *name);

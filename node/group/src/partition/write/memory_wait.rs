@@ -34,7 +34,7 @@ impl Line {
                 env.sleep(POLL).await;
             }
             let memory = account.charge(Owner::LargeWrites, bytes);
-            while !account.balance().has_room_for_writes() {
+            while !account.balance().has_memory_for_writes() {
                 env.sleep(POLL).await;
             }
             memory

@@ -8,8 +8,8 @@ const LONGEST: Duration = Duration::from_secs(60);
 
 /// A token bucket with a burst of one second's worth.
 #[derive(Debug)]
-pub struct Admission {
-    a_second: f64,
+pub struct TokenBucket {
+    per_second: f64,
     /// Available tokens.
     tokens: f64,
     /// Rejected clients that are expected to retry.
@@ -17,21 +17,21 @@ pub struct Admission {
     last_ms: u64,
 }
 
-impl Admission {
-    /// Admits `a_second` requests per second.
-    pub fn new(a_second: u64) -> Self {
-        let a_second = a_second.max(1) as f64;
+impl TokenBucket {
+    /// Admits `per_second` requests per second.
+    pub fn new(per_second: u64) -> Self {
+        let per_second = per_second.max(1) as f64;
         Self {
-            a_second,
-            tokens: a_second,
+            per_second,
+            tokens: per_second,
             promised: 0.0,
             last_ms: 0,
         }
     }
 
     /// Changes the rate, without granting a new burst.
-    pub fn set_rate(&mut self, a_second: u64) {
-        self.a_second = a_second.max(1) as f64;
+    pub fn set_rate(&mut self, per_second: u64) {
+        self.per_second = per_second.max(1) as f64;
     }
 
     /// Admits one request.
@@ -41,15 +41,15 @@ impl Admission {
     pub fn admit(&mut self, now_ms: u64) -> Result<(), Duration> {
         let passed = now_ms.saturating_sub(self.last_ms) as f64 / 1_000.0;
         self.last_ms = now_ms.max(self.last_ms);
-        let more = passed * self.a_second;
-        self.tokens = (self.tokens + more).min(self.a_second);
+        let more = passed * self.per_second;
+        self.tokens = (self.tokens + more).min(self.per_second);
         self.promised = (self.promised - more).max(0.0);
         if self.tokens >= 1.0 {
             self.tokens -= 1.0;
             return Ok(());
         }
-        self.promised = (self.promised + 1.0).min(self.a_second * LONGEST.as_secs_f64());
-        Err(Duration::from_secs_f64(self.promised / self.a_second))
+        self.promised = (self.promised + 1.0).min(self.per_second * LONGEST.as_secs_f64());
+        Err(Duration::from_secs_f64(self.promised / self.per_second))
     }
 }
 
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn staggers_the_retries_of_a_burst() {
-        let mut admission = Admission::new(10);
+        let mut admission = TokenBucket::new(10);
         let responses: Vec<_> = (0..35).map(|_| admission.admit(5_000)).collect();
         assert!(responses[..10].iter().all(Result::is_ok));
         let waits: Vec<Duration> = responses[10..].iter().map(|a| a.unwrap_err()).collect();

@@ -30,7 +30,7 @@ use crate::backup::{
 /// How often it looks whether the source has left the archive.
 const MARK_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) struct Follower {
+pub(super) struct Driver {
     standby: Arc<Standby>,
     reader: Reader,
     memory: Memory,
@@ -46,7 +46,7 @@ fn observe<T>(slot: &mut Option<Result<T, Failure>>, result: Result<T>) {
     }));
 }
 
-impl Follower {
+impl Driver {
     pub fn new(standby: &Arc<Standby>, consensus: &Consensus, tokens: &Arc<Tokens>) -> Self {
         Self {
             standby: standby.clone(),
@@ -230,8 +230,8 @@ impl Follower {
         if call.group != GroupId(0) {
             let current = promotions.current().await.map_err(unreadable)?;
             return Ok(current
-                .filter(|one| one.standby == call.cluster)
-                .map(|one| one.id));
+                .filter(|promotion| promotion.standby == call.cluster)
+                .map(|promotion| promotion.id));
         }
         let groups = self.reader.cursor()?.progress.groups;
         ensure!(
