@@ -17,7 +17,7 @@ const CRATES: &[(&str, &str)] = &[
         "admin sequencer partition js jobs derived txn deploy data fair problem limits error \
          log_scope",
     ),
-    ("node/runtime/src", "net env memory host config log"),
+    ("node/runtime/src", "shares net env memory host config log"),
     (
         "node/group/src",
         "capacity group users partition workers metrics",

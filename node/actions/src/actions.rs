@@ -1,7 +1,6 @@
 //! Runs actions and HTTP endpoints. An action alternates between steps of JavaScript, on threads
 //! that run nothing else, and waiting for its requests, which takes no thread.
 
-mod budget;
 mod calls;
 mod crypto;
 mod driver;
@@ -16,6 +15,7 @@ mod pending;
 mod requests;
 mod restores;
 mod scheduled;
+mod slots;
 mod steps;
 pub mod streams;
 pub mod wire;
@@ -53,12 +53,12 @@ use parking_lot::Mutex;
 use prometheus::IntCounter;
 use rand::{Rng, rngs::StdRng};
 
-use budget::Budget;
 use driver::Driver;
 use endpoint::{Link, Reply, Transport};
 use pending::Pending;
 use requests::Context;
 use scheduled::Attempt;
+use slots::ActionSlots;
 
 /// The header of a job's mutation that has the revision of the job's lease.
 pub const LEASED_AT: &str = "flower-leased-at";
@@ -139,7 +139,7 @@ pub struct Node {
 pub struct Actions {
     node: Node,
     gateway: Box<dyn Gateway>,
-    budget: Budget,
+    slots: ActionSlots,
     pool: memory::Pool,
     passwords: passwords::Passwords,
     fetcher: fetch::Fetcher,
@@ -156,7 +156,7 @@ impl Actions {
         let actions = Arc::new(Self {
             node,
             gateway,
-            budget: Budget::new(
+            slots: ActionSlots::new(
                 group.options.app.actions,
                 group.env.memory(),
                 metrics.functions.actions_running.clone(),
@@ -189,10 +189,10 @@ impl Actions {
 
     /// Lets no further action start, and waits up to `limit` for the running ones.
     pub async fn drain(&self, limit: Duration) {
-        self.budget.close();
+        self.slots.close();
         let env = &self.node.group.env;
         let deadline = env.clock.mono() + limit;
-        while !self.budget.is_idle() && env.clock.mono() < deadline {
+        while !self.slots.is_idle() && env.clock.mono() < deadline {
             env.sleep(DRAIN_POLL).await;
         }
     }
@@ -203,7 +203,7 @@ impl Actions {
         invocation: Invocation,
         transport: Transport,
     ) -> Result<Fut<'static, Result<Reply, Box<Problem>>>, Box<Problem>> {
-        let slot = self.budget.slot(&invocation.partition, false)?;
+        let slot = self.slots.slot(&invocation.partition, false)?;
         let (send, reply) = tokio::sync::oneshot::channel();
         let link = Arc::new(Link::new(transport, send));
         let waiting = link.disconnected.clone().drop_guard();

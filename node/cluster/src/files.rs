@@ -4,7 +4,6 @@
 //! the file's row through built-in functions, which run in the partition's group like any other.
 
 mod archives;
-mod budget;
 mod check;
 mod damage;
 mod download;
@@ -13,6 +12,7 @@ mod maintenance;
 pub mod media;
 mod owner;
 mod rows;
+mod slots;
 mod sources;
 mod store;
 mod sweep;
@@ -43,10 +43,10 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rand::{Rng, rngs::StdRng};
 
 use crate::cluster::Coordinator;
-use budget::Budget;
 pub use check::Depth;
 pub use download::File;
 pub use rows::{FileCaller, Gateway, Rows};
+use slots::TransferSlots;
 use store::{Store, StoreError};
 pub use upload::Upload;
 
@@ -64,7 +64,7 @@ pub struct Files {
     backups: Arc<Backups>,
     settings: FileSettings,
     store: Mutex<Option<Store>>,
-    budget: Budget,
+    slots: TransferSlots,
     random: Mutex<StdRng>,
     jobs: maintenance::Jobs,
     ownership: owner::Ownership,
@@ -88,7 +88,7 @@ impl Files {
             cluster: cluster.clone(),
             backups: backups.clone(),
             store: Mutex::default(),
-            budget: Budget::new(bytes),
+            slots: TransferSlots::new(bytes),
             random: Mutex::new(group.env.seeds.child("files").rng()),
             jobs: maintenance::Jobs::default(),
             ownership: owner::Ownership::default(),

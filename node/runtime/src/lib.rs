@@ -11,7 +11,7 @@
 //!                            └──► memory::Account ◄── the cgroup's limit, read by `host`
 //! ```
 //!
-//! `net` has outgoing HTTP, and the limits on concurrency and rates that the layers share.
+//! `net` has outgoing HTTP, and `shares` counts the slots that each tenant holds.
 //!
 //! This crate is an implementation detail. Its API is not offered, and may change in any release;
 //! `flower-server` re-exports the paths that are.
@@ -26,3 +26,4 @@ pub mod env;
 pub mod host;
 pub mod memory;
 pub mod net;
+pub mod shares;

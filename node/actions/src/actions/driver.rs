@@ -24,7 +24,7 @@ use flower_group::workers::{Assignment, Isolates, Placement, Report, StepRequest
 use flower_runtime::env::Mono;
 use futures::FutureExt;
 
-use super::{broken, budget::overloaded, own_heaps::OwnHeap, pending::Pending, requests::Context};
+use super::{broken, own_heaps::OwnHeap, pending::Pending, requests::Context, slots::overloaded};
 
 /// Error code: an action that cannot be replayed has lost its heap.
 pub(super) const STATE_LOST: &str = errors::ACTION_STATE_LOST.code;

@@ -23,7 +23,7 @@ use flower_runtime::{
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
-use super::budget::overloaded;
+use super::slots::overloaded;
 
 /// Larger reservations leave an eighth of the pool to those below this size.
 const SMALL_BYTES: usize = 4_096;

@@ -1,7 +1,7 @@
 //! Hashes passwords with Argon2id, and also verifies imported bcrypt and scrypt hashes. Operations run
 //! one at a time, on a thread that runs nothing else.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use argon2::{
     ARGON2ID_IDENT, Argon2, Params, PasswordHash, PasswordHasher, PasswordVerifier,
@@ -9,18 +9,22 @@ use argon2::{
 };
 use flower_api::{internal::errors, limits::KIB, sizing::ActionPlan, wire::Problem};
 use flower_engine::partition::Partition;
-use flower_runtime::{env::ThreadId, host::release_free_memory, memory::Owner};
-use parking_lot::Mutex;
+use flower_runtime::{
+    env::ThreadId,
+    host::release_free_memory,
+    memory::Owner,
+    shares::{Claim, Counter, Holder},
+};
 use rand::Rng;
 use serde::Deserialize;
 use serde_json::Value;
 use subtle::ConstantTimeEq;
 use tokio::sync::Semaphore;
 
-use super::{budget::overloaded, requests::Context, stopping};
+use super::{requests::Context, slots::overloaded, stopping};
 
-/// Operations that run or wait. A named partition leaves half of the places to the others.
-const MAX_QUEUE: usize = 128;
+/// Operations that run or wait. A named partition leaves half of the slots to the others.
+const MAX_QUEUE: u64 = 128;
 /// With [`ActionPlan::PASSWORD_BYTES`] of memory, this is the smallest of OWASP's equivalent choices.
 const PASSES: u32 = 5;
 /// The limit on a stored hash's memory in KiB times its passes: about seven new hashes.
@@ -58,55 +62,31 @@ pub(super) struct Operation {
 
 /// The queue of a node's password thread.
 pub(super) struct Passwords {
-    state: Arc<Mutex<State>>,
+    queued: Counter,
     /// Operations wait here, not in the thread's own queue, so that a cancelled one is never run.
     turn: Arc<Semaphore>,
-}
-
-#[derive(Default)]
-struct State {
-    /// The operations of each partition that has any.
-    queued: BTreeMap<Partition, usize>,
-}
-
-/// A place in the queue.
-struct QueueSlot {
-    state: Arc<Mutex<State>>,
-    partition: Partition,
 }
 
 impl Default for Passwords {
     fn default() -> Self {
         Self {
-            state: Arc::default(),
+            queued: Counter::new(MAX_QUEUE),
             turn: Arc::new(Semaphore::new(1)),
         }
     }
 }
 
 impl Passwords {
-    fn enqueue(&self, partition: &Partition) -> Result<QueueSlot, Box<Problem>> {
-        let mut state = self.state.lock();
-        let own = state.queued.get(partition).copied().unwrap_or(0);
-        let total: usize = state.queued.values().sum();
-        if total >= MAX_QUEUE || own >= MAX_QUEUE / 2 && !partition.is_root() {
+    fn enqueue(&self, partition: &Partition) -> Result<Claim, Box<Problem>> {
+        let holders = vec![Holder::All, Holder::Partition(partition.clone())];
+        self.queued.take(holders, |held| {
+            if held.has_slot_for(partition, self.queued.limit()) {
+                return Ok(());
+            }
+            let total = held.by(&Holder::All);
             let detail = format!("{total} passwords are waiting to be hashed; retry shortly");
-            return Err(Box::new(overloaded(detail)));
-        }
-        state.queued.insert(partition.clone(), own + 1);
-        Ok(QueueSlot {
-            state: self.state.clone(),
-            partition: partition.clone(),
+            Err(Box::new(overloaded(detail)))
         })
-    }
-}
-
-impl Drop for QueueSlot {
-    fn drop(&mut self) {
-        let queued = &mut self.state.lock().queued;
-        if let Some(own) = queued.remove(&self.partition).filter(|own| *own > 1) {
-            queued.insert(self.partition.clone(), own - 1);
-        }
     }
 }
 

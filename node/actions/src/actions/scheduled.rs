@@ -102,7 +102,7 @@ impl Actions {
             let deploying = index < *deployments.borrow_and_update();
             let (now, view) = (env.clock.wall_ms(), consensus.view());
             agenda.follow(&*view, index, consensus.recent(), now)?;
-            let free_slots = (self.budget.scheduled_capacity()).min(MAX_CLAIMS - claims.len());
+            let free_slots = (self.slots.scheduled_capacity()).min(MAX_CLAIMS - claims.len());
             for run in agenda.take_due(&*view, now, free_slots)? {
                 claims.push(self.claim(run));
             }
@@ -155,7 +155,7 @@ impl Actions {
             if self.pool.is_short(&partition) {
                 return None;
             }
-            let slot = self.budget.slot(&partition, true).ok()?;
+            let slot = self.slots.slot(&partition, true).ok()?;
             let messages = self
                 .on_queue((&partition, &name), "claim", &Value::Null, Value::Null)
                 .await;

@@ -107,7 +107,7 @@ impl Files {
         }
         let env = &self.group.env;
         let admitted = async {
-            let slot = (self.budget.downloads).take(&rows.partition, quota, file.is_for_anonymous);
+            let slot = (self.slots.downloads).take(&rows.partition, quota, file.is_for_anonymous);
             let slot = (slot.await, self.reserve_buffers(&rows.partition).await?);
             Result::Ok((slot, self.reserve_turn(&range).await))
         };

@@ -307,7 +307,7 @@ impl Files {
             None => upload.admit(rows, upload.length.unwrap_or(0)).await?,
         };
         let quota = upload.quota.as_deref();
-        let slot = (self.budget.uploads).take(&rows.partition, quota, upload.who.is_anonymous());
+        let slot = (self.slots.uploads).take(&rows.partition, quota, upload.who.is_anonymous());
         let slot = self.group.env.within(upload.max_wait, slot).await.flatten();
         let _slot = slot.ok_or_else(|| overloaded("too many uploads at once; retry shortly"))?;
         let _buffers = self.reserve_buffers(&rows.partition).await?;

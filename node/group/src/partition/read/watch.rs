@@ -8,7 +8,6 @@ mod diff;
 mod frame;
 mod outbox;
 mod patches;
-pub mod quotas;
 mod release;
 mod session;
 
@@ -36,6 +35,7 @@ use flower_runtime::{
     env::{Env, Fatal, Mono},
     memory::{self, Reservation},
     net::{lifetime, token_bucket::TokenBucket},
+    shares::{Claim, Counter},
 };
 use parking_lot::Mutex;
 use rand::{Rng, RngCore, rngs::StdRng};
@@ -57,7 +57,6 @@ pub use crate::metrics::WatchStats;
 use outbox::Outbox;
 pub use outbox::Stream;
 use patches::Patches;
-use quotas::{Claim, Quotas};
 use session::Session;
 
 #[doc(hidden)]
@@ -90,14 +89,14 @@ struct Inner {
     admission: Mutex<TokenBucket>,
     /// A lower rate that anonymous callers must pass first.
     anonymous_admission: Mutex<TokenBucket>,
-    slots: Quotas,
-    proxied_slots: Quotas,
+    slots: Counter,
+    proxied_slots: Counter,
     /// Open watches that other groups serve.
     proxied: AtomicU64,
     /// Notified when a lower limit ends all watches that other groups serve.
     proxied_ended: Notify,
     patches: Patches,
-    names: Quotas,
+    names: Counter,
     /// Each watch's slot, the bytes of its queries' names and arguments, and its memory.
     claims: Mutex<BTreeMap<Number, (Claim, Claim, Reservation)>>,
     /// The memory budget for queued and partly written frames of all watches, in KiB.
@@ -163,12 +162,12 @@ impl Watches {
             limits,
             admission: Mutex::new(TokenBucket::new(limits.opens)),
             anonymous_admission: Mutex::new(TokenBucket::new(limits.opens * 7 / 8)),
-            slots: Quotas::new(limits.watches),
-            proxied_slots: Quotas::new(limits.watches),
+            slots: Counter::new(limits.watches),
+            proxied_slots: Counter::new(limits.watches),
             proxied: AtomicU64::new(0),
             proxied_ended: Notify::new(),
             patches: Patches::new(limits.step),
-            names: Quotas::new(bounds(&limits).bytes),
+            names: Counter::new(bounds(&limits).bytes),
             claims: Mutex::default(),
             memory: Arc::new(Semaphore::new(memory_kib as usize)),
             memory_kib,

@@ -10,7 +10,7 @@ use std::{
 
 use flower_api::{access::Caller, limits::KIB};
 use flower_engine::partition::Partition;
-use flower_group::partition::read::watch::quotas::{Claim, Quotas};
+use flower_runtime::shares::{Claim, Counter};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
@@ -23,7 +23,7 @@ const MAX_UPLOADS: u64 = 256;
 const CALLER_DOWNLOADS: usize = 16;
 const CALLER_UPLOADS: usize = 8;
 
-/// A place among the open transfers.
+/// A slot among the open transfers.
 pub(super) struct Slot {
     _caller: Option<OwnedSemaphorePermit>,
     _node: OwnedSemaphorePermit,
@@ -43,7 +43,7 @@ impl Drop for NotifyOnDrop {
 /// The open transfers in one direction.
 pub(super) struct Slots {
     node: Arc<Semaphore>,
-    shares: Quotas,
+    shares: Counter,
     freed: Arc<Notify>,
     callers: Mutex<BTreeMap<String, Weak<Semaphore>>>,
     per_caller: usize,
@@ -53,7 +53,7 @@ impl Slots {
     fn new(count: u64, per_caller: usize) -> Self {
         Self {
             node: Arc::new(Semaphore::new(count as usize)),
-            shares: Quotas::new(count),
+            shares: Counter::new(count),
             freed: Arc::default(),
             callers: Mutex::default(),
             per_caller,
@@ -114,12 +114,12 @@ impl Slots {
     }
 }
 
-pub(super) struct Budget {
+pub(super) struct TransferSlots {
     pub uploads: Slots,
     pub downloads: Slots,
 }
 
-impl Budget {
+impl TransferSlots {
     pub fn new(bytes: u64) -> Self {
         Self {
             uploads: Slots::new((bytes / UPLOAD_BYTES).min(MAX_UPLOADS), CALLER_UPLOADS),
