@@ -18,7 +18,7 @@ use flower_api::{
     report::{BuildInfo, Lifecycle, Report},
 };
 use flower_runtime::{
-    config::{self, BadSettings, Config, ProviderOptions, RawSettings, unknown_variables},
+    config::{BadSettings, Config, RawSettings, Settings, unknown_variables},
     host::{
         Host,
         cgroup::{Cgroup, memory_limit},
@@ -104,14 +104,15 @@ fn start(args: &DevArgs, options: Options, reporter: &Reporter) -> Result<(), St
             (Some(made), path)
         }
     };
-    let (config, given) = settings(&data, args, environment(), &Host::default())?;
+    let settings = settings(&data, args, environment(), &Host::default())?;
+    let config = settings.config.clone();
     if let Some(layout) = layout {
         return runtime()?.block_on(cluster::session(args, layout, &config, reporter));
     }
     logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
     let prepared = Prepared::new(config, Host::default())?;
     abort_on_panic();
-    runtime()?.block_on(session(args, options, prepared, &given, reporter))
+    runtime()?.block_on(session(args, options, prepared, settings, reporter))
 }
 
 /// The settings that make this a single local node are fixed. The environment may set the rest.
@@ -120,7 +121,7 @@ fn settings(
     &DevArgs { ref app, port, .. }: &DevArgs,
     mut environment: Vec<(String, String)>,
     host: &Host,
-) -> Result<(Config, RawSettings), String> {
+) -> Result<Settings, String> {
     let wrong = unknown_variables(&environment);
     if !wrong.is_empty() {
         return Err(BadSettings(wrong).to_string());
@@ -146,12 +147,9 @@ fn settings(
         .or_environment(&environment)
         .or(defaults(host, app, port))
         .or([file_store(data)]);
-    let config = Config::from_given(&given, "dev").map_err(|e| e.to_string())?;
-    let config = Config {
-        dev: true,
-        ..config
-    };
-    Ok((config, given))
+    let mut settings = Settings::parse(&given, "dev").map_err(|e| e.to_string())?;
+    settings.config.dev = true;
+    Ok(settings)
 }
 
 /// The settings that the environment can override.
@@ -207,17 +205,16 @@ async fn session(
     args: &DevArgs,
     options: Options,
     prepared: Prepared,
-    given: &RawSettings,
+    settings: Settings,
     reporter: &Reporter,
 ) -> Result<(), String> {
     let ports = prepared.config.ports;
     check_ports(ports.client..=ports.admin)?;
     let dev = Dev::new(args, &prepared.config);
-    prepared.tokens.set_provider(ProviderOptions::of(given));
     let mut signals = Signals::new().map_err(|e| e.to_string())?;
     let data = prepared.config.data.clone();
     // Fail at once if another process holds the data directory.
-    let mut parts = parts(prepared, given, Duration::ZERO)
+    let mut parts = parts(prepared, &settings, Duration::ZERO)
         .await
         .map_err(|e| e.to_string())?;
     parts.node.consensus.standalone = true;
@@ -225,7 +222,7 @@ async fn session(
         .test_clock
         .then(|| TestClock::install(&mut parts.env, options.test_start));
     let tasks = parts.env.tasks.clone();
-    let mut node_options = config::Options::of(given);
+    let mut node_options = settings.options;
     let mock = |port| format!("http://127.0.0.1:{port}/").parse().ok();
     node_options.app.fetch_mock = options.test_fetch.and_then(mock);
     let running = Running::start_in(parts, node_options, data)
@@ -422,7 +419,7 @@ mod tests {
             data: None,
             port: 7800,
         };
-        settings(Path::new("/data"), &args, environment, &Host::default()).map(|(config, _)| config)
+        settings(Path::new("/data"), &args, environment, &Host::default()).map(|all| all.config)
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::{net::IpAddr, path::PathBuf};
 
 use flower_api::{
     GroupId,
+    capacity::StorageFormat,
     limits::{self, GIB, MIB},
     sizing::{self, CachePolicy, Profile, Workload},
 };
@@ -37,6 +38,8 @@ pub use options::{AppOptions, Options, WriteOptions, storage_checksums, storage_
 pub use serve::ServeSettings;
 pub use table::{SETTINGS, Setting};
 pub use users::{JwtSettings, KeySource, ProviderOptions, UserSettings};
+
+use value::Reader;
 
 #[doc(hidden)]
 pub use RawSettings as Given;
@@ -131,6 +134,51 @@ pub struct Config {
     pub limits: CallLimits,
 }
 
+/// All settings, parsed once. The released types and functions are views of it.
+pub struct Settings {
+    pub config: Config,
+    pub options: Options,
+    pub provider: ProviderOptions,
+    pub storage_format: Option<StorageFormat>,
+    pub storage_checksums: Option<bool>,
+}
+
+impl Settings {
+    /// See [`Config::from_given`].
+    pub fn parse(given: &RawSettings, host: &str) -> Result<Self, BadSettings> {
+        let (settings, wrong) = Self::read(given, host);
+        wrong
+            .is_empty()
+            .then_some(settings)
+            .ok_or(BadSettings(wrong))
+    }
+
+    /// For values that are known to be valid.
+    fn of(given: &RawSettings) -> Self {
+        Self::read(given, "flower").0
+    }
+
+    fn read(given: &RawSettings, host: &str) -> (Self, Vec<String>) {
+        let profile = Profile::named(given.0.get("profile").map(|(name, _)| name.as_str()));
+        let defaults = profile.defaults().iter();
+        let given = given
+            .clone()
+            .or(defaults.map(|(flag, value)| (*flag, (*value).to_owned())));
+        let mut read = Reader::new(&given);
+        let format = read.one_of("storage-format", &["auto", "plain", "dense"]);
+        let checksums = read.one_of("storage-checksums", &["auto", "on", "off"]);
+        let mut formats = [StorageFormat::Plain, StorageFormat::Dense].into_iter();
+        let settings = Self {
+            config: Config::read(&mut read, profile, host),
+            options: Options::read(&mut read),
+            provider: users::provider(&mut read),
+            storage_format: formats.find(|known| known.name() == format),
+            storage_checksums: (checksums != "auto").then(|| checksums == "on"),
+        };
+        (settings, read.wrong)
+    }
+}
+
 impl Config {
     /// The inputs to the memory plan other than the limit.
     pub fn workload(&self) -> Workload {
@@ -147,15 +195,13 @@ impl Config {
     /// # Errors
     /// All invalid settings, each with its name, its value and the allowed values.
     pub fn from_given(given: &RawSettings, host: &str) -> Result<Self, BadSettings> {
-        let profile = Profile::named(given.0.get("profile").map(|(name, _)| name.as_str()));
-        let defaults = profile.defaults().iter();
-        let given = given
-            .clone()
-            .or(defaults.map(|(flag, value)| (*flag, (*value).to_owned())));
-        let mut read = value::Reader::new(&given);
+        Settings::parse(given, host).map(|settings| settings.config)
+    }
+
+    fn read(read: &mut Reader<'_>, profile: Profile, host: &str) -> Self {
         read.one_of("profile", &["standard", "small"]);
         let name = read.text("name").unwrap_or_else(|| host.to_owned());
-        let ports = ports(&mut read);
+        let ports = ports(read);
         let advertise = read
             .address("advertise")
             .unwrap_or_else(|| value::bracketed(format!("{name}:{}", ports.peer)));
@@ -171,7 +217,7 @@ impl Config {
         let workers = read
             .text("workers")
             .map(|_| read.number("workers", sizing::WORKERS) as u32);
-        let config = Self {
+        Self {
             data: read.text("data").unwrap_or_default().into(),
             name,
             group: GroupId(read.number("group", 0..=63) as u32),
@@ -180,9 +226,9 @@ impl Config {
             ports,
             auth_dir,
             tls_dir: read.text("tls-dir").map(PathBuf::from),
-            backup: backup::read(&mut read),
+            backup: backup::read(read),
             profile,
-            cache: cache(&mut read),
+            cache: cache(read),
             memory_limit_bytes: read.bytes_if_given("memory-limit-bytes", 16 * MIB..=1024 * GIB),
             snapshot_after_log_bytes: read
                 .bytes("snapshot-after-log-bytes", limits::SNAPSHOT_AFTER_LOG),
@@ -202,25 +248,15 @@ impl Config {
             http_idle_timeout_ms: read.number("http-idle-timeout-ms", 1_000..=86_400_000),
             recent_bytes: read.bytes_if_given("recent-writes-bytes", sizing::RECENT),
             query_cache_bytes: read.bytes_if_given("query-cache-bytes", sizing::QUERY_CACHE),
-            watches: watch_limits(&mut read),
-            cors: cors(&mut read),
-            users: users::read(&mut read),
-            limits: call_limits(&mut read),
-        };
-        WriteOptions::read(&mut read);
-        AppOptions::read(&mut read);
-        files::read(&mut read);
-        archive::read(&mut read);
-        options::read_log_retention(&mut read);
-        options::read_connection_age(&mut read);
-        options::read_rebalance_http2(&mut read);
-        options::read_storage_format(&mut read);
-        options::read_storage_checksums(&mut read);
-        read.finish(config)
+            watches: watch_limits(read),
+            cors: cors(read),
+            users: users::read(read),
+            limits: call_limits(read),
+        }
     }
 }
 
-fn ports(read: &mut value::Reader<'_>) -> Ports {
+fn ports(read: &mut Reader<'_>) -> Ports {
     let mut port = |name| read.number(name, 1..=65_535) as u16;
     let ports = Ports {
         client: port("client-port"),
@@ -236,7 +272,7 @@ fn ports(read: &mut value::Reader<'_>) -> Ports {
     ports
 }
 
-fn cache(read: &mut value::Reader<'_>) -> CachePolicy {
+fn cache(read: &mut Reader<'_>) -> CachePolicy {
     let mode = read.one_of("cache-mode", &["auto", "fixed"]);
     let headroom_percent = read.number("headroom-percent", sizing::HEADROOM) as u8;
     let pages = read.bytes_if_given("page-cache-bytes", sizing::PAGE_CACHE);
@@ -267,7 +303,7 @@ fn cache(read: &mut value::Reader<'_>) -> CachePolicy {
     }
 }
 
-fn cors(read: &mut value::Reader<'_>) -> CorsOrigins {
+fn cors(read: &mut Reader<'_>) -> CorsOrigins {
     let text = read.text("cors-origins").unwrap_or_default();
     text.parse().unwrap_or_else(|why: String| {
         read.wrong(format!("FLOWER_CORS_ORIGINS: {why}"));

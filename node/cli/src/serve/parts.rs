@@ -13,7 +13,7 @@ use std::{
 use flower_group::{metrics::Metrics, users::tokens::Tokens};
 use flower_raft::consensus::{ConsensusSettings, node::NodeSettings};
 use flower_runtime::{
-    config::{RawSettings, ServeSettings, storage_checksums, storage_format},
+    config::{ServeSettings, Settings},
     env::{Env, Fatal, tls::Tls},
     info, warn,
 };
@@ -60,7 +60,7 @@ async fn open_disk(data: &Path, lock_timeout: Duration) -> io::Result<RealDisk> 
 /// When the directory cannot be used, or the system gives no randomness.
 pub(crate) async fn parts(
     prepared: Prepared,
-    given: &RawSettings,
+    settings: &Settings,
     lock_timeout: Duration,
 ) -> Result<Parts, Fatal> {
     let Prepared {
@@ -70,6 +70,7 @@ pub(crate) async fn parts(
         tokens,
         ..
     } = prepared;
+    tokens.set_provider(settings.provider.clone());
     let disk = open_disk(&config.data, lock_timeout).await.map_err(|e| {
         Fatal::new(format!(
             "cannot use data directory {}: {e} [setting: FLOWER_DATA]",
@@ -77,8 +78,8 @@ pub(crate) async fn parts(
         ))
     })?;
     let disk = disk
-        .with_storage_format(storage_format(given))
-        .with_storage_checksums(storage_checksums(given));
+        .with_storage_format(settings.storage_format)
+        .with_storage_checksums(settings.storage_checksums);
     let mut env = Env::real(Arc::new(disk)).map_err(|e| {
         Fatal::new(format!(
             "cannot read the system's random number generator: {e}"

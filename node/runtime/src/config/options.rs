@@ -10,7 +10,8 @@ use flower_api::{
 use reqwest::Url;
 
 use super::{
-    ArchiveOptions, FileSettings, RawSettings, archive, files, traces::TraceOptions, value::Reader,
+    ArchiveOptions, FileSettings, RawSettings, Settings, archive, files, traces::TraceOptions,
+    value::Reader,
 };
 
 /// The options of a node.
@@ -38,14 +39,21 @@ pub struct Options {
 impl Options {
     /// The values in settings that [`super::Config::from_given`] has accepted.
     pub fn of(given: &RawSettings) -> Self {
+        Settings::of(given).options
+    }
+
+    pub(super) fn read(read: &mut Reader<'_>) -> Self {
         Self {
-            write: WriteOptions::of(given),
-            app: AppOptions::read(&mut Reader::new(given)),
-            files: files::read(&mut Reader::new(given)),
-            archive: archive::read(&mut Reader::new(given)),
-            log_retention_bytes: read_log_retention(&mut Reader::new(given)),
-            connection_age: read_connection_age(&mut Reader::new(given)),
-            rebalances_http2: read_rebalance_http2(&mut Reader::new(given)),
+            write: WriteOptions {
+                batch_wait_ms: read.number("batch-wait-ms", 0..=1_000),
+                hold_jobs: read.one_of("hold-jobs", &["false", "true"]) == "true",
+            },
+            app: AppOptions::read(read),
+            files: files::read(read),
+            archive: archive::read(read),
+            log_retention_bytes: read.bytes_if_given("log-retention-bytes", 0..=1024 * GIB),
+            connection_age: read_connection_age(read),
+            rebalances_http2: read.one_of("rebalance-http2", &["off", "on"]) == "on",
         }
     }
 
@@ -83,7 +91,7 @@ pub struct AppOptions {
 }
 
 impl AppOptions {
-    pub(super) fn read(read: &mut Reader<'_>) -> Self {
+    fn read(read: &mut Reader<'_>) -> Self {
         let egress = read.text("egress-allow").unwrap_or_default().parse();
         let egress: egress::Policy = egress
             .map_err(|why| read.wrong(format!("FLOWER_EGRESS_ALLOW: {why}")))
@@ -129,16 +137,9 @@ pub struct WriteOptions {
 }
 
 impl WriteOptions {
-    pub(super) fn read(read: &mut Reader<'_>) -> Self {
-        Self {
-            batch_wait_ms: read.number("batch-wait-ms", 0..=1_000),
-            hold_jobs: read.one_of("hold-jobs", &["false", "true"]) == "true",
-        }
-    }
-
     /// The values in settings that [`super::Config::from_given`] has accepted.
     pub fn of(given: &RawSettings) -> Self {
-        Self::read(&mut Reader::new(given))
+        Options::of(given).write
     }
 }
 
@@ -148,7 +149,7 @@ impl Default for WriteOptions {
     }
 }
 
-pub(super) fn read_connection_age(read: &mut Reader<'_>) -> Option<Duration> {
+fn read_connection_age(read: &mut Reader<'_>) -> Option<Duration> {
     let ms = read.number("connection-age-ms", 0..=86_400_000);
     if (1..1_000).contains(&ms) {
         read.wrong(format!(
@@ -158,31 +159,12 @@ pub(super) fn read_connection_age(read: &mut Reader<'_>) -> Option<Duration> {
     (ms > 0).then(|| Duration::from_millis(ms))
 }
 
-pub(super) fn read_rebalance_http2(read: &mut Reader<'_>) -> bool {
-    read.one_of("rebalance-http2", &["off", "on"]) == "on"
-}
-
-pub(super) fn read_log_retention(read: &mut Reader<'_>) -> Option<u64> {
-    read.bytes_if_given("log-retention-bytes", 0..=1024 * GIB)
-}
-
 /// The format that `FLOWER_STORAGE_FORMAT` demands, if any.
 pub fn storage_format(given: &RawSettings) -> Option<StorageFormat> {
-    read_storage_format(&mut Reader::new(given))
-}
-
-pub(super) fn read_storage_format(read: &mut Reader<'_>) -> Option<StorageFormat> {
-    let name = read.one_of("storage-format", &["auto", "plain", "dense"]);
-    let mut formats = [StorageFormat::Plain, StorageFormat::Dense].into_iter();
-    formats.find(|format| format.name() == name)
+    Settings::of(given).storage_format
 }
 
 /// Whether `FLOWER_STORAGE_CHECKSUMS` demands page checksums or their absence.
 pub fn storage_checksums(given: &RawSettings) -> Option<bool> {
-    read_storage_checksums(&mut Reader::new(given))
-}
-
-pub(super) fn read_storage_checksums(read: &mut Reader<'_>) -> Option<bool> {
-    let name = read.one_of("storage-checksums", &["auto", "on", "off"]);
-    (name != "auto").then(|| name == "on")
+    Settings::of(given).storage_checksums
 }

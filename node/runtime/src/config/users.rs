@@ -89,7 +89,6 @@ pub(super) fn read(read: &mut Reader<'_>) -> UserSettings {
         );
         name.parse().map_err(|_| read.wrong(why)).ok()
     });
-    provider(read);
     UserSettings {
         anonymous: match read.one_of("anonymous", &["auto", "true", "false"]) {
             "auto" => jwt.is_some(),
@@ -106,11 +105,11 @@ pub(super) fn read(read: &mut Reader<'_>) -> UserSettings {
 impl ProviderOptions {
     /// The options in settings that [`super::Config::from_given`] has accepted.
     pub fn of(given: &RawSettings) -> Self {
-        provider(&mut Reader::new(given))
+        super::Settings::of(given).provider
     }
 }
 
-fn provider(read: &mut Reader<'_>) -> ProviderOptions {
+pub(super) fn provider(read: &mut Reader<'_>) -> ProviderOptions {
     let audience_claim = read.text("jwt-audience-claim").unwrap_or_default();
     // Every token of an issuer has the same `iss`, whichever application it is for.
     if audience_claim == "iss" {

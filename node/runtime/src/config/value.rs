@@ -7,12 +7,12 @@ use std::{
 
 use flower_api::limits::parse_bytes;
 
-use super::{BadSettings, LogFormat, RawSettings, SETTINGS, Setting, Source};
+use super::{LogFormat, RawSettings, SETTINGS, Setting, Source};
 
 /// Parses values and collects errors, so that all of them are reported together.
 pub(super) struct Reader<'a> {
     given: &'a RawSettings,
-    wrong: Vec<String>,
+    pub(super) wrong: Vec<String>,
 }
 
 impl<'a> Reader<'a> {
@@ -25,14 +25,6 @@ impl<'a> Reader<'a> {
 
     pub(super) fn wrong(&mut self, what: String) {
         self.wrong.push(what);
-    }
-
-    pub(super) fn finish<T>(self, value: T) -> Result<T, BadSettings> {
-        if self.wrong.is_empty() {
-            Ok(value)
-        } else {
-            Err(BadSettings(self.wrong))
-        }
     }
 
     /// The value given for a flag or a standard variable, without any default.
