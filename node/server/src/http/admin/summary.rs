@@ -60,6 +60,8 @@ impl Summary {
     };
 
     pub fn of<R: Request>() -> Self {
+        #[cfg(test)]
+        tests::check_fields::<R>();
         Self {
             request: |call| serde_json::to_value(call.decode::<R>().ok()?).ok(),
             ending: Some(|_, response| ending::<R>(response)),
@@ -204,3 +206,6 @@ fn scalar(value: &Value) -> Value {
         other => other.clone(),
     }
 }
+
+#[cfg(test)]
+mod tests;
