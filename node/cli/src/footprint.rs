@@ -134,7 +134,8 @@ fn text(report: &Report) -> String {
         (
             "  log tail",
             Some(now.log_tail_bytes),
-            plan(|p| p.log_bytes),
+            // The other half is for messages to peers.
+            plan(|p| p.log_bytes / 2),
         ),
     ];
     let account =

@@ -143,6 +143,6 @@ function caches({ footprint, identity }) {
     meter("Page cache", footprint.pageCacheBytes, plan.pageCacheBytes, bytes, options),
     meter("Value cache", footprint.valueCacheBytes, plan.valueCacheBytes, bytes, options),
     meter("JavaScript", footprint.javascriptBytes, plan.heapsBytes, bytes, options),
-    meter("Log tail", footprint.logTailBytes, plan.logBytes, bytes, options),
+    meter("Log tail", footprint.logTailBytes, plan.logBytes / 2, bytes, options),
   );
 }
