@@ -9,13 +9,13 @@ use std::{
     fs::File,
     io::{BufRead, Read, Seek},
     path::{Path, PathBuf},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use clap::Args;
 use flower_api::{
     PartitionId,
-    admin::{AdminError, Endpoint},
+    admin::Endpoint,
     export::{Import, Imported, PAGE_BYTES, Step},
     wire::code,
 };
@@ -41,8 +41,6 @@ pub(super) use unchanged::Unchanged;
 const BUILD_ROWS: u64 = 256;
 /// How long to retry a node that was never reached.
 const REACH: Duration = Duration::from_secs(5);
-/// The delay between attempts.
-const PAUSE: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 pub(super) struct ImportArgs {
@@ -334,27 +332,6 @@ impl Sender {
             _ => self.retry_limit,
         };
         let send = || self.client.import(&self.at, &call, lines);
-        Ok(self.retrying(reach, send).await?)
-    }
-
-    /// Retries transient errors. An unreachable node is tried for as long as `reach`.
-    async fn retrying<T, F: Future<Output = Result<T, AdminError>>>(
-        &self,
-        reach: Duration,
-        request: impl Fn() -> F,
-    ) -> Result<T, AdminError> {
-        let start = Instant::now();
-        loop {
-            let result = request().await;
-            let retry_limit = match &result {
-                Err(AdminError::Unreachable { .. }) => reach,
-                Err(AdminError::Refused(problem)) if problem.retryable => self.retry_limit,
-                _ => return result,
-            };
-            if start.elapsed() + PAUSE >= retry_limit {
-                return result;
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
+        Ok(crate::poll::retrying(reach, self.retry_limit, send).await?)
     }
 }

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use flower_api::{
-    admin::AdminError,
-    logs::{Call, Filter, Page},
-};
+use flower_api::logs::{Call, Filter, Page};
 use flower_engine::partition::Partition;
 
 use super::{AdminTarget, Failure, Output, print};
@@ -44,7 +41,7 @@ pub(super) async fn logs(args: LogsArgs, output: Output) -> Result<(), Failure> 
         let page = match client.logs(&at, &filter).await {
             Ok(page) => page,
             // The node may be restarting.
-            Err(why) if filter.cursor.is_some() && is_transient(&why) => Page {
+            Err(why) if filter.cursor.is_some() && crate::poll::is_transient(&why) => Page {
                 cursor: filter.cursor.clone().unwrap_or_default(),
                 unreachable: vec![at.0.clone()],
                 ..Page::default()
@@ -76,10 +73,6 @@ pub(super) async fn logs(args: LogsArgs, output: Output) -> Result<(), Failure> 
         (reported, filter.cursor) = (page.unreachable, Some(page.cursor));
         tokio::time::sleep(POLL).await;
     }
-}
-
-fn is_transient(error: &AdminError) -> bool {
-    !matches!(error, AdminError::Refused(problem) if !problem.retryable)
 }
 
 /// A line for the call, and indented lines for its output and its error.

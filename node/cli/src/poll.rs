@@ -2,12 +2,48 @@
 
 use std::time::{Duration, Instant};
 
+use flower_api::{
+    admin::AdminError,
+    wire::{Outcome, code},
+};
+
 use crate::{Failure, print};
 
 /// How long a node or a group may fail to respond.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(120);
 /// The least time between the attempts during an outage.
 const OUTAGE_PAUSE: Duration = Duration::from_millis(250);
+
+/// Whether a restart, an election or a move could explain an error. A load balancer's own error page
+/// is garbled.
+pub(crate) fn is_transient(error: &AdminError) -> bool {
+    let AdminError::Refused(problem) = error else {
+        return true;
+    };
+    ![code::BUDGET, code::SUPERSEDED].contains(&&*problem.code)
+        && (problem.retryable || problem.outcome == Outcome::Unknown)
+}
+
+/// Repeats an idempotent request for as long as `limit`, or `reach` while the node is unreachable.
+pub(crate) async fn retrying<T, F: Future<Output = Result<T, AdminError>>>(
+    reach: Duration,
+    limit: Duration,
+    request: impl Fn() -> F,
+) -> Result<T, AdminError> {
+    let start = Instant::now();
+    loop {
+        let result = request().await;
+        let limit = match &result {
+            Err(AdminError::Unreachable { .. }) => reach,
+            Err(error @ AdminError::Refused(_)) if is_transient(error) => limit,
+            _ => return result,
+        };
+        if start.elapsed() + OUTAGE_PAUSE >= limit {
+            return result;
+        }
+        tokio::time::sleep(OUTAGE_PAUSE).await;
+    }
+}
 
 /// Pauses, and then repeats a request that has already succeeded once, until it does so again.
 pub(crate) async fn again<T, E: Into<Failure>>(

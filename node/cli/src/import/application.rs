@@ -10,8 +10,10 @@ use flower_api::{
     migrations::Gaps,
 };
 
-use super::PAUSE;
 use crate::admin_client::AdminClient;
+
+/// The delay between attempts.
+const PAUSE: Duration = Duration::from_millis(500);
 
 /// Waits for a named partition to switch to the cluster's application, and says if it has not.
 pub(super) async fn after_named_import(

@@ -36,7 +36,7 @@ pub(super) async fn warning(
     let mut rules = ExpiryRules::of(&bundle.manifest);
     let mut expired = ExpiredRows::default();
     if partition != PartitionId::ROOT {
-        match sender.retrying(REACH, || cluster.deployment(at)).await {
+        match crate::poll::retrying(REACH, sender.retry_limit, || cluster.deployment(at)).await {
             Ok(Some(active)) => {
                 rules = ExpiryRules::after_catch_up(&bundle.manifest, &active.manifest)
             }
@@ -46,7 +46,7 @@ pub(super) async fn warning(
     } else if !rules.0.is_empty() {
         // The export's application becomes that of the named partitions too.
         let count = || expiry::count(&cluster, at, Candidate::Source(bundle.source.clone()));
-        match sender.retrying(REACH, count).await {
+        match crate::poll::retrying(REACH, sender.retry_limit, count).await {
             Ok(others) => expired = others,
             Err(error) => expired.uncounted.push(error.to_string()),
         }

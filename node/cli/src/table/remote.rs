@@ -1,6 +1,6 @@
 //! Reads and writes tables through the admin API. Every request here is safe to retry.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use flower_api::{
@@ -9,7 +9,7 @@ use flower_api::{
     partitions::path::scoped,
     plain,
     transport::AdminResponse,
-    wire::{Outcome, ReadClass, code, header},
+    wire::{ReadClass, code, header},
 };
 use http::{Method, StatusCode};
 use serde::{
@@ -225,33 +225,18 @@ impl Remote {
     ) -> Result<BufferedResponse, AdminError> {
         let method = body.as_ref().map_or(Method::GET, |_| Method::POST);
         let body = body.unwrap_or_default();
-        let start = Instant::now();
-        loop {
+        let attempt = || async {
             let attempt = self
                 .api
                 .send(method.clone(), path, headers, body.clone(), ATTEMPT);
-            let error = match attempt.await {
-                Ok(response) if response.status.is_success() => return Ok(response),
-                Ok(response) => AdminResponse {
-                    status: response.status.as_u16(),
-                    body: response.body.into(),
-                }
-                .refusal(&self.at),
-                Err(why) => unreachable(&self.at, why),
-            };
-            let transient = match &error {
-                AdminError::Unreachable { .. } => true,
-                AdminError::Refused(problem) => {
-                    ![code::BUDGET, code::SUPERSEDED].contains(&&*problem.code)
-                        && (problem.retryable || problem.outcome == Outcome::Unknown)
-                }
-                AdminError::Garbled { .. } => false,
-            };
-            if !transient || start.elapsed() + PAUSE >= timeout {
-                return Err(error);
+            let response = attempt.await.map_err(|why| unreachable(&self.at, why))?;
+            if response.status.is_success() {
+                return Ok(response);
             }
-            tokio::time::sleep(PAUSE).await;
-        }
+            let (status, body) = (response.status.as_u16(), response.body.into());
+            Err(AdminResponse { status, body }.refusal(&self.at))
+        };
+        crate::poll::retrying(timeout, timeout, attempt).await
     }
 
     fn decode<T: DeserializeOwned>(&self, response: &BufferedResponse) -> Result<T, AdminError> {

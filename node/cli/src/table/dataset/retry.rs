@@ -2,13 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use flower_api::{
-    admin::AdminError,
-    wire::{Outcome, code},
-};
+use flower_api::{admin::AdminError, wire::code};
 use indicatif::ProgressBar;
 
-use crate::Failure;
+use crate::{Failure, poll};
 
 const MIN_PAUSE: Duration = Duration::from_millis(5);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -23,18 +20,10 @@ pub(super) enum Setback {
 
 impl From<AdminError> for Setback {
     fn from(error: AdminError) -> Self {
-        let is_transient = match &error {
-            AdminError::Refused(problem) if problem.code == code::OVERLOADED => return Self::Busy,
-            AdminError::Refused(problem) => {
-                problem.code != code::SUPERSEDED
-                    && (problem.retryable || problem.outcome == Outcome::Unknown)
-            }
-            // A load balancer's own error page is garbled.
-            AdminError::Unreachable { .. } | AdminError::Garbled { .. } => true,
-        };
-        match is_transient {
-            true => Self::Transient(error.into()),
-            false => Self::Permanent(error.into()),
+        match &error {
+            AdminError::Refused(problem) if problem.code == code::OVERLOADED => Self::Busy,
+            _ if poll::is_transient(&error) => Self::Transient(error.into()),
+            _ => Self::Permanent(error.into()),
         }
     }
 }
