@@ -29,8 +29,9 @@ fn a_wait_for_migrations_outlasts_a_restart() {
     let mut progress = BufReader::new(waiter.0.stderr.take().unwrap()).lines();
     progress.next().unwrap().unwrap();
     node.stop();
-    let outage = progress.next().unwrap().unwrap();
-    assert!(outage.contains("retrying: "), "{outage}");
+    // The estimate of the rows may change first, which prints another line.
+    let is_retrying = progress.any(|line| line.unwrap().contains("retrying: "));
+    assert!(is_retrying, "the command has ended");
     node.restart(&[]);
     let rest = Vec::from_iter(progress.map(Result::unwrap));
     assert!(waiter.0.wait().unwrap().success(), "{rest:?}");

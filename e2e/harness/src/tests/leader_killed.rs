@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use nix::sys::signal::Signal;
 use serde_json::json;
 
 use super::Test;
@@ -21,9 +22,7 @@ pub const TEST: Test = Test {
 /// Minimum numbers of mutations and replays.
 const MUTATIONS: usize = 2_000;
 const REPLAYS: usize = 50;
-/// Kills that must interrupt calls, and the number of attempts allowed.
 const KILLS: usize = 2;
-const ATTEMPTS: usize = 10;
 
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
@@ -33,15 +32,19 @@ async fn run(fixture: Fixture) -> Result<String> {
     let work = Workload::start(&flower, 16, Duration::from_millis(40)).await?;
     work.wait_for_writes().await?;
     let mut in_flight = Vec::new();
-    // A kill can land while every writer pauses. It proves nothing then, so it does not count.
-    while in_flight.iter().filter(|calls| **calls > 0).count() < KILLS {
-        ensure!(
-            in_flight.len() < ATTEMPTS,
-            "fewer than {KILLS} kills interrupted a call; calls in flight: {in_flight:?}"
-        );
+    for _ in 0..KILLS {
         let (leader, before) = flower.wait_leader().await?;
+        let restarts = wait_for("its pod is ready", || restarts_if_ready(&fixture, &leader));
+        let restarts = restarts.await?;
+        // A kill that lands while every writer pauses would prove nothing.
+        flower.signal(&leader, Signal::SIGSTOP).await?;
+        let calls = wait_for("calls wait for the leader", || async {
+            let calls = work.in_flight();
+            ensure!(calls > 0, "none is in flight");
+            Ok(calls)
+        });
+        in_flight.push(calls.await?);
         flower.kill(&leader).await?;
-        in_flight.push(work.in_flight());
         wait_for("another term has a leader", || async {
             let (_, now) = flower.leader().await?;
             ensure!(now.term > before.term, "the term is still {}", now.term);
@@ -49,6 +52,13 @@ async fn run(fixture: Fixture) -> Result<String> {
         })
         .await?;
         work.wait_for_writes().await?;
+        // The cluster's own status may still date from before the kill.
+        wait_for("the killed pod is back", || async {
+            let now = restarts_if_ready(&fixture, &leader).await?;
+            ensure!(now > restarts, "it has not restarted");
+            Ok(())
+        })
+        .await?;
         flower.ready().await?;
     }
     wait_for("enough mutations", || async {
@@ -70,4 +80,12 @@ async fn run(fixture: Fixture) -> Result<String> {
         history.retried(),
         seconds(history.longest_gap())
     ))
+}
+
+/// The number of restarts of a pod's node. Fails unless the kubelet reports it ready.
+async fn restarts_if_ready(fixture: &Fixture, pod: &str) -> Result<u64> {
+    let pod = fixture.get("Pod", pod).await?;
+    let container = &pod["status"]["containerStatuses"][0];
+    ensure!(container["ready"] == true, "it is not ready");
+    Ok(container["restartCount"].as_u64().unwrap_or(0))
 }
