@@ -36,25 +36,13 @@ pub struct ProviderOptions {
 
 impl Default for ProviderOptions {
     fn default() -> Self {
-        Self {
-            audience_claim: "aud".into(),
-            extra_audiences: Vec::new(),
-            escape_partitions: false,
-            address_hops: 1,
-        }
+        Self::of(&RawSettings::default())
     }
 }
 
 impl Default for UserSettings {
     fn default() -> Self {
-        Self {
-            jwt: None,
-            partition_claim: "partition".into(),
-            anonymous: false,
-            address_header: None,
-            rate: 100,
-            watches: 100,
-        }
+        super::Settings::of(&RawSettings::default()).config.users
     }
 }
 
