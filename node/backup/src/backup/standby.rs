@@ -5,7 +5,7 @@
 //! take them as they are, even if the archive is gone by then.
 
 mod decide;
-mod driver;
+mod follower;
 mod ordering;
 mod peers;
 mod reader;
@@ -36,7 +36,7 @@ use tokio::sync::{OwnedMutexGuard, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{Backups, download::Guarded};
-use driver::Driver;
+use follower::Driver;
 pub use peers::{Inspection, InspectionRequest, PATH as INSPECT_PATH};
 use replica::Replica;
 

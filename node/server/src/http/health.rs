@@ -26,6 +26,8 @@ const EVERY: Duration = Duration::from_millis(200);
 const READY_EVERY: Duration = Duration::from_secs(1);
 /// The node is not alive if its core takes longer than this to respond.
 const ALIVE_LIMIT: Duration = Duration::from_secs(5);
+/// The released log target of a stop's messages.
+const STOP_TARGET: &str = "flower_node::http";
 
 /// Whether the node is ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -149,10 +151,14 @@ impl Health {
             // If all nodes are stopping, no successor will archive the last writes.
             node.backups.flush().await;
             match node.group.consensus.hand_over().await {
-                Ok(Some(member)) => info!(%member, "leadership transferred"),
+                Ok(Some(member)) => {
+                    tracing::info!(target: STOP_TARGET, %member, "leadership transferred")
+                }
                 Ok(None) => {}
                 // The others will elect a leader anyway, only more slowly.
-                Err(problem) => warn!(%problem, "leadership transfer failed"),
+                Err(problem) => {
+                    tracing::warn!(target: STOP_TARGET, %problem, "leadership transfer failed")
+                }
             }
         }
         self.leaving.store(true, Relaxed);
