@@ -6,7 +6,8 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 use flower_api::{
-    admin::{AdminApi, AdminError, Deploy, Deployed, Endpoint, code},
+    Revision,
+    admin::{ActiveDeployment, AdminApi, AdminError, Deploy, Deployed, Endpoint, code},
     internal::{expiry::Candidate, request::Request, requests},
     manifest::Manifest,
     partitions::WARNING,
@@ -17,6 +18,7 @@ use flower_engine::{
     jobs::expiry,
 };
 use flower_runtime::config::CallLimits;
+use sha2::{Digest, Sha256};
 
 use crate::{
     AdminTarget, Failure, Output, admin_client::AdminClient, bundle, expiry::ExpiryGuard, poll,
@@ -73,13 +75,8 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
         return staging::stage(&(client, at), call.source, output).await;
     }
     let what = format!("deploying {}", app.display());
-    let sent = async {
-        match args.allow_partial {
-            true => post_at_leader(&client, &at, &requests::DeployPartial, &call).await,
-            false => post_at_leader(&client, &at, &requests::Deploy, &call).await,
-        }
-    };
-    let deployed = match with_spinner(&what, sent).await {
+    let sent = send(&client, &at, call.clone(), args.allow_partial);
+    let deployed = match with_spinner(&what, sent).await? {
         Ok(deployed) => deployed,
         Err(error) => match pending_deployment(&error) {
             None => {
@@ -104,6 +101,63 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
             Ok(())
         }
     }
+}
+
+/// Sends a deployment, and again if a restart loses its response. The inner result is the response.
+async fn send(
+    client: &AdminClient,
+    at: &Endpoint,
+    call: Deploy,
+    is_partial: bool,
+) -> Result<Result<Deployed, AdminError>, Failure> {
+    let attempt = async |call: &Deploy| {
+        let response = match is_partial {
+            true => post_at_leader(client, at, &requests::DeployPartial, call).await,
+            false => post_at_leader(client, at, &requests::Deploy, call).await,
+        };
+        match response {
+            Err(error @ (AdminError::Unreachable { .. } | AdminError::Garbled { .. })) => {
+                Err(error)
+            }
+            response => Ok(response),
+        }
+    };
+    let before = client.deployment(at).await;
+    let before = match (attempt(&call).await, before) {
+        (Err(_), Ok(before)) => before.map(newest),
+        (response, _) => return Ok(response?),
+    };
+    let hash = hex::encode(Sha256::digest(&call.source));
+    poll::again(Duration::ZERO, async || {
+        let mut call = call.clone();
+        if let Some(active) = client.deployment(at).await? {
+            let newest = newest(active);
+            if newest.1 != hash && Some(&newest) != before.as_ref() {
+                return Err(Failure::here("superseded by another deployment"));
+            }
+            // The precondition keeps the repeated request from undoing a later deployment.
+            call.fence.deployment = Some(newest.0);
+        }
+        match attempt(&call).await? {
+            Err(error) if poll::is_transient(&error) && in_error(&error).is_none() => {
+                Err(error.into())
+            }
+            response => Ok(response),
+        }
+    })
+    .await
+}
+
+/// The revision and the hash of the last deployment, which may be a running or a failed build.
+fn newest(active: ActiveDeployment) -> (Revision, String) {
+    let begun = active.build.map(|build| (build.since, build.hash));
+    let failed = active
+        .failed_build
+        .map(|failed| (failed.revision, failed.hash));
+    begun
+        .into_iter()
+        .chain(failed)
+        .fold((active.revision, active.hash), Ord::max)
 }
 
 /// Asks only if the bundle builds or migrates something, so that other deployments take no longer.
@@ -253,7 +307,7 @@ pub(super) async fn prepare_stop(at: AdminTarget, output: Output) -> Result<(), 
 
 #[cfg(test)]
 mod tests {
-    use flower_api::{admin::ActiveDeployment, wire::Problem};
+    use flower_api::wire::Problem;
     use tokio::{
         io::{AsyncReadExt, AsyncWriteExt},
         net::TcpListener,

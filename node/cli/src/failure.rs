@@ -8,7 +8,7 @@ use flower_api::{
 };
 use serde_json::{Value, json};
 
-use super::{Output, client::NoAnswer, print};
+use super::{Output, client::NoAnswer, poll, print};
 
 /// Exit codes; the help of `flower` lists them.
 pub mod exit {
@@ -30,6 +30,8 @@ pub struct Failure {
     code: u8,
     message: String,
     problem: Option<Box<Problem>>,
+    /// Whether a restart or an election could explain it.
+    pub(super) is_transient: bool,
 }
 
 impl Failure {
@@ -39,6 +41,7 @@ impl Failure {
             code: exit::FAILED,
             message: message.into(),
             problem: None,
+            is_transient: false,
         }
     }
 
@@ -70,19 +73,15 @@ impl Failure {
              Run the same command with --key {key} to get the outcome; the mutation will not be \
              applied twice."
         );
-        Self {
-            code: exit::UNKNOWN,
-            message,
-            problem: None,
-        }
+        Self::uncertain(message)
     }
 
     /// A request to the client API that got no usable response.
     pub(super) fn no_response(why: &str) -> Self {
         Self {
             code: exit::UNREACHABLE,
-            message: format!("{why}\n  set the address with --url or FLOWER_URL"),
-            problem: None,
+            is_transient: true,
+            ..Self::here(format!("{why}\n  set the address with --url or FLOWER_URL"))
         }
     }
 
@@ -101,11 +100,6 @@ impl Failure {
     /// Whether this is a rejection with the given error code.
     pub(super) fn is(&self, code: &str) -> bool {
         self.problem.as_ref().is_some_and(|p| p.code == code)
-    }
-
-    /// Whether a restart or an election could explain it.
-    pub(super) fn is_transient(&self) -> bool {
-        self.code == exit::UNREACHABLE || self.problem.as_ref().is_some_and(|p| p.retryable)
     }
 
     pub(super) fn into_message(self) -> String {
@@ -167,6 +161,7 @@ impl Failure {
         Self {
             code,
             message,
+            is_transient: poll::may_pass(&problem),
             problem: Some(Box::new(problem)),
         }
     }
@@ -181,21 +176,21 @@ impl From<NoAnswer> for Failure {
 impl From<AdminError> for Failure {
     fn from(error: AdminError) -> Self {
         let message = error.to_string();
+        let is_transient = poll::is_transient(&error);
         match error {
             AdminError::Refused(problem) => {
                 Self::of(*problem).hinted("--admin-token or FLOWER_ADMIN_TOKEN")
             }
             AdminError::Unreachable { .. } => Self {
                 code: exit::UNREACHABLE,
-                message: format!(
+                is_transient,
+                ..Self::here(format!(
                     "{message}\n  set the address with --admin-url or FLOWER_ADMIN_URL"
-                ),
-                problem: None,
+                ))
             },
             AdminError::Garbled { .. } => Self {
-                code: exit::REFUSED,
-                message,
-                problem: None,
+                is_transient,
+                ..Self::refused(message)
             },
         }
     }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use flower_api::{
     admin::AdminError,
-    wire::{Outcome, code},
+    wire::{Outcome, Problem, code},
 };
 
 use crate::{Failure, print};
@@ -17,9 +17,11 @@ const OUTAGE_PAUSE: Duration = Duration::from_millis(250);
 /// Whether a restart, an election or a move could explain an error. A load balancer's own error page
 /// is garbled.
 pub(crate) fn is_transient(error: &AdminError) -> bool {
-    let AdminError::Refused(problem) = error else {
-        return true;
-    };
+    !matches!(error, AdminError::Refused(problem) if !may_pass(problem))
+}
+
+/// Like [`is_transient`], for a refusal.
+pub(crate) fn may_pass(problem: &Problem) -> bool {
     ![code::BUDGET, code::SUPERSEDED].contains(&&*problem.code)
         && (problem.retryable || problem.outcome == Outcome::Unknown)
 }
@@ -34,8 +36,8 @@ pub(crate) async fn retrying<T, F: Future<Output = Result<T, AdminError>>>(
     loop {
         let result = request().await;
         let limit = match &result {
-            Err(AdminError::Unreachable { .. }) => reach,
-            Err(error @ AdminError::Refused(_)) if is_transient(error) => limit,
+            Err(AdminError::Refused(problem)) if may_pass(problem) => limit,
+            Err(error) if is_transient(error) => reach,
             _ => return result,
         };
         if start.elapsed() + OUTAGE_PAUSE >= limit {
@@ -54,7 +56,7 @@ pub(crate) async fn again<T, E: Into<Failure>>(
     let mut failing_since = None;
     loop {
         let failure = match request().await.map_err(Into::into) {
-            Err(failure) if failure.is_transient() => failure,
+            Err(failure) if failure.is_transient => failure,
             result => return result,
         };
         match failing_since {
