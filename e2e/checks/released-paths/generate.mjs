@@ -3,6 +3,9 @@
 //   RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS='-Zunstable-options --output-format=json --document-hidden-items --cfg tokio_unstable' \
 //     cargo doc --workspace --no-deps --lib
 //
+// From 0.6.0 on, repeat that without --document-hidden-items for the crates that flower-server re-exports types from,
+// with `-p flower-runtime` and so on in place of --workspace, and pass their files too. See IMPLEMENTATION.
+//
 // Then, in this checkout:
 //
 //   node e2e/checks/released-paths/generate.mjs RELEASE/target/doc/flower_{api,cli,engine,load,node,operator,server,store}.json
@@ -13,12 +16,18 @@ import { List } from "./list.mjs";
 
 const FILE = new URL("src/paths.rs", import.meta.url);
 const list = new List();
+/** These crates are not offered, so their types count only where another crate re-exports them. */
+const IMPLEMENTATION = /^flower_(runtime|raft|group|backup|cluster|actions)$/;
 
 /** @typedef {{ id: number, name: string, attrs: unknown[], visibility: unknown, inner: any }} Item */
 
 /** The items of the current crate, by id. @type {Record<number, Item>} */
 let index = {};
-/** The types whose members have been listed. @type {Set<number>} */
+/** The paths of the items that the current crate refers to, by id. @type {Record<number, { path: string[] }>} */
+let paths = {};
+/** The items of the implementation crates, by path. @type {Map<string, { item: Item, index: Record<number, Item> }>} */
+const implemented = new Map();
+/** The types whose members have been listed. @type {Set<Item>} */
 const listed = new Set();
 
 /** @param {string} name */
@@ -64,8 +73,8 @@ function fields(kind, open) {
  */
 function addType(path, item) {
   const type = item.inner.struct ?? item.inner.enum;
-  if (!type || isGeneric(type) || listed.has(item.id)) return;
-  listed.add(item.id);
+  if (!type || isGeneric(type) || listed.has(item)) return;
+  listed.add(item);
   if (type.variants) {
     const patterns = type.variants.map((/** @type {number} */ id) => {
       const { name, inner } = index[id];
@@ -100,9 +109,18 @@ function addModule(path, module) {
     if (item?.inner.module) addModule(`${path}::${name}`, item);
     else if (item) addType(`${path}::${name}`, item);
   }
+  const own = index;
+  for (const { inner } of publicItems(module.inner.module.items)) {
+    const found = inner.use && implemented.get(paths[inner.use.id]?.path.join("::"));
+    if (!found) continue;
+    index = found.index;
+    addType(`${path}::${inner.use.name}`, found.item);
+    index = own;
+  }
 }
 
 list.addAll(readFileSync(FILE, "utf8"));
+const offered = [];
 for (const file of process.argv.slice(2)) {
   const text = readFileSync(file, "utf8");
   if (file.endsWith(".rs")) {
@@ -110,7 +128,17 @@ for (const file of process.argv.slice(2)) {
     continue;
   }
   const crate = JSON.parse(text);
-  index = crate.index;
+  if (!IMPLEMENTATION.test(crate.index[crate.root].name)) {
+    offered.push(crate);
+    continue;
+  }
+  for (const item of Object.values(crate.index)) {
+    const path = crate.paths[item.id]?.path.join("::");
+    if (path) implemented.set(path, { item, index: crate.index });
+  }
+}
+for (const crate of offered) {
+  ({ index, paths } = crate);
   listed.clear();
   addModule(index[crate.root].name, index[crate.root]);
 }
