@@ -1,7 +1,8 @@
 //! The base of a node: its settings, its effects, its memory account and its log macros.
 //!
 //! It uses the API types, the engine and the store, and knows nothing of Raft or of requests. The
-//! crates above reach the outside world only through [`env::Env`], which the simulator replaces.
+//! crates above perform the effects of replicated behaviour through [`env::Env`], which the
+//! simulator replaces.
 //!
 //! ```text
 //! flags, variables ──► config ──► settings of every layer
