@@ -27,6 +27,7 @@ mod upkeep;
 mod value_cache;
 pub mod volume;
 mod watches;
+mod workerd;
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
@@ -47,6 +48,8 @@ use crate::systems::System;
 pub enum Name {
     /// Signed-in users of many tenants and a bundle with libraries, beside Node and PostgreSQL
     Notes,
+    /// The same users on one node, beside workerd with Durable Objects
+    Workerd,
     /// A plain release build beside the profile-guided one; runs only when named or published
     Pgo,
     /// Latency at fixed arrival rates beside PostgreSQL and etcd
@@ -133,6 +136,7 @@ impl Name {
     fn summarizer(self) -> Option<fn(&[Measurement]) -> Summary> {
         Some(match self {
             Self::Notes => notes::summary,
+            Self::Workerd => workerd::summary,
             Self::Pgo => pgo::summary,
             Self::Latency => latency::summary,
             Self::Table => table::summary,
@@ -190,7 +194,7 @@ impl Name {
             Self::Watches => watches::checks(all),
             Self::Lists => lists::checks(all),
             Self::ValueCache => value_cache::checks(all),
-            Self::Allocator | Self::Pgo => Vec::new(),
+            Self::Allocator | Self::Pgo | Self::Workerd => Vec::new(),
         })
     }
 }
@@ -202,6 +206,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
     let mut garden = None;
     match name {
         Name::Notes => notes::run(options, &mut samples).await?,
+        Name::Workerd => workerd::run(options, &mut samples).await?,
         Name::Pgo => pgo::run(options, &mut samples).await?,
         Name::Latency => latency::run(options, &mut samples).await?,
         Name::Overload => overload::run(options, &mut samples).await?,
@@ -232,13 +237,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
     }
     let measurements = samples.summarize();
     let mut versions = Vec::new();
-    for system in [
-        System::Flower,
-        System::Postgres,
-        System::Node,
-        System::Etcd,
-        System::Redis,
-    ] {
+    for system in [System::Flower].into_iter().chain(System::PEERS) {
         let local = options.target.url.is_empty();
         if local && measurements.iter().any(|measured| measured.is_of(system)) {
             versions.push(system.version(options)?);

@@ -106,6 +106,11 @@ pub struct Rejected {
 }
 
 impl Rejected {
+    /// Whether the status is from 400 to 499.
+    pub fn is_client_error(&self) -> bool {
+        self.status.is_client_error()
+    }
+
     /// Flower's error code, or else the status.
     pub fn code(&self) -> &str {
         #[derive(serde::Deserialize)]

@@ -83,7 +83,8 @@ async fn run(options: &Options) -> Result<()> {
                 continue;
             }
         };
-        let has_failed = name == Name::Volume && report.failed_calls().next().is_some();
+        let allows_failed_calls = !matches!(name, Name::Volume | Name::Workerd);
+        let has_failed = !allows_failed_calls && report.failed_calls().next().is_some();
         if options.writes_page() && name.is_published() && !has_failed {
             match page::publish(directory, name, &report) {
                 Ok(()) => eprintln!("  updated the performance page"),

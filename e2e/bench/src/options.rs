@@ -23,7 +23,7 @@ const NOT_PAIRED: [&str; 6] = [
     "flower_baseline",
 ];
 
-/// Benchmarks the Flower server beside PostgreSQL, etcd and Redis.
+/// Benchmarks the Flower server beside PostgreSQL, etcd, Redis and workerd.
 #[derive(Clone, Parser)]
 #[command(version, args_override_self = true)]
 pub struct Options {
@@ -54,7 +54,7 @@ pub struct Options {
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "flower,postgres,node,etcd,redis,echo"
+        default_value = "flower,postgres,node,etcd,redis,workerd,echo"
     )]
     pub systems: Vec<System>,
     /// Protocols for Flower in the table benchmark; the latency benchmark and --against use the first

@@ -9,6 +9,7 @@ pub mod postgres;
 pub mod records;
 pub mod redis;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -35,11 +36,22 @@ pub enum System {
     Etcd,
     /// Redis, in the density benchmark
     Redis,
+    /// workerd with Durable Objects, in the workerd benchmark
+    Workerd,
     /// An axum server that returns the request body
     Echo,
 }
 
 impl System {
+    /// The systems that Flower is compared with.
+    pub const PEERS: [Self; 5] = [
+        Self::Postgres,
+        Self::Node,
+        Self::Etcd,
+        Self::Redis,
+        Self::Workerd,
+    ];
+
     /// The name in reports.
     pub const fn name(self) -> &'static str {
         match self {
@@ -48,6 +60,7 @@ impl System {
             Self::Node => "Node with PostgreSQL",
             Self::Etcd => "etcd",
             Self::Redis => "Redis",
+            Self::Workerd => "workerd",
             Self::Echo => "axum echo",
         }
     }
@@ -74,6 +87,7 @@ impl System {
             Self::Node => return Ok(format!("Node {}", process::version("node".as_ref())?)),
             Self::Etcd => options.etcd.clone(),
             Self::Redis => options.redis.clone(),
+            Self::Workerd => notes::workerd::program()?,
             Self::Echo => return Ok(self.name().into()),
         };
         Ok(format!("{} {}", self.name(), process::version(&program)?))
@@ -136,6 +150,11 @@ impl Group {
         })
     }
 
+    /// The data directory of a node of Flower or workerd.
+    pub fn data_directory(&self, node: usize) -> PathBuf {
+        self.directory.path().join(node.to_string())
+    }
+
     /// Leaves the data and logs behind if `--keep-data` is set.
     pub fn keep_data(&mut self, options: &Options) {
         if options.target.keep_data {
@@ -181,7 +200,9 @@ impl Group {
         match system {
             System::Flower => flower::Setup::new(options, flower::KV)?.start().await,
             System::Postgres => postgres::start(options).await,
-            System::Node => anyhow::bail!("Node serves only the notes"),
+            System::Node | System::Workerd => {
+                anyhow::bail!("{} serves only the notes", system.name())
+            }
             System::Etcd => etcd::start(options).await,
             System::Redis => redis::start(options).await,
             System::Echo => echo::start(options).await,
@@ -219,6 +240,7 @@ impl Group {
             System::Postgres | System::Node => postgres::fill(port, keys).await?,
             System::Etcd => etcd::fill(port, keys).await?,
             System::Redis => redis::fill(port, keys, false).await?,
+            System::Workerd => anyhow::bail!("workerd serves only the notes"),
             System::Echo => return Ok(()),
         };
         anyhow::ensure!(
@@ -238,7 +260,11 @@ impl Group {
                 System::Postgres | System::Node if self.ports.len() > 1 => {
                     postgres::check_standbys(self.ports[0]).await.map(|()| 0)
                 }
-                System::Postgres | System::Node | System::Redis | System::Echo => Ok(0),
+                System::Postgres
+                | System::Node
+                | System::Redis
+                | System::Workerd
+                | System::Echo => Ok(0),
             }
         })
         .await
@@ -272,7 +298,7 @@ impl Group {
         let mut clients = Vec::new();
         for _ in 0..count {
             clients.push(match self.system {
-                System::Flower => return http(protocol, Client::Flower).await,
+                System::Flower | System::Workerd => return http(protocol, Client::Flower).await,
                 System::Echo => return http(protocol, Client::Echo).await,
                 System::Etcd => return http(Protocol::H2c, Client::Etcd).await,
                 System::Postgres | System::Node => {
@@ -290,7 +316,7 @@ impl Group {
             System::Flower => flower::counters(self.admin_ports[node]).await,
             System::Etcd => etcd::counters(self.ports[node]).await,
             System::Postgres | System::Node => postgres::counters(self.ports[node], clients).await,
-            System::Redis | System::Echo => Ok(Counters::default()),
+            System::Redis | System::Workerd | System::Echo => Ok(Counters::default()),
         }
     }
 }
@@ -307,6 +333,8 @@ pub enum Client {
     Bank(bank::Teller),
     /// The calls of signed-in users.
     Notes(notes::Editor),
+    /// The same, with a record of the writes.
+    Audited(notes::Editor, notes::History),
     /// Lookups and updates of wide rows.
     Records(records::Client),
     /// Prepared statements.
@@ -332,6 +360,7 @@ impl Client {
             Self::Traced(http) => flower::traced_lookup(http, call).await,
             Self::Bank(teller) => teller.call(call).await,
             Self::Notes(editor) => editor.call(call).await,
+            Self::Audited(editor, history) => history.call(editor, call).await,
             Self::Records(client) => client.call(call).await,
             Self::Postgres(session) => session.call(call).await,
             Self::Etcd(http) => etcd::call(http, call).await,

@@ -12,8 +12,9 @@ use crate::programs;
 use crate::programs::on_path;
 use crate::run::show;
 
-const NAMES: [&str; 28] = [
+const NAMES: [&str; 29] = [
     "notes",
+    "workerd",
     "pgo",
     "latency",
     "table",

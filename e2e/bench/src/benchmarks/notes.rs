@@ -23,8 +23,9 @@ const SERVICE: &str = "Flower, client token";
 /// The time added to every fsync in the last rows, as on a network volume.
 const FSYNC_DELAY_MICROS: u32 = 2_000;
 
+/// The calls of a row.
 #[derive(Clone, Copy)]
-enum Workload {
+pub(super) enum Workload {
     /// This many clients, each of which waits for its last call.
     Closed(Operation, usize),
     Open(Arrivals),
@@ -100,10 +101,12 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     Ok(())
 }
 
-/// Lets every server load its code and fill its pool, and lets Node compile its hot functions.
-async fn warm_up(options: &Options, notes: &Notes, keys: u32) -> Result<()> {
+/// Lets every server load its code and fill its pool, and lets V8 compile its hot functions.
+pub(super) async fn warm_up(options: &Options, notes: &Notes, keys: u32) -> Result<()> {
     let passes = match notes.group.system {
         System::Node => options.size(6, 1),
+        // One process gets all calls, where three of Node share them.
+        System::Workerd => options.size(3, 1),
         _ => 1,
     };
     for operation in [Write, Read].repeat(passes) {
@@ -190,7 +193,8 @@ fn token_case(case: &str) -> String {
     format!("{case}, two copies")
 }
 
-async fn take_turns(
+/// Measures a workload on each system in turn, and reverses their order every round.
+pub(super) async fn take_turns(
     options: &Options,
     mut turns: Vec<(&Notes, Callers, &str)>,
     case: &str,

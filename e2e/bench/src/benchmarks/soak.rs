@@ -86,6 +86,7 @@ async fn measure(options: &Options, cgroups: &[Cgroup], samples: &mut Samples) -
     let variant = Variant {
         application: APPLICATION,
         settings: &settings,
+        nodes: 3,
         cgroups,
     };
     let issuer = Issuer::new()?;

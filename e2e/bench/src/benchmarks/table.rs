@@ -83,7 +83,7 @@ impl Row {
                 !matches!(self, Self::WriteFollower | Self::ReadFresh | Self::Failover)
             }
             System::Echo => self == Self::ReadHit,
-            System::Node | System::Redis => false,
+            System::Node | System::Redis | System::Workerd => false,
         }
     }
 }

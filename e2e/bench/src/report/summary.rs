@@ -87,7 +87,7 @@ impl<'a> Comparison<'a> {
 
     /// The table and its losses.
     pub fn summary(&self) -> Summary {
-        let peers = [System::Postgres, System::Node, System::Etcd, System::Redis].map(System::name);
+        let peers = System::PEERS.map(System::name);
         let count = self.subjects.len();
         let mut losses = Vec::new();
         for (reference, name) in (count..).zip(self.references) {

@@ -1,13 +1,16 @@
-//! Signed-in users of many tenants who read and edit notes, on Flower and on PostgreSQL.
+//! Signed-in users of many tenants who read and edit notes, on Flower, PostgreSQL and workerd.
 
+mod history;
 mod issuer;
 mod node;
+mod refusals;
+pub mod workerd;
 
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use http::Method;
 use serde::Deserialize;
 use serde_json::json;
@@ -18,6 +21,7 @@ use crate::host::{cgroup::Cgroup, process, scratch};
 use crate::http::{Http, Protocol, Route};
 use crate::options::Options;
 use crate::workload::{Call, Operation};
+pub use history::History;
 pub use issuer::Issuer;
 use issuer::{AUDIENCE, ISSUER};
 
@@ -74,12 +78,14 @@ impl Caller {
 /// The callers of each tenant. A key belongs to the tenant of its number's remainder.
 type Tenants = Arc<[Vec<Caller>]>;
 
-/// Three replicas with the notes.
+/// A system with the notes.
 pub struct Notes {
     /// Its nodes.
     pub group: Group,
     http_ports: Vec<u16>,
     users: Tenants,
+    /// The writes of its clients, if it can be audited.
+    history: Option<History>,
 }
 
 /// A configuration of Flower with the notes.
@@ -88,14 +94,25 @@ pub struct Variant<'a> {
     pub application: &'a str,
     /// Further environment variables.
     pub settings: &'a [(&'a str, &'a str)],
+    /// The number of nodes.
+    pub nodes: usize,
     /// One cgroup for each node, or none.
     pub cgroups: &'a [Cgroup],
 }
 
+const CALLER_RATE: (&str, &str) = ("FLOWER_LIMIT_CALLER_RATE", "1000000");
+
 const PLAIN: Variant = Variant {
     application: APPLICATION,
-    settings: &[("FLOWER_LIMIT_CALLER_RATE", "1000000")],
+    settings: &[CALLER_RATE],
+    nodes: 3,
     cgroups: &[],
+};
+
+const ONE_NODE: Variant = Variant {
+    settings: &[CALLER_RATE, ("FLOWER_MEMORY_LIMIT_BYTES", "512Mi")],
+    nodes: 1,
+    ..PLAIN
 };
 
 /// The partition of a tenant.
@@ -103,8 +120,24 @@ pub fn tenant(index: u32) -> String {
     format!("tenant-{index}")
 }
 
+/// The numbers of a tenant's notes, out of `keys` in all.
+fn tenant_keys(index: u32, keys: u32) -> Vec<u32> {
+    (index..keys).step_by(TENANTS as usize).collect()
+}
+
+fn sign_in_users(issuer: &Issuer) -> Result<Tenants> {
+    let user = |at: u32, number: u32| {
+        let (id, tenant) = (format!("user-{at}-{number}"), tenant(at));
+        let token = issuer.token(&id, &tenant)?;
+        Ok(Caller::new(&tenant, Some((id, token))))
+    };
+    (0..TENANTS)
+        .map(|at| (0..USERS_PER_TENANT).map(|n| user(at, n)).collect())
+        .collect()
+}
+
 impl Notes {
-    /// Starts a system and loads `keys` notes.
+    /// Starts three replicas of a system and loads `keys` notes.
     pub async fn start(system: System, options: &Options, keys: u32) -> Result<Self> {
         Self::start_in(system, options, keys, &[]).await
     }
@@ -117,14 +150,6 @@ impl Notes {
         cgroups: &[Cgroup],
     ) -> Result<Self> {
         let issuer = Issuer::new()?;
-        let user = |at: u32, number: u32| {
-            let (id, tenant) = (format!("user-{at}-{number}"), tenant(at));
-            let token = issuer.token(&id, &tenant)?;
-            Ok(Caller::new(&tenant, Some((id, token))))
-        };
-        let users = (0..TENANTS)
-            .map(|at| (0..USERS_PER_TENANT).map(|n| user(at, n)).collect())
-            .collect::<Result<_>>()?;
         let mut group = match system {
             System::Flower => {
                 start_flower(options, &Variant { cgroups, ..PLAIN }, &issuer, keys).await?
@@ -140,8 +165,34 @@ impl Notes {
         Ok(Self {
             group,
             http_ports,
-            users,
+            users: sign_in_users(&issuer)?,
+            history: None,
         })
+    }
+
+    /// Starts one node of Flower or workerd, loads `keys` notes, and records all later writes.
+    pub async fn start_single(system: System, options: &Options, keys: u32) -> Result<Self> {
+        let issuer = Issuer::new()?;
+        let group = match system {
+            System::Flower => start_flower(options, &ONE_NODE, &issuer, keys).await?,
+            System::Workerd => workerd::start(options, &issuer, keys).await?,
+            _ => bail!("{} has no single server of the notes", system.name()),
+        };
+        refusals::check(group.ports[0], &issuer).await?;
+        Ok(Self {
+            http_ports: group.ports.clone(),
+            group,
+            users: sign_in_users(&issuer)?,
+            history: Some(History::default()),
+        })
+    }
+
+    /// Runs [`History::audit`] with this many clients.
+    pub async fn audit(&self, clients: usize) -> Result<usize> {
+        let history = self.history.as_ref().context("no writes were recorded")?;
+        let entrance = &self.entrances()[0];
+        let editors = futures::future::try_join_all((0..clients).map(|_| entrance.connect()));
+        history.audit(editors.await?).await
     }
 
     /// The users' entrance to each HTTP server.
@@ -160,7 +211,7 @@ impl Notes {
         let entrances = self.entrances();
         let mut clients = Vec::new();
         for index in 0..count {
-            clients.push(Client::Notes(match callers {
+            let editor = match callers {
                 _ if self.group.system == System::Postgres => {
                     let session = postgres::Session::with_statements(port, &STATEMENTS).await?;
                     Editor {
@@ -171,7 +222,11 @@ impl Notes {
                 Callers::Users => entrances[leader].connect().await?,
                 Callers::BalancedUsers => entrances[index % entrances.len()].connect().await?,
                 Callers::Service => Entrance::of_service(port).connect().await?,
-            }));
+            };
+            clients.push(match &self.history {
+                Some(history) => Client::Audited(editor, history.clone()),
+                None => Client::Notes(editor),
+            });
         }
         Ok((leader, clients))
     }
@@ -200,7 +255,7 @@ impl Entrance {
     }
 }
 
-/// Starts three nodes that accept the tokens of `issuer`, and loads `keys` notes.
+/// Starts nodes that accept the tokens of `issuer`, and loads `keys` notes.
 pub async fn start_flower(
     options: &Options,
     variant: &Variant<'_>,
@@ -219,12 +274,12 @@ pub async fn start_flower(
     ];
     settings.extend(variant.settings);
     setup.settings = &settings;
+    setup.nodes = variant.nodes;
     setup.cgroups = variant.cgroups;
     let mut group = setup.form().await?;
     deploy(options, variant.application, group.admin_ports[0])?;
     for at in 0..TENANTS {
-        let keys: Vec<_> = (at..keys).step_by(TENANTS as usize).collect();
-        create(&group, &tenant(at), &keys).await?;
+        create(&group, &tenant(at), &tenant_keys(at, keys)).await?;
     }
     group.files.push(key_directory);
     Ok(group)
@@ -321,6 +376,18 @@ impl Editor {
             Connection::Http(_) => None,
             Connection::Postgres(session) => Some(session),
         }
+    }
+
+    /// The text of a note, through HTTP.
+    async fn read(&mut self, call: &Call) -> Result<String> {
+        let Connection::Http(http) = &mut self.connection else {
+            bail!("only an HTTP server can be audited");
+        };
+        let caller = &self.tenants[call.index as usize % self.tenants.len()][0];
+        let body = http
+            .send(&caller.get, None, flower::request(call).1)
+            .await?;
+        Ok(serde_json::from_slice::<Note>(&body)?.v.into())
     }
 
     /// Makes a call and checks the response, including the reader that the server saw.

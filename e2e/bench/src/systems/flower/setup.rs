@@ -111,7 +111,7 @@ impl<'a> Setup<'a> {
             .arg(format!("--peer-port={peer}"))
             .arg(format!("--admin-port={admin}"))
             .arg("--data")
-            .arg(group.directory.path().join(node.to_string()))
+            .arg(group.data_directory(node))
             .env("FLOWER_GROUP", self.group.to_string())
             .envs((self.group > 0).then_some(("FLOWER_JOIN_CLUSTER", "true")))
             .envs(age)
