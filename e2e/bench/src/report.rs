@@ -65,13 +65,9 @@ impl Report {
 
     /// A line for each measurement in which calls failed.
     pub fn failed_calls(&self) -> impl Iterator<Item = String> {
-        self.measurements.iter().filter_map(|measured| {
-            let count = measured.get(Metric::Failed).filter(|count| *count > 0.0)?;
-            Some(format!(
-                "{} ({}): {count} calls failed",
-                measured.case, measured.system
-            ))
-        })
+        self.measurements
+            .iter()
+            .filter_map(Measurement::failed_calls)
     }
 }
 
@@ -100,6 +96,15 @@ impl Measurement {
     /// One figure.
     pub fn get(&self, metric: Metric) -> Option<f64> {
         self.values.get(&metric).copied()
+    }
+
+    /// A line about its failed calls, if it has any.
+    pub fn failed_calls(&self) -> Option<String> {
+        let count = self.get(Metric::Failed).filter(|count| *count > 0.0)?;
+        Some(format!(
+            "{} ({}): {count} calls failed",
+            self.case, self.system
+        ))
     }
 
     /// Whether it was measured on `system`.

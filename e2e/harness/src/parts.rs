@@ -122,6 +122,7 @@ const CI: Part = Part {
         // These wait for the compiler's lock on the build folder.
         Check::rust_tests("unit-tests", Selection::Remainder),
         Check::function("inventory", |_| Box::pin(inventory::check())),
+        Check::command("budgets", "e2e/bench/check-budgets"),
         Check::function("cgroup2-limits", |run| {
             Box::pin(checks::as_root(run, "e2e/suites/guest/cgroup2 limits"))
         }),
@@ -150,7 +151,6 @@ pub const ALL: &[Part] = &[
                 "cargo test --quiet --no-fail-fast -p flower-e2e -p flower-bench -p flower-compare \
                  -p flower-fuzz --lib --bins --tests",
             ),
-            Check::command("budgets", "e2e/bench/check-budgets"),
         ],
         concurrent: &[&[t::garden::TEST]],
         ..EMPTY

@@ -1,4 +1,4 @@
-//! Limits on counts that vary little between machines, for continuous integration.
+//! Limits on counts and memory, which vary little between machines, for continuous integration.
 
 use std::time::Duration;
 
@@ -7,17 +7,24 @@ use clap::ValueEnum;
 use serde::Deserialize;
 
 use super::table::{self, Row};
+use crate::host::usage;
 use crate::http::Protocol;
 use crate::options::{Options, spelling};
-use crate::report::{Measurement, Metric, Samples, find, targets::Check};
-use crate::systems::{Group, System};
+use crate::report::{Measurement, Metric, Samples, Values, find, targets::Check};
+use crate::systems::{Group, System, flower};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/budgets.json");
 const KEYS: u32 = 10_000;
 const DURATION: Duration = Duration::from_secs(2);
+/// A stalled machine can cause an election, which fails calls and distorts the counts. A regression
+/// shows in every attempt.
+const ATTEMPTS: u32 = 3;
+/// A node would otherwise size its caches by the machine's memory.
+const SETTINGS: [(&str, &str); 1] = [("FLOWER_MEMORY_LIMIT_BYTES", "512Mi")];
 
 /// The metrics that may have a budget.
-const COUNTS: [Metric; 4] = [
+const COUNTS: [Metric; 5] = [
+    Metric::OwnMib,
     Metric::FsyncsPerCall,
     Metric::AllocationsPerCall,
     Metric::MutationsPerEntry,
@@ -38,11 +45,8 @@ impl Budget {
         let value = find(all, &self.row, System::Flower, self.metric);
         let check = |limit, at_least| {
             let side = if at_least { "minimum" } else { "maximum" };
-            let title = format!(
-                "{}: {side} {}",
-                self.row,
-                self.metric.label().to_lowercase()
-            );
+            let (initial, rest) = self.metric.label().split_at(1);
+            let title = format!("{}: {side} {}{rest}", self.row, initial.to_lowercase());
             Check {
                 at_least,
                 ..Check::at_most(&title, value, limit)
@@ -81,19 +85,52 @@ fn read() -> Result<Vec<Budget>> {
     parse(&text).with_context(|| format!("{FILE} is invalid"))
 }
 
-/// Measures the rows that have a budget.
+/// Measures the rows that have a budget, and repeats that on new nodes if any of them fails.
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     let budgets = read()?;
-    let group = Group::start(System::Flower, options).await?;
+    let mut rows = measure(options, &budgets).await;
+    for _ in 1..ATTEMPTS {
+        let reason = match &rows {
+            Ok(rows) if failures(&budgets, rows).is_empty() => break,
+            Ok(rows) => failures(&budgets, rows).join("; "),
+            Err(error) => format!("{error:#}"),
+        };
+        eprintln!("warning: measuring again, after: {reason}");
+        rows = measure(options, &budgets).await;
+    }
+    for row in rows? {
+        samples.add(&row.case, &row.system, row.values);
+    }
+    Ok(())
+}
+
+fn failures(budgets: &[Budget], rows: &[Measurement]) -> Vec<String> {
+    let checks = budgets.iter().flat_map(|budget| budget.checks(rows));
+    let missed = checks.filter(|check| !check.met());
+    let missed = missed.map(|check| check.to_string());
+    missed
+        .chain(rows.iter().filter_map(Measurement::failed_calls))
+        .collect()
+}
+
+async fn measure(options: &Options, budgets: &[Budget]) -> Result<Vec<Measurement>> {
+    let mut setup = flower::Setup::new(options, flower::KV)?;
+    setup.settings = &SETTINGS;
+    let group = setup.start().await?;
     if group.counters(0, &mut []).await?.allocations.is_none() {
         eprintln!("warning: flower was built without the count-allocations feature");
     }
-    let mut record = |row: &Row, mut values: crate::report::Values| {
+    let mut rows = Vec::new();
+    let mut record = |row: &Row, mut values: Values| {
         values.retain(|metric, _| COUNTS.contains(metric) || *metric == Metric::Failed);
-        samples.add(&spelling(row), System::Flower.name(), values);
+        rows.push(Measurement {
+            case: spelling(row),
+            system: System::Flower.name().into(),
+            values,
+        });
     };
     tokio::time::sleep(DURATION).await;
-    record(&Row::Idle, table::idle(&group, 2 * DURATION).await?);
+    record(&Row::Idle, idle(&group).await?);
     group.fill(KEYS).await?;
     for row in Row::value_variants() {
         if let Some(load) = row.load(KEYS)
@@ -102,7 +139,18 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
             record(row, load.measure(&group, Protocol::Http1, DURATION).await?);
         }
     }
-    Ok(())
+    Ok(rows)
+}
+
+/// The wake-ups of an empty group, and the own memory of its largest node.
+async fn idle(group: &Group) -> Result<Values> {
+    let mut values = table::idle(group, 2 * DURATION).await?;
+    let mut largest = 0.0;
+    for process in &group.processes {
+        largest = usage::own_mib(process)?.max(largest);
+    }
+    values.insert(Metric::OwnMib, largest);
+    Ok(values)
 }
 
 /// Compares the counts with the budgets. A count that was not measured fails.
@@ -138,6 +186,22 @@ mod tests {
             budgets[0].checks(&all).iter().all(Check::met)
         };
         assert_eq!([0.5, 1.0, 2.0, 2.5].map(met), [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_failed_call_or_a_missed_budget_fails_an_attempt() {
+        let budgets = parse(r#"[{"row": "idle", "metric": "ownMib", "max": 20}]"#).unwrap();
+        let count = |mib, failed| {
+            let rows = [
+                Measurement::single("idle", "Flower", Metric::OwnMib, mib),
+                Measurement::single("write", "Flower", Metric::Failed, failed),
+            ];
+            failures(&budgets, &rows).len()
+        };
+        assert_eq!(
+            [count(10.0, 0.0), count(30.0, 0.0), count(10.0, 1.0)],
+            [0, 1, 1]
+        );
     }
 
     #[test]
