@@ -147,6 +147,7 @@ impl Name {
             Self::Density => density::summary,
             Self::History => history::summary,
             Self::Allocator => allocator::summary,
+            Self::Lists => lists::summary,
             Self::Garden => garden::summary,
             Self::Partitions => partitions::summary,
             Self::Backup => backup::summary,
@@ -156,7 +157,6 @@ impl Name {
             Self::Soak => soak::summary,
             Self::Accounts | Self::TpcB => pgbench::summary,
             Self::Budgets
-            | Self::Lists
             | Self::Sizing
             | Self::Totals
             | Self::Traceparent

@@ -86,7 +86,7 @@ async fn run(options: &Options) -> Result<()> {
         let allows_failed_calls = !matches!(name, Name::Volume | Name::Workerd);
         let has_failed = !allows_failed_calls && report.failed_calls().next().is_some();
         if options.writes_page() && name.is_published() && !has_failed {
-            match page::publish(directory, name, &report) {
+            match publish(options, name, &report) {
                 Ok(()) => eprintln!("  updated the performance page"),
                 Err(error) => failures.push(format!("{}: {error:#}", spelling(&name))),
             }
@@ -126,6 +126,15 @@ async fn run(options: &Options) -> Result<()> {
         "the run failed:\n  {}",
         failures.join("\n  ")
     );
+    Ok(())
+}
+
+/// Puts a report on the page and, unless that is a preview, in the README.
+fn publish(options: &Options, name: Name, report: &Report) -> Result<()> {
+    page::publish(options.page_directory(), name, report)?;
+    if options.publish {
+        page::update_readme(options.page_directory(), page::ROOT.as_ref())?;
+    }
     Ok(())
 }
 

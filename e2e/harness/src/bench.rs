@@ -122,7 +122,9 @@ async fn prepare(options: &Options) -> Result<Command> {
     command.args(&options.names).arg("--flower").arg(flower);
     let compares = options.wants("latency") || options.wants("table");
     let others = ["notes", "accounts", "tpc-b", "search"];
-    let needs_postgres = compares || others.iter().any(|name| options.wants(name));
+    let needs_postgres = compares
+        || others.iter().any(|name| options.wants(name))
+        || (options.publish && options.wants("volume"));
     if needs_postgres && !has_postgres() && on_path("apt-get") {
         programs::install_package("postgresql").await?;
     }

@@ -1,5 +1,6 @@
 //! The cost of a write while each user watches a list of their own.
 
+mod summary;
 mod users;
 
 use std::time::{Duration, Instant};
@@ -16,6 +17,7 @@ use crate::options::Options;
 use crate::report::{Measurement, Metric, Samples, Values, find_labelled, targets::Check};
 use crate::systems::Group;
 use crate::systems::flower::{self, Partition, Session, Setup};
+pub use summary::summary;
 use users::Users;
 
 const APPLICATION: &str = include_str!("../../apps/lists.js");

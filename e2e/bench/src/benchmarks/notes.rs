@@ -7,7 +7,7 @@ use crate::load::Load;
 use crate::load::arrivals::{Arrivals, CLIENTS};
 use crate::options::Options;
 use crate::paired::Calls;
-use crate::report::summary::{Comparison, Summary};
+use crate::report::summary::{Comparison, Headline, Summary};
 use crate::report::targets::Check;
 use crate::report::{Measurement, Metric, Samples, Values, find_labelled, number};
 use crate::systems::System;
@@ -57,6 +57,8 @@ const fn open(case: &'static str, rate: f64, reads: f64, slow_disk: bool) -> Row
 pub const READS: &str = "Uncached reads, 64 clients";
 /// The row of concurrent writes.
 pub const WRITES: &str = "Writes, 64 clients";
+const LIGHT: &str = "300 calls/s, 70% reads";
+const MODERATE: &str = "1,500 calls/s, 70% reads";
 const BUSY: &str = "3,000 calls/s, 70% reads";
 const MEMORY: &str = "Memory of the whole system";
 
@@ -64,8 +66,8 @@ const ROWS: [Row; 9] = [
     closed(READS, Read, 64, false),
     closed(WRITES, Write, 64, false),
     closed("Writes, 1 client", Write, 1, false),
-    open("300 calls/s, 70% reads", 300.0, 0.7, false),
-    open("1,500 calls/s, 70% reads", 1_500.0, 0.7, false),
+    open(LIGHT, 300.0, 0.7, false),
+    open(MODERATE, 1_500.0, 0.7, false),
     open(BUSY, 3_000.0, 0.7, false),
     open("3,000 calls/s, 70% reads, 2 ms fsync", 3_000.0, 0.7, true),
     closed("Writes, 64 clients, 2 ms fsync", Write, 64, true),
@@ -333,5 +335,27 @@ pub fn summary(all: &[Measurement]) -> Summary {
             }
         }
     }
-    table.summary()
+    Summary {
+        headlines: headlines(all),
+        ..table.summary()
+    }
+}
+
+fn headlines(all: &[Measurement]) -> Vec<Headline> {
+    let headline = |title: &str, case, metric| Headline {
+        title: title.into(),
+        flower: find_labelled(all, case, BALANCED, metric),
+        node: find_labelled(all, case, NODE, metric),
+        postgres: find_labelled(all, case, POSTGRES, metric),
+    };
+    let rate = Metric::CallsPerSecond;
+    let tail = Metric::WriteP99Ms;
+    vec![
+        headline(&format!("{MEMORY}, MiB"), WRITES, Metric::SystemMib),
+        headline("Uncached reads/s, 64 clients", READS, rate),
+        headline("Durable writes/s, 64 clients", WRITES, rate),
+        headline("Write p99 at 300 calls/s with 70% reads, ms", LIGHT, tail),
+        headline("The same at 1,500 calls/s", MODERATE, tail),
+        headline("The same at 3,000 calls/s", BUSY, tail),
+    ]
 }

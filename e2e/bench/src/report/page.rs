@@ -1,5 +1,6 @@
-//! Writes `performance.md` benchmark by benchmark, and draws its chart.
+//! Writes `performance.md` benchmark by benchmark, draws its chart, and fills the README's table.
 
+mod readme;
 mod section;
 mod template;
 #[cfg(test)]
@@ -17,9 +18,13 @@ use section::{Section, Sections};
 /// The directory of the published results.
 pub const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/benchmarks");
 
+/// The project's root, which has the README.
+pub const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+
 /// The results that were published from this checkout. Git ignores the file.
 const JSON: &str = "performance.json";
 const PAGE: &str = "performance.md";
+const README: &str = "README.md";
 const CHART: &str = "performance.svg";
 const VERSION: &str = concat!("Flower ", env!("CARGO_PKG_VERSION"));
 
@@ -56,6 +61,12 @@ pub fn publish(directory: &Path, name: Name, new: &Report) -> Result<()> {
     let mut sections = read_sections(directory)?;
     sections.remove(&name);
     write_page(directory, sections)
+}
+
+/// Copies the main figures of the page in `directory` to the README in `root`.
+pub fn update_readme(directory: &Path, root: &Path) -> Result<()> {
+    let text = readme::fill(&read(root, README)?, &read_sections(directory)?)?;
+    write(root, README, &text)
 }
 
 /// Rewrites the page from the template, its own figures and the recorded results.

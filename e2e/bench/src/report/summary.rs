@@ -16,13 +16,30 @@ pub struct Summary {
     pub text: String,
     /// One for each pair of columns with a loss.
     pub losses: Vec<Loss>,
+    /// Its rows in the project's README.
+    pub headlines: Vec<Headline>,
 }
 
 impl From<String> for Summary {
     fn from(text: String) -> Self {
-        let losses = Vec::new();
-        Self { text, losses }
+        Self {
+            text,
+            ..Self::default()
+        }
     }
+}
+
+/// A row of the table in the project's README.
+#[derive(Serialize, Deserialize)]
+pub struct Headline {
+    /// The workload and the unit.
+    pub title: String,
+    /// Flower's figure.
+    pub flower: Option<f64>,
+    /// That of Node with PostgreSQL.
+    pub node: Option<f64>,
+    /// That of PostgreSQL alone.
+    pub postgres: Option<f64>,
 }
 
 /// The row in which one of Flower's columns is furthest behind another system's.
@@ -95,8 +112,10 @@ impl<'a> Comparison<'a> {
                 losses.extend((0..count).filter_map(|subject| self.loss(subject, reference)));
             }
         }
-        let text = self.table().text();
-        Summary { text, losses }
+        Summary {
+            losses,
+            ..self.table().text().into()
+        }
     }
 
     /// The last columns compare the first subject that has a value with each reference.

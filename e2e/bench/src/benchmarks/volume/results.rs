@@ -1,6 +1,6 @@
 //! The cases of the volume benchmark, their main figures and their targets.
 
-use crate::report::summary::{Comparison, Summary};
+use crate::report::summary::{Comparison, Headline, Summary};
 use crate::report::{Measurement, Metric, find, targets::Check};
 use crate::systems::System;
 
@@ -112,7 +112,18 @@ pub fn summary(all: &[Measurement]) -> Summary {
         let values = systems.map(|system| figure.value(all, system));
         table.push(figure.title, figure.metric, &values);
     }
-    table.summary()
+    let headline = Headline {
+        title: "Cold lookups/s of one server with 256 MiB, on an imitated \
+                [network volume](docs/benchmarks/performance.md#network-volumes) of 3,000 IOPS"
+            .into(),
+        flower: find(all, LOOKUPS, System::Flower, RATE),
+        node: None,
+        postgres: find(all, LOOKUPS, System::Postgres, RATE),
+    };
+    Summary {
+        headlines: vec![headline],
+        ..table.summary()
+    }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::benchmarks::{Name, pgo};
-use crate::report::summary::{Loss, Summary};
+use crate::report::summary::{Headline, Loss, Summary};
 use crate::report::{Metric, Results, number};
 
 const START: &str = "<!-- figures ";
@@ -26,6 +26,8 @@ pub struct Section {
     pub versions: Vec<String>,
     pub training: Vec<Name>,
     pub losses: Vec<Loss>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub headlines: Vec<Headline>,
     #[serde(skip)]
     text: String,
 }
@@ -35,7 +37,18 @@ impl Section {
     pub fn new(name: Name, results: &Results) -> Self {
         let report = &results[&name];
         let all = &report.measurements;
-        let Summary { mut text, losses } = name.summary(all);
+        let Summary {
+            mut text,
+            losses,
+            mut headlines,
+        } = name.summary(all);
+        headlines.retain(|headline| headline.flower.is_some());
+        text += &format!(
+            "Machine: {}. Binary: {}, SHA-256 `{}`.\n\n",
+            report.machine,
+            super::VERSION,
+            report.build
+        );
         if name == Name::Table {
             text += &format!("![Bar charts of the table above]({})\n\n", super::CHART);
         }
@@ -60,6 +73,7 @@ impl Section {
             versions: report.versions.clone(),
             training: report.training.clone(),
             losses,
+            headlines,
             text: format!("{text}Command: `{}`", report.command),
         }
     }

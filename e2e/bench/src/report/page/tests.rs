@@ -81,8 +81,62 @@ fn another_checkout_continues_the_page() -> Result<()> {
         "{page}"
     );
     assert!(page.contains("had machine a.") && page.contains("had machine b."));
+    for (last_cell, build) in [
+        ("1.3 times slower | about the same |", "a"),
+        ("48 times slower |", "b"),
+    ] {
+        let setup = format!("Machine: machine {build}. Binary: {VERSION}, SHA-256 `{build}`.");
+        let (before, _) = page.split_once(&setup).context(setup.clone())?;
+        let table = before.rsplit("<!-- figures").next();
+        assert!(
+            table.is_some_and(|table| table.contains(last_cell)),
+            "{page}"
+        );
+    }
     assert!(!page.contains("All figures were measured"));
     assert_eq!(read(path, CHART)?, before[1]);
+    Ok(())
+}
+
+#[test]
+fn the_readme_gets_the_rows_that_were_measured() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let path = directory.path();
+    let original = read(ROOT.as_ref(), README)?;
+    write(path, README, &original)?;
+    publish(path, Name::Table, &table("a"))?;
+    update_readme(path, path)?;
+    assert_eq!(read(path, README)?, original);
+
+    let case = "lookups, 3,000 IOPS";
+    let lookups = [(case, "Flower", 2900.0), (case, "PostgreSQL", 3100.0)];
+    publish(
+        path,
+        Name::Volume,
+        &report("a", Metric::CallsPerSecond, &lookups),
+    )?;
+    let cpu = [
+        ("50 rows", "Flower, few", 300.0),
+        ("50 rows", "Flower, many", 450.0),
+    ];
+    let mut lists = report("a", Metric::ServerMicrosPerCall, &cpu);
+    lists.measurements[1].values.insert(Metric::Watches, 9000.0);
+    publish(path, Name::Lists, &lists)?;
+    assert!(page(path)?.contains("| 50 rows | 9,000 | 450 | 300 | 1.5 times more |"));
+
+    std::fs::remove_file(path.join(JSON))?;
+    update_readme(path, path)?;
+    let readme = read(path, README)?;
+    assert!(
+        readme.contains("3,000 IOPS | 2,900 |  | 3,100 |\n"),
+        "{readme}"
+    );
+    assert!(readme.contains("while 9,000 users") && readme.contains("µs | 450 |  |  |\n"));
+    assert!(!readme.contains("| Durable writes/s"));
+    assert_eq!(readme.lines().last(), original.lines().last());
+
+    write(path, README, "# Flower")?;
+    assert!(update_readme(path, path).is_err());
     Ok(())
 }
 
