@@ -13,7 +13,7 @@ import { setTimeout as sleep } from "node:timers/promises";
  * @typedef {object} Options
  * @property {string} [cwd]
  * @property {NodeJS.ProcessEnv} [env]
- * @property {NodeJS.ProcessEnv} [inherited] The variables that `env` adds to; by default, those of this process.
+ * @property {NodeJS.ProcessEnv} [inherited] The variables that `env` adds to; by default, those of this process that are not Flower's.
  * @property {import("node:child_process").StdioOptions} [stdio]
  * @property {NodeJS.Signals} [signal] The signal that stops the program.
  */
@@ -54,6 +54,9 @@ export async function eventually(check) {
   return (await until(attempt, 50, () => lastError)).result;
 }
 
+/** A node refuses unknown `FLOWER_` variables, such as those of the test harness. */
+const ENVIRONMENT = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("FLOWER_")));
+
 /** @type {Set<() => unknown>} */
 const stops = new Set();
 process.on("exit", () => {
@@ -64,7 +67,7 @@ process.on("exit", () => {
  * Starts a program that stops with the test, or else with this process. `lines` and `errors` fill with its output.
  * @param {Test | null} t @param {string} program @param {string[]} args @param {Options} options
  */
-export function launch(t, program, args, { cwd, env, inherited = process.env, stdio = ["ignore", "pipe", "pipe"], signal } = {}) {
+export function launch(t, program, args, { cwd, env, inherited = ENVIRONMENT, stdio = ["ignore", "pipe", "pipe"], signal } = {}) {
   const child = spawn(program, args, { cwd, env: { ...inherited, ...env }, stdio });
   const [lines, errors] = [child.stdout, child.stderr].map((stream) => {
     const read = /** @type {string[]} */ ([]);
