@@ -34,7 +34,17 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         deserialize_f32() deserialize_f64() deserialize_bytes() deserialize_byte_buf()
         deserialize_unit() deserialize_unit_struct(&'static str) deserialize_identifier()
         deserialize_tuple(usize) deserialize_tuple_struct(&'static str, usize)
-        deserialize_enum(&'static str, &'static [&'static str])
+    }
+
+    /// A variant with a value is an object with one key.
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        _: &str,
+        variants: &[&str],
+        _: V,
+    ) -> Result<V::Value, Error> {
+        let is_found = self.0.len() <= 1 && self.0.iter().all(|key| variants.contains(key));
+        Err(Error::custom(if is_found { FOUND } else { "no variant" }))
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
