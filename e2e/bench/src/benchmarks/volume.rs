@@ -1,6 +1,7 @@
 //! Data several times the memory limit, on an imitated network volume, beside PostgreSQL.
 
 mod calls;
+mod catch_up;
 mod data;
 mod followers;
 mod results;
@@ -19,14 +20,14 @@ use crate::options::Options;
 use crate::report::Samples;
 use crate::systems::{System, postgres, records::Table};
 pub use results::{checks, summary};
-use servers::Servers;
+use servers::{Disk, Servers};
 
 /// The options of the volume benchmark.
 #[derive(Clone, Args)]
 #[group(id = "volume")]
 #[command(next_help_heading = "Volume benchmark")]
 pub struct Settings {
-    /// The parts to run, separated by commas [default: all]
+    /// The parts to run, separated by commas [default: all but catch-up]
     #[arg(long, value_delimiter = ',', conflicts_with = "publish")]
     pub volume_parts: Vec<Part>,
     /// The size of the table, in rows of 850 bytes [default: 1250000, or 30000 with --quick]
@@ -54,6 +55,8 @@ pub enum Part {
     Snapshot,
     /// The lag of followers under full load, and a failover then; Flower only
     Followers,
+    /// Predicted and measured times of a return and a rebuild, also on the local disk; Flower only
+    CatchUp,
 }
 
 impl Part {
@@ -65,9 +68,12 @@ impl Part {
 
     fn runs(self, options: &Options, system: System) -> bool {
         let chosen = &options.volume.volume_parts;
-        let is_flower_only = matches!(self, Self::Export | Self::Snapshot | Self::Followers);
+        let is_flower_only = matches!(
+            self,
+            Self::Export | Self::Snapshot | Self::Followers | Self::CatchUp
+        );
         options.systems.contains(&system)
-            && (chosen.is_empty() || chosen.contains(&self))
+            && (chosen.is_empty() && self != Self::CatchUp || chosen.contains(&self))
             && (system == System::Flower || !is_flower_only)
     }
 }
@@ -118,12 +124,19 @@ async fn run_parts(
     let mut running = None;
     for part in parts {
         // The snapshot leaves a learner in the group, so the followers need a new one.
-        if *part == Part::Followers {
+        if matches!(part, Part::Followers | Part::CatchUp) {
             running = None;
+        }
+        if *part == Part::CatchUp {
+            let mut local = Servers::start(options, system, table, data, Disk::Local).await?;
+            run_part(options, *part, &mut local, samples).await?;
+            local.check_memory()?;
         }
         let servers = match &mut running {
             Some(servers) => servers,
-            None => running.insert(Servers::start(options, system, table, data).await?),
+            None => {
+                running.insert(Servers::start(options, system, table, data, Disk::Volume).await?)
+            }
         };
         let result = run_part(options, *part, servers, samples).await;
         servers.check_memory()?;
@@ -191,6 +204,15 @@ async fn run_part(
                 results::FAILOVER,
                 followers::failover(servers, leader).await?,
             );
+        }
+        Part::CatchUp => {
+            let disk = if servers.volumes.is_empty() {
+                "local disk"
+            } else {
+                "volume"
+            };
+            let record = |case: &str, values| record(&format!("{disk}: {case}"), values);
+            catch_up::run(options, servers, seconds(20), record).await?;
         }
     }
     Ok(())

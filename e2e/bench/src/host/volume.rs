@@ -121,7 +121,8 @@ impl Drop for Volume {
     }
 }
 
-fn evict_directory(path: &Path) -> Result<()> {
+/// Drops the files below a directory from the file cache.
+pub fn evict_directory(path: &Path) -> Result<()> {
     for entry in std::fs::read_dir(path)? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {

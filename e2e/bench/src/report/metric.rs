@@ -22,6 +22,8 @@ pub enum Metric {
     CpuRatio,
     /// Duration of an event.
     Seconds,
+    /// That duration as the server predicted it.
+    PredictedSeconds,
     /// Range of the duration, rate or median write latency over the rounds, relative to the median.
     SpreadPercent,
     /// Median latency.
@@ -159,6 +161,7 @@ impl Metric {
             Self::CoreSecondRatio => "Calls/core-s ratio",
             Self::CpuRatio => "CPU per call ratio",
             Self::Seconds => "Seconds",
+            Self::PredictedSeconds => "Predicted s",
             Self::SpreadPercent => "Spread %",
             Self::P50Ms => "p50 ms",
             Self::P99Ms => "p99 ms",

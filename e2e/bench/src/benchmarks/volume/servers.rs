@@ -7,7 +7,7 @@ use flower_api::MemberId;
 use serde_json::{Map, Value};
 
 use super::traffic::CLIENTS;
-use crate::host::volume::{Speed, Volume};
+use crate::host::volume::{Speed, Volume, evict_directory};
 use crate::host::{cgroup::Cgroup, process};
 use crate::options::Options;
 use crate::systems::flower::{self, Setup};
@@ -30,8 +30,16 @@ pub struct Servers {
     /// The shape of their data.
     pub table: Table,
     cgroups: Vec<Cgroup>,
-    /// The volume of each node.
+    /// The volume of each node; none on the local disk.
     pub volumes: Vec<Volume>,
+    disk: Disk,
+}
+
+/// Where the servers keep their data.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Disk {
+    Local,
+    Volume,
 }
 
 impl Servers {
@@ -41,14 +49,16 @@ impl Servers {
         system: System,
         table: Table,
         data: &Path,
+        disk: Disk,
     ) -> Result<Self> {
         let mut servers = Self {
             group: Group::empty(system, options)?,
             table,
             cgroups: Vec::new(),
             volumes: Vec::new(),
+            disk,
         };
-        servers.add_volume(options, data).await?;
+        servers.add_volume(options, Some(data)).await?;
         if system == System::Flower {
             let started = async {
                 servers.start_flower(options).await?;
@@ -75,12 +85,12 @@ impl Servers {
         self.set_speed(Speed::Unlimited)?;
         checkpoint(&self.group, 0).await?;
         self.group.processes[0].stop();
-        let source = self.data_directory(0);
+        let source = self.data_directory(0).canonicalize()?;
         for node in 1..3 {
-            self.add_volume(options, &source).await?;
+            self.add_volume(options, Some(&source)).await?;
             assign_member_id(&self.data_directory(node), MemberId(node as u64))?;
         }
-        self.volumes[0].evict(Speed::Unlimited)?;
+        self.evict(0, Speed::Unlimited)?;
         self.group.processes[0].restart()?;
         for _ in 1..3 {
             self.start_flower(options).await?;
@@ -88,21 +98,34 @@ impl Servers {
         flower::join(&self.group).await
     }
 
-    /// Provides for the next node: a cgroup, and an uncached copy of `data` on a new volume.
-    async fn add_volume(&mut self, options: &Options, data: &Path) -> Result<()> {
-        let node = self.volumes.len();
+    /// Provides for the next node: a cgroup, and a new volume with an uncached copy of any `data`.
+    pub async fn add_volume(&mut self, options: &Options, data: Option<&Path>) -> Result<()> {
+        let node = self.cgroups.len();
         self.cgroups.push(Cgroup::create(LIMIT_MIB)?);
-        self.volumes.push(Volume::create(&options.data_dir).await?);
-        let directory = self.data_directory(node);
-        copy(data, &directory)?;
-        let link = self.group.directory.path().join(node.to_string());
-        std::os::unix::fs::symlink(directory, link)?;
+        let mut directory = self.data_directory(node);
+        if self.disk == Disk::Volume {
+            self.volumes.push(Volume::create(&options.data_dir).await?);
+            let link = std::mem::replace(&mut directory, self.volumes[node].path().join("data"));
+            std::os::unix::fs::symlink(&directory, link)?;
+        }
+        match data {
+            Some(data) => copy(data, &directory)?,
+            None => std::fs::create_dir(directory)?,
+        }
         // Pages that the copy left in the cache would not count toward the server's limit.
-        self.volumes[node].evict(Speed::Unlimited)
+        self.evict(node, Speed::Unlimited)
+    }
+
+    /// Empties a node's file cache, and then sets the speed of its volume.
+    pub fn evict(&self, node: usize, then: Speed) -> Result<()> {
+        match self.disk {
+            Disk::Volume => self.volumes[node].evict(then),
+            Disk::Local => evict_directory(&self.data_directory(node)),
+        }
     }
 
     fn data_directory(&self, node: usize) -> PathBuf {
-        self.volumes[node].path().join("data")
+        self.group.directory.path().join(node.to_string())
     }
 
     /// Starts the next Flower node. Without a volume, it is empty, local and has no memory limit.
