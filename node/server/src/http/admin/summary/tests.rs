@@ -1,5 +1,7 @@
 //! Checks the audited fields of every request against the types of its body and response.
 
+use std::cell::RefCell;
+
 use serde::{
     Deserializer,
     de::{
@@ -12,8 +14,7 @@ use super::Request;
 
 const FOUND: &str = "found";
 
-/// Offers a type a value at this path, and fails with [`FOUND`] if the type asks for it. Unknown
-/// fields are skipped with the `any` methods instead.
+/// Offers a type a value at this path, and fails with [`FOUND`] if the type asks for it.
 struct Probe<'a>(&'a [&'a str]);
 
 macro_rules! typed {
@@ -47,12 +48,16 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         Err(Error::custom(if is_found { FOUND } else { "no variant" }))
     }
 
-    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
-        Err(Error::custom("unknown"))
+    /// The field is unknown, or belongs to a flattened struct, which later refuses these bytes.
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.0 {
+            [] => visitor.visit_bytes(b"\xff"),
+            _ => self.deserialize_map(visitor),
+        }
     }
 
-    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_any(visitor)
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
+        Err(Error::custom("unknown"))
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -111,37 +116,45 @@ fn unknown<T: DeserializeOwned>(fields: &str) -> Vec<&str> {
         .filter(|field| !field.starts_with(['?', '.']));
     let is_unknown = |path: &&str| {
         let path = Vec::from_iter(path.trim_start_matches('#').split('.'));
-        !T::deserialize(Probe(&path)).is_err_and(|error| error.to_string() == FOUND)
+        !T::deserialize(Probe(&path))
+            .map_err(|error| error.to_string())
+            .is_err_and(|why| why == FOUND || why.contains("byte array"))
     };
     paths.filter(is_unknown).collect()
 }
 
-/// Runs for each request that is added to a router.
+thread_local! {
+    /// The path and the unknown fields of each request that was added to a router.
+    static CHECKED: RefCell<Vec<(&'static str, Vec<&'static str>)>> = RefCell::default();
+}
+
 pub(super) fn check_fields<R: Request>() {
-    let unknown = [
-        unknown::<R::Body>(R::ROUTE.asked),
-        unknown::<R::Response>(R::ROUTE.result),
-    ]
-    .concat();
-    assert!(
-        unknown.is_empty(),
-        "{} audits {unknown:?}, which its types lack",
-        R::ROUTE.path
-    );
+    let mut fields = unknown::<R::Body>(R::ROUTE.asked);
+    fields.extend(unknown::<R::Response>(R::ROUTE.result));
+    CHECKED.with_borrow_mut(|checked| checked.push((R::ROUTE.path, fields)));
 }
 
 #[test]
 fn audited_fields_exist() {
-    let policy = crate::http::routes::policy();
-    assert!(policy.0.iter().any(|(_, route)| !route.asked.is_empty()));
+    crate::http::routes::policy();
+    let mut checked = CHECKED.take();
+    assert!(!checked.is_empty());
+    checked.retain(|(_, unknown)| !unknown.is_empty());
+    assert!(
+        checked.is_empty(),
+        "their types lack these fields: {checked:?}"
+    );
 }
 
 #[test]
 fn a_misspelled_field_is_found() {
-    use flower_api::internal::requests::{AddLearner, Import};
+    use flower_api::internal::requests::{AddLearner, CreatePartition, Import};
     let fields = "member membr fence fence.nothing member.inner ?query";
     let found = unknown::<<AddLearner as Request>::Body>(fields);
     assert_eq!(found, ["membr", "fence.nothing", "member.inner"]);
     let found = unknown::<<Import as Request>::Response>("written.rows written.row");
     assert_eq!(found, ["written.row"]);
+    // This response has a flattened struct.
+    let found = unknown::<<CreatePartition as Request>::Response>("group grup warning");
+    assert_eq!(found, ["grup"]);
 }
