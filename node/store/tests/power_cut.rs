@@ -135,6 +135,7 @@ fn content(open: &OpenDir) -> Result<LogContent, Fatal> {
 
 /// The period between two power cuts, with the states that reopening may find.
 struct Life<'a> {
+    sim: SimDisk,
     open: OpenDir,
     truth: &'a CommittedHistory,
     rng: SeededRng,
@@ -150,11 +151,12 @@ struct Life<'a> {
 }
 
 impl<'a> Life<'a> {
-    fn new(open: OpenDir, truth: &'a CommittedHistory, seed: u64) -> Self {
+    fn new(sim: SimDisk, open: OpenDir, truth: &'a CommittedHistory, seed: u64) -> Self {
         let log = vec![content(&open).unwrap()];
         let applied = vec![open.state.applied()];
         let good = open.log.reader().bounds().last.map_or(0, |p| p.index + 1);
         let mut life = Self {
+            sim,
             open,
             truth,
             rng: SeededRng(seed.wrapping_mul(2) | 1),
@@ -225,7 +227,7 @@ impl<'a> Life<'a> {
 
     fn flush_as(&mut self, operation: Operation) -> Result<(), Fatal> {
         self.operation = operation;
-        self.log.push(content(&self.open)?);
+        self.log.push(self.read_log()?);
         self.open.log.flush()?;
         // The flush succeeded, even if reading it back fails.
         self.log.drain(..self.log.len() - 1);
@@ -269,6 +271,16 @@ impl<'a> Life<'a> {
         }
         self.applied = vec![self.open.state.durable()];
         Ok(())
+    }
+
+    /// Fails if the power is cut meanwhile, which redb ignores in the write of an evicted page.
+    fn read_log(&self) -> Result<LogContent, Fatal> {
+        let was_dead = self.sim.is_dead();
+        let content = content(&self.open)?;
+        match self.sim.is_dead() && !was_dead {
+            true => Err(Fatal::new("the power was cut during a read")),
+            false => Ok(content),
+        }
     }
 
     fn purge(&mut self) -> Result<(), Fatal> {
@@ -387,7 +399,12 @@ fn campaign(truth: &CommittedHistory, seed: u64, format: StorageFormat, cuts: &m
         if seed % 3 != 1 {
             open.log.start_journal(&*disk, seed).unwrap();
         }
-        let mut life = Life::new(open, truth, seed.wrapping_mul(1_000).wrapping_add(number));
+        let mut life = Life::new(
+            sim.clone(),
+            open,
+            truth,
+            seed.wrapping_mul(1_000).wrapping_add(number),
+        );
         sim.fail_after(life.rng.below(120), Fault::PowerCut);
         let behind_apply = life.rng.below(8) == 0;
         let mut running = true;
