@@ -399,12 +399,8 @@ fn campaign(truth: &CommittedHistory, seed: u64, format: StorageFormat, cuts: &m
         if seed % 3 != 1 {
             open.log.start_journal(&*disk, seed).unwrap();
         }
-        let mut life = Life::new(
-            sim.clone(),
-            open,
-            truth,
-            seed.wrapping_mul(1_000).wrapping_add(number),
-        );
+        let life_seed = seed.wrapping_mul(1_000).wrapping_add(number);
+        let mut life = Life::new(sim.clone(), open, truth, life_seed);
         sim.fail_after(life.rng.below(120), Fault::PowerCut);
         let behind_apply = life.rng.below(8) == 0;
         let mut running = true;
