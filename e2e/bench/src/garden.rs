@@ -77,7 +77,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<Garden> {
     };
     // The runs take turns, so that a change in the machine's speed affects both sides of a ratio.
     let comparisons = comparisons(&settings);
-    for round in 0..options.rounds_or(7) {
+    for round in 0..options.rounds() {
         let mut previous = None;
         for (name, settings) in &comparisons {
             let run = measure(samples, name, settings.clone()).await?;

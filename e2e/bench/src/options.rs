@@ -60,7 +60,7 @@ pub struct Options {
     /// Protocols for Flower in the table benchmark; the latency benchmark and --against use the first
     #[arg(long, value_delimiter = ',', default_value = "http1,h2c")]
     pub protocols: Vec<Protocol>,
-    /// Duration of each run [default: 3; 9 to 60 in the volume benchmark; 1 with --quick]
+    /// Duration of each run [default: 2 or 3; 9 to 60 in the volume benchmark; 1 with --quick]
     #[arg(long, value_parser = value_parser!(u64).range(1..=3600))]
     seconds: Option<u64>,
     /// Runs of each workload and system [default: 3 to 9, depending on the benchmark; 1 with --quick]
@@ -72,9 +72,9 @@ pub struct Options {
     /// Flower's memory limit in the density benchmark
     #[arg(long, default_value_t = density::LIMIT_MIB, value_name = "MIB", value_parser = value_parser!(u64).range(16..=1 << 20))]
     pub density_limit: u64,
-    /// The largest size in the footprint and absence benchmarks [default: 5000000, or 50000 with --quick]
+    /// The largest size in the footprint and absence benchmarks [default: 5000000; 1000000 to publish absence; 50000 with --quick]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u32).range(50_000..))]
-    pub orders: Option<u32>,
+    orders: Option<u32>,
     /// The most connections to each node in the overload benchmark
     #[arg(long, default_value_t = overload::CONNECTIONS, value_name = "COUNT", value_parser = value_parser!(u32).range(overload::CLIENTS as i64..=10_000))]
     pub overload_connections: u32,
@@ -187,6 +187,13 @@ impl Options {
         self.rounds.unwrap_or(self.size(default, 1))
     }
 
+    /// A benchmark's largest number of orders, unless it is the default. A publication loads the
+    /// full number only once, to save time.
+    pub fn orders(&self, name: Name) -> Option<u32> {
+        let is_shortened = self.publish && name == Name::Absence;
+        self.orders.or(is_shortened.then_some(1_000_000))
+    }
+
     /// The directory of the performance page.
     pub fn page_directory(&self) -> &Path {
         self.preview.as_deref().unwrap_or(page::DIRECTORY.as_ref())
@@ -265,7 +272,7 @@ impl Options {
         );
         words.extend(self.only.iter().map(|text| format!("--only {text:?}")));
         if matches!(name, Name::Footprint | Name::Absence) {
-            words.extend(self.orders.map(|orders| format!("--orders {orders}")));
+            words.extend(self.orders(name).map(|orders| format!("--orders {orders}")));
         }
         if name == Name::Volume {
             words.extend(selection("--volume-parts", &self.volume.volume_parts));
@@ -305,6 +312,14 @@ mod tests {
         assert_eq!(
             command("compare --systems flower,etcd --rows write-1,idle --protocols h2"),
             "cargo e2e bench table -- --rows write-1,idle --protocols h2c --systems flower,etcd"
+        );
+        let published = Options::parse_from(["compare", "--publish"]);
+        assert_eq!(
+            [Name::Absence, Name::Footprint].map(|name| published.command(name)),
+            [
+                "cargo e2e bench absence -- --orders 1000000",
+                "cargo e2e bench footprint"
+            ]
         );
     }
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::flavor::{node_build, release_build};
+use crate::flavor::{node_build, optimized_build, release_build};
 use crate::paths::{root, target};
 use crate::programs;
 use crate::programs::on_path;
@@ -116,7 +116,7 @@ async fn prepare(options: &Options) -> Result<Command> {
     } else if options.names == ["allocator"] {
         plain_node(options).await?
     } else {
-        build_node("flower-measured", &crate::pgo::optimized()).await?
+        build_node("flower-measured", optimized_build(), &["--bin=flower"]).await?
     };
     let mut command = Command::new(driver());
     command.args(&options.names).arg("--flower").arg(flower);
@@ -137,7 +137,7 @@ async fn prepare(options: &Options) -> Result<Command> {
     }
     if options.wants("allocator") {
         // The profile fits only the default features, so neither side uses it.
-        let system = build_node("flower-system", &["--no-default-features".into()]).await?;
+        let system = build_node("flower-system", node_build(), &["--no-default-features"]).await?;
         command.arg("--flower-system-allocator").arg(system);
     }
     if options.wants("allocator") || options.wants("pgo") {
@@ -153,14 +153,17 @@ async fn plain_node(options: &Options) -> Result<PathBuf> {
         Some(path) => path
             .canonicalize()
             .with_context(|| format!("cannot read {}", path.display())),
-        None => build_node("flower-plain", &[]).await,
+        None => build_node("flower-plain", node_build(), &[]).await,
     }
 }
 
 /// Builds a node and copies it to `name`. Cargo caches each set of flags separately, but
 /// `release/flower` is always the last build.
-async fn build_node(name: &str, arguments: &[String]) -> Result<PathBuf> {
-    let mut cargo = node_build();
+async fn build_node(
+    name: &str,
+    mut cargo: tokio::process::Command,
+    arguments: &[&str],
+) -> Result<PathBuf> {
     cargo.args(arguments);
     show(cargo).await?;
     let copy = target().join("release").join(name);

@@ -1,17 +1,19 @@
-//! Profile-guided optimization: a local profile, which git ignores, and the command that records it.
+//! Profile-guided optimization: the profile in the repository, and the command that records it.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 use tokio::process::Command;
 
-use crate::flavor::node_build;
+use crate::flavor::{Flavor, node_build};
 use crate::paths::{root, target};
+use crate::programs::on_path;
 use crate::progress::heading;
 use crate::run::{run, show};
 
-const PROFILE: &str = ".cargo/flower.profdata";
-const SETTINGS: &str = ".cargo/pgo.toml";
+/// The largest profile that the repository takes. Every release adds one to its history.
+const MAX_BYTES: u64 = 3_000_000;
 
 /// The training runs, as arguments of `flower-compare`. Code that they miss is optimized as usual.
 const TRAINING: [&str; 4] = [
@@ -29,33 +31,37 @@ pub fn training_benchmarks() -> Vec<&'static str> {
         .collect()
 }
 
-/// Cargo arguments that optimize a release build with the profile, if one has been recorded.
-pub fn optimized() -> Vec<String> {
-    let profile = root().join(PROFILE);
-    match profile.exists() {
-        true => cargo_args("profile-use", &profile).into(),
-        false => Vec::new(),
-    }
+/// The compressed profile of this architecture, as `e2e/suites/packaging/build` names it.
+fn profile() -> PathBuf {
+    let architecture = std::env::consts::ARCH;
+    root().join(format!(".cargo/flower-{architecture}.profdata.xz"))
 }
 
-/// The arguments of a build that records or uses a profile. The path must be absolute, because
-/// Cargo compiles each dependency in its own folder.
-fn cargo_args(flag: &str, path: &Path) -> [String; 2] {
-    let flags = serde_json::json!([format!("-C{flag}={}", path.display())]);
-    [
-        format!("--config={SETTINGS}"),
-        format!("--config=build.rustflags={flags}"),
-    ]
+/// Whether the profile was recorded with the version, compiler and settings of a built node.
+pub async fn fits(flower: &Path) -> Result<bool> {
+    let mut script = Command::new(root().join("e2e/suites/packaging/profile-fits"));
+    Ok(script.arg(flower).status().await?.success())
+}
+
+/// Records a profile, unless there is one that fits a build of the present source.
+pub async fn ensure_current() -> Result<()> {
+    if profile().exists() && fits(&Flavor::Release.compile().await?.join("flower")).await? {
+        return Ok(());
+    }
+    record().await
 }
 
 /// Builds an instrumented node, runs the training workloads and replaces the profile.
 pub async fn record() -> Result<()> {
+    ensure!(on_path("xz"), "xz is not on the PATH; install xz-utils");
     let merger = merger().await?;
     let folder = target().join("pgo");
     heading("Building an instrumented node");
+    let flag = format!("-Cprofile-generate={}", folder.join("unused").display());
     let mut instrumented = node_build();
     instrumented
-        .args(cargo_args("profile-generate", &folder.join("unused")))
+        .arg("--config=.cargo/pgo.toml")
+        .arg(format!("--config=build.rustflags={}", json!([flag])))
         .arg("--target-dir")
         .arg(&folder);
     show(instrumented).await?;
@@ -85,8 +91,18 @@ pub async fn record() -> Result<()> {
     show(merge)
         .await
         .context("llvm-profdata must match the LLVM version that `rustc -vV` prints")?;
-    std::fs::copy(merged, root().join(PROFILE))?;
-    eprintln!("wrote {PROFILE}; release builds use it until you delete it");
+    let mut compress = Command::new("xz");
+    compress.args(["-9e", "--force", "--keep"]).arg(&merged);
+    show(compress).await?;
+    let packed = merged.with_extension("profdata.xz");
+    let bytes = packed.metadata()?.len();
+    ensure!(
+        bytes <= MAX_BYTES,
+        "{} has {bytes} bytes, more than {MAX_BYTES}; train on fewer workloads",
+        packed.display()
+    );
+    std::fs::copy(packed, profile())?;
+    eprintln!("wrote {}; commit it with the release", profile().display());
     Ok(())
 }
 

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
+use super::Name;
 use super::footprint::orders::{APPLICATION, Orders};
 use crate::host::{MIB, usage};
 use crate::options::Options;
@@ -22,7 +23,9 @@ const CALLS_PER_SECOND: u32 = 100;
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     let mut setup = Setup::new(options, APPLICATION)?;
     setup.nodes = 1;
-    let largest = options.orders.unwrap_or(options.size(5_000_000, 50_000));
+    let largest = options
+        .orders(Name::Absence)
+        .unwrap_or(options.size(5_000_000, 50_000));
     for size in [largest, largest / 10] {
         let mut record = |step: &str, values| {
             let case = format!("{step}, {} orders", number(size.into()));

@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 
+use super::Name;
 use crate::host::{MIB, cgroup::Cgroup, usage};
 use crate::http::metrics::Metrics;
 use crate::options::Options;
@@ -56,7 +57,9 @@ async fn measure(options: &Options, setup: &Setup<'_>, samples: &mut Samples) ->
     group.keep_data(options);
     let state = group.directory.path().join("0/state.redb");
     let mut orders = Orders::default();
-    let largest = options.orders.unwrap_or(options.size(5_000_000, 50_000));
+    let largest = options
+        .orders(Name::Footprint)
+        .unwrap_or(options.size(5_000_000, 50_000));
     for size in [largest / 100, largest / 10, largest] {
         let mut values = orders.grow(&group, size as usize).await?;
         values.extend(super::memory(&group.processes[0])?);

@@ -101,7 +101,7 @@ async fn compare(
         _ => options.protocols[0],
     };
     let mut order: Vec<_> = groups.iter().collect();
-    for _ in 0..options.rounds_or(5) {
+    for _ in 0..options.rounds() {
         for group in &order {
             group.set_paused(false);
             let count = if *contention == Contention::Busy {

@@ -57,7 +57,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
             node.fill(users, rows).await?;
             for (label, count) in [(FEW, FEW_WATCHES), (MANY, users)] {
                 let (mut users, memory) = node.watch(count).await?;
-                for _ in 0..options.rounds_or(5) {
+                for _ in 0..options.rounds() {
                     let mut values = node.write(&mut users).await?;
                     values.extend(memory.clone());
                     samples.add(case, label, values);

@@ -74,7 +74,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
         // A write run must span many checkpoints.
         let long = operation == Operation::Write && all;
         let duration = options.duration() * if long { options.size(4, 1) } else { 1 };
-        for _ in 0..options.rounds_or(if long { 3 } else { 7 }) {
+        for _ in 0..options.rounds() {
             let mut sides = Vec::new();
             for database in &databases {
                 sides.push((&database.group, database.connect(load.clients).await?));

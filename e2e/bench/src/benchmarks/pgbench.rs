@@ -75,7 +75,7 @@ async fn take_turns(
     samples: &mut Samples,
 ) -> Result<()> {
     let load = Load::new(operation, scale(options) * ACCOUNTS_PER_BRANCH);
-    for _ in 0..options.rounds_or(5) {
+    for _ in 0..options.rounds() {
         for bank in banks {
             let (leader, clients) = bank.connect(clients).await?;
             usage::settle().await;

@@ -56,7 +56,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
             client.measure(corpus, &searches, Duration::ZERO).await?;
             sides.push((*corpus, group.system, client, searches));
         }
-        for _ in 0..options.rounds_or(5) {
+        for _ in 0..options.rounds() {
             for (corpus, system, client, searches) in &mut sides {
                 let turn = options.duration() / 10;
                 let values = client.measure(corpus, searches, turn).await?;

@@ -153,14 +153,14 @@ async fn compare(
             turns.extend(protocols.iter().map(|protocol| (row, index, *protocol)));
         }
     }
-    for _ in 0..options.rounds_or(5) {
+    for _ in 0..options.rounds() {
         for (row, index, protocol) in &turns {
             let group = &mut groups[*index];
             let case = spelling(row);
             let label = group.system.label(*protocol);
             group.set_paused(false);
             let values = match row.load(keys) {
-                Some(load) => load.measure(group, *protocol, options.duration()).await,
+                Some(load) => load.measure(group, *protocol, options.duration_or(2)).await,
                 None => failover::measure(group, *protocol, keys).await,
             };
             samples.add(
