@@ -134,3 +134,64 @@ async fn merger() -> Result<PathBuf> {
         "cannot install llvm-profdata; run `rustup component add llvm-tools`, or set LLVM_PROFDATA";
     Ok(found.context(hint)?.trim().into())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::{capture, run_in};
+
+    /// A workspace with the build script, whose released packages are empty programs.
+    async fn workspace() -> Result<tempfile::TempDir> {
+        let folder = tempfile::Builder::new().prefix("a clone").tempdir()?;
+        let path = folder.path();
+        let scripts = ["build", "profile-fits"].map(|name| format!("e2e/suites/packaging/{name}"));
+        let mut copy = vec!["--parents", "--target-directory", path.to_str().unwrap()];
+        copy.extend([".cargo/release.toml", ".cargo/pgo.toml"]);
+        copy.extend(scripts.iter().map(String::as_str));
+        run_in(&root(), &[], "cp", &copy).await?;
+        let packages = [
+            ("flower-node", "flower"),
+            ("flower-operator", "flower-operator"),
+            ("kubectl-flower", "kubectl-flower"),
+        ];
+        for (package, program) in packages {
+            let manifest = format!(
+                "package = {{ name = '{package}', edition = '2024' }}\n\
+                 bin = [{{ name = '{program}', path = '../main.rs' }}]"
+            );
+            std::fs::create_dir(path.join(package))?;
+            std::fs::write(path.join(package).join("Cargo.toml"), manifest)?;
+        }
+        let members = json!(packages.map(|(package, _)| package));
+        let manifest = format!("workspace = {{ resolver = '3', members = {members} }}");
+        std::fs::write(path.join("Cargo.toml"), manifest)?;
+        std::fs::write(path.join("main.rs"), "fn main() {}")?;
+        run_in(path, &[], "cargo", &["generate-lockfile", "--offline"]).await?;
+        Ok(folder)
+    }
+
+    #[tokio::test]
+    async fn an_unusable_profile_costs_only_speed() -> Result<()> {
+        let whole = std::fs::read(root().join(".cargo/flower-x86_64.profdata.xz"))?;
+        assert!(whole.len() as u64 <= MAX_BYTES);
+        for (packed, warning) in [
+            (None, "there is no optimization profile"),
+            (Some(&whole[..1000]), "cannot unpack"),
+            (Some(&whole[..]), "was recorded with another version"),
+        ] {
+            let folder = workspace().await?;
+            let path = folder.path();
+            if let Some(bytes) = packed {
+                std::fs::write(path.join(profile().strip_prefix(root())?), bytes)?;
+            }
+            let mut build = Command::new(path.join("e2e/suites/packaging/build"));
+            build.arg("--bin=flower").env("CARGO_TARGET_DIR", "target");
+            let output = capture(build, None).await?;
+            let printed = String::from_utf8(output.stderr)?;
+            assert!(output.status.success(), "{printed}");
+            assert!(printed.contains(warning), "{printed}");
+            run::<&str>(path.join("target/release/flower"), &[]).await?;
+        }
+        Ok(())
+    }
+}
