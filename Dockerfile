@@ -11,11 +11,18 @@ ARG TARGETARCH
 ARG CARGO_ARGS=""
 WORKDIR /src
 COPY . .
+# Only these two packages: building the whole workspace would enable the test hooks.
+# The optimization profile is optional; `cargo e2e pgo` records it.
 # Cargo goes by modification times, which COPY keeps, and another checkout may have filled the cache.
 RUN --mount=type=cache,id=flower-registry-${TARGETARCH},target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,id=flower-target-${TARGETARCH},target=/src/target,sharing=locked \
-    find . -path ./target -prune -o -type f -exec touch {} + \
-    && e2e/suites/packaging/build --bin flower --bin flower-operator ${CARGO_ARGS} \
+    if [ -f .cargo/flower.profdata ]; then \
+        set -- --config .cargo/pgo.toml \
+            --config 'build.rustflags=["-Cprofile-use=/src/.cargo/flower.profdata"]'; \
+    fi \
+    && find . -path ./target -prune -o -type f -exec touch {} + \
+    && cargo build --locked --release --config .cargo/release.toml "$@" ${CARGO_ARGS} \
+        --bins -p flower-node -p flower-operator \
     && install -D --strip -t /out target/release/flower target/release/flower-operator \
     && e2e/suites/packaging/licences flower-node >/out/flower.txt \
     && e2e/suites/packaging/licences flower-operator >/out/flower-operator.txt

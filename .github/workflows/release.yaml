@@ -39,7 +39,7 @@ jobs:
             npm pkg set --prefix "$folder" repository.type=git "repository.directory=$folder" \
               "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
           done
-      # Recording an optimization profile, as on arm64, and the local Kubernetes need root.
+      # The training runs of the optimization profile and the local Kubernetes need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo e2e dist
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo e2e test --require-kubernetes --dist target/dist release-
         if: matrix.arch == 'amd64'

@@ -14,7 +14,7 @@ pub mod notes;
 pub mod overload;
 mod partitions;
 mod pgbench;
-pub mod pgo;
+mod pgo;
 mod search;
 mod sizing;
 mod soak;
@@ -50,7 +50,7 @@ pub enum Name {
     Notes,
     /// The same users on one node, beside workerd with Durable Objects
     Workerd,
-    /// A plain release build beside the profile-guided one; runs only when named or published
+    /// A plain release build beside the profile-guided one; runs only when named
     Pgo,
     /// Latency at fixed arrival rates beside PostgreSQL and etcd
     Latency,
@@ -137,7 +137,6 @@ impl Name {
         Some(match self {
             Self::Notes => notes::summary,
             Self::Workerd => workerd::summary,
-            Self::Pgo => pgo::summary,
             Self::Latency => latency::summary,
             Self::Table => table::summary,
             Self::Overload => overload::summary,
@@ -157,6 +156,7 @@ impl Name {
             Self::Soak => soak::summary,
             Self::Accounts | Self::TpcB => pgbench::summary,
             Self::Budgets
+            | Self::Pgo
             | Self::Sizing
             | Self::Totals
             | Self::Traceparent
@@ -248,7 +248,6 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         date: jiff::Timestamp::now().strftime("%F").to_string(),
         machine: crate::host::describe(),
         build,
-        training: crate::shipped::training(&options.flower()?).unwrap_or_default(),
         versions,
         checks: name.checks(&measurements)?,
         measurements,

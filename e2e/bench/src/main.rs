@@ -8,7 +8,6 @@ mod load;
 mod options;
 mod paired;
 mod report;
-mod shipped;
 mod systems;
 mod workload;
 
@@ -141,7 +140,7 @@ fn publish(options: &Options, name: Name, report: &Report) -> Result<()> {
 /// The benchmarks to run. Fails if the options do not fit them.
 fn select(options: &Options) -> Result<Vec<Name>> {
     if options.publish {
-        shipped::check(&options.flower()?, &std::env::current_exe()?)?;
+        page::check_builds(&options.flower()?, &std::env::current_exe()?)?;
     }
     if options.writes_page() {
         page::check(options.page_directory())?;

@@ -36,9 +36,6 @@ pub struct Report {
     /// The start of the SHA-256 hash of the `flower` binary; empty for an existing cluster.
     #[serde(default)]
     pub build: String,
-    /// The benchmarks that trained that binary, if it is from a profile-guided release.
-    #[serde(default)]
-    pub training: Vec<Name>,
     /// The measured programs.
     pub versions: Vec<String>,
     /// The figures.

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::flavor::{node_build, optimized_build, release_build};
+use crate::flavor::{node_build, release_build};
 use crate::paths::{root, target};
 use crate::programs;
 use crate::programs::on_path;
@@ -59,8 +59,8 @@ pub struct Options {
     /// Format of the results
     #[arg(long, default_value = "table", value_parser = ["table", "json"])]
     output: String,
-    /// Measure the binary of the last `cargo e2e dist`, and update the page in docs/benchmarks
-    #[arg(long, conflicts_with = "quick")]
+    /// Measure the Dockerfile's default build, and update the page in docs/benchmarks
+    #[arg(long, conflicts_with_all = ["quick", "plain"])]
     publish: bool,
     /// For pgo and allocator, an existing release build without the profile [default: build one]
     #[arg(long, value_name = "PATH")]
@@ -77,7 +77,7 @@ impl Options {
 
     fn wants(&self, benchmark: &str) -> bool {
         let is_default = match benchmark {
-            "pgo" => self.publish,
+            "pgo" => false,
             "allocator" => !self.publish,
             _ => true,
         };
@@ -111,12 +111,12 @@ pub async fn execute(options: &Options) -> Result<()> {
 }
 
 async fn prepare(options: &Options) -> Result<Command> {
-    let flower = if options.publish || options.wants("pgo") {
-        crate::dist::shipped_node().await?
-    } else if options.names == ["allocator"] {
+    let flower = if options.publish || options.names == ["allocator"] {
         plain_node(options).await?
+    } else if options.wants("pgo") {
+        crate::dist::shipped_node().await?
     } else {
-        build_node("flower-measured", optimized_build(), &["--bin=flower"]).await?
+        build_node("flower-measured", &crate::pgo::optimized()).await?
     };
     let mut command = Command::new(driver());
     command.args(&options.names).arg("--flower").arg(flower);
@@ -137,7 +137,7 @@ async fn prepare(options: &Options) -> Result<Command> {
     }
     if options.wants("allocator") {
         // The profile fits only the default features, so neither side uses it.
-        let system = build_node("flower-system", node_build(), &["--no-default-features"]).await?;
+        let system = build_node("flower-system", &["--no-default-features".into()]).await?;
         command.arg("--flower-system-allocator").arg(system);
     }
     if options.wants("allocator") || options.wants("pgo") {
@@ -153,17 +153,14 @@ async fn plain_node(options: &Options) -> Result<PathBuf> {
         Some(path) => path
             .canonicalize()
             .with_context(|| format!("cannot read {}", path.display())),
-        None => build_node("flower-plain", node_build(), &[]).await,
+        None => build_node("flower-plain", &[]).await,
     }
 }
 
 /// Builds a node and copies it to `name`. Cargo caches each set of flags separately, but
 /// `release/flower` is always the last build.
-async fn build_node(
-    name: &str,
-    mut cargo: tokio::process::Command,
-    arguments: &[&str],
-) -> Result<PathBuf> {
+async fn build_node(name: &str, arguments: &[String]) -> Result<PathBuf> {
+    let mut cargo = node_build();
     cargo.args(arguments);
     show(cargo).await?;
     let copy = target().join("release").join(name);

@@ -40,7 +40,7 @@ pub struct Options {
     /// Package flower, flower-operator and kubectl-flower from this folder instead of building them
     #[arg(long, value_name = "DIR")]
     binaries: Option<PathBuf>,
-    /// Do not record an optimization profile, even if the one in .cargo is missing or outdated
+    /// Do not record an optimization profile first; one from `cargo e2e pgo` still applies
     #[arg(long)]
     no_pgo: bool,
     /// Output format
@@ -101,8 +101,8 @@ pub fn chart_name(chart: &str) -> String {
 /// Builds a release and lists its files.
 pub async fn execute(paths: &Paths, options: &Options) -> Result<()> {
     if options.binaries.is_none() && !options.no_pgo {
-        let hint = "cannot build with an optimization profile; --no-pgo builds a slower release";
-        crate::pgo::ensure_current().await.context(hint)?;
+        let hint = "cannot record an optimization profile; --no-pgo builds a slower release";
+        crate::pgo::record().await.context(hint)?;
     }
     let release = build(paths, options.binaries.as_deref()).await?;
     let mut stdout = std::io::stdout();
@@ -122,11 +122,11 @@ pub async fn build(paths: &Paths, prebuilt: Option<&Path>) -> Result<Release> {
     ensure!(cfg!(target_os = "linux"), "releases are built on Linux");
     version::check().await?;
     programs::install("helm").await?;
+    let has_profile = prebuilt.is_none() && !crate::pgo::optimized().is_empty();
     let binaries = match prebuilt {
         Some(folder) => folder.to_owned(),
         None => Flavor::Release.compile().await?,
     };
-    let has_profile = crate::pgo::fits(&binaries.join("flower")).await?;
     heading(&format!("Packaging version {VERSION}"));
     step("checking the binaries", check_binaries(&binaries)).await?;
     std::fs::create_dir_all(target())?;
@@ -155,7 +155,7 @@ pub async fn build(paths: &Paths, prebuilt: Option<&Path>) -> Result<Release> {
         std::fs::remove_dir_all(&folder)?;
     }
     std::fs::rename(out, &folder)?;
-    keep_node(&binaries, has_profile).await?;
+    keep_node(&binaries, has_profile)?;
     Ok(Release {
         version: VERSION,
         folder,
@@ -163,26 +163,15 @@ pub async fn build(paths: &Paths, prebuilt: Option<&Path>) -> Result<Release> {
     })
 }
 
-/// Keeps the packaged node for the published benchmarks, and records what trained its profile.
-async fn keep_node(binaries: &Path, has_profile: bool) -> Result<()> {
+/// Keeps the packaged node for the benchmark `pgo`, if it was built with a profile.
+fn keep_node(binaries: &Path, has_profile: bool) -> Result<()> {
     let folder = target().join(SHIPPED);
-    let path = folder.join("flower");
-    let node = image::stripped(&binaries.join("flower")).await?;
-    if std::fs::read(&path).is_ok_and(|kept| kept == node) {
-        return Ok(());
-    }
     if folder.exists() {
         std::fs::remove_dir_all(&folder)?;
     }
     if has_profile {
-        let record = serde_json::json!({
-            "sha256": crate::hex(&Sha256::digest(&node)),
-            "training": crate::pgo::training_benchmarks(),
-        });
         std::fs::create_dir(&folder)?;
-        std::fs::write(path.with_extension("json"), record.to_string())?;
-        std::fs::write(&path, node)?;
-        std::fs::set_permissions(&path, binaries.join("flower").metadata()?.permissions())?;
+        std::fs::copy(binaries.join("flower"), folder.join("flower"))?;
     }
     Ok(())
 }
@@ -193,7 +182,7 @@ pub async fn shipped_node() -> Result<PathBuf> {
     ensure!(
         path.exists(),
         "there is no profile-guided release to measure in {}; \
-         run `cargo e2e dist` first, without --no-pgo",
+         run `cargo e2e dist` first, without --no-pgo or --binaries",
         target().join(SHIPPED).display()
     );
     let printed = run(&path, &["--version"]).await?;

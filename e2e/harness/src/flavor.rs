@@ -77,7 +77,13 @@ impl Flavor {
         heading(&format!("Building the binaries for tag {}", self.tag()));
         match self {
             Self::Release => {
-                show(optimized_build()).await?;
+                // The profile covers only the node, and its settings lengthen a build.
+                let mut node = node_build();
+                node.args(crate::pgo::optimized());
+                show(node).await?;
+                let mut others = release_build(&RELEASED_PACKAGES);
+                others.args(["--bin=flower-operator", "--bin=kubectl-flower"]);
+                show(others).await?;
                 let binaries = target().join("release");
                 check_hooks(&binaries, false).await?;
                 Ok(binaries)
@@ -106,11 +112,6 @@ impl Flavor {
             }
         }
     }
-}
-
-/// The command that builds the released binaries as the Dockerfile does, with the profile.
-pub fn optimized_build() -> Command {
-    Command::new(root().join("e2e/suites/packaging/build"))
 }
 
 /// The command that builds the node without a profile. It selects all released packages: their

@@ -78,7 +78,7 @@ enum Command {
     Bench(bench::Options),
     /// Benchmark the operator with 1,000 FlowerClusters and 10,000 FlowerPartitions
     Fleet(fleet::Options),
-    /// Renew the profile that release builds are optimized with; needs llvm-profdata
+    /// Record the profile that release builds are optimized with; needs llvm-profdata
     Pgo,
     /// Run kubectl against the local cluster
     Kubectl {

@@ -298,12 +298,6 @@ pub fn checks(all: &[Measurement]) -> Vec<Check> {
     checks
 }
 
-/// The rate through all of Flower's nodes, divided by that of Node with PostgreSQL.
-pub fn rate_beside_node(all: &[Measurement], case: &str) -> Option<f64> {
-    let rate = |label| find_labelled(all, case, label, Metric::CallsPerSecond);
-    Some(rate(BALANCED)? / rate(NODE)?)
-}
-
 /// The figures for the performance page.
 pub fn summary(all: &[Measurement]) -> Summary {
     let mut table = Comparison::new(&[BALANCED, "Flower, leader"], &[NODE, POSTGRES]);

@@ -5,13 +5,12 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
-use super::notes::{self, READS, WRITES};
+use super::notes::{READS, WRITES};
 use super::table::end_turn;
 use crate::host::scratch;
 use crate::load::Load;
 use crate::options::Options;
-use crate::report::summary::{Summary, results};
-use crate::report::{Measurement, Metric, Samples, Values, find_labelled, wording::describe};
+use crate::report::{Metric, Samples, Values};
 use crate::systems::bank::{ACCOUNTS_PER_BRANCH, Bank, write_accounts};
 use crate::systems::notes::{Callers, Notes};
 use crate::systems::{Client, Group, System};
@@ -108,36 +107,4 @@ async fn compare(
     }
     samples.add(case, RATIO, ratios);
     Ok(())
-}
-
-/// The medians of the rounds' ratios.
-pub fn summary(all: &[Measurement]) -> Summary {
-    let rows = [
-        ("Reads/s", READS, Metric::GoodputRatio),
-        ("Writes/s", WRITES, Metric::GoodputRatio),
-        ("Transfers/s", TRANSFERS, Metric::GoodputRatio),
-        ("CPU time per read", READS, Metric::CpuRatio),
-        ("CPU time per write", WRITES, Metric::CpuRatio),
-        ("CPU time per transfer", TRANSFERS, Metric::CpuRatio),
-    ];
-    results(rows.map(|(title, case, metric)| {
-        let words = describe(metric, find_labelled(all, case, RATIO, metric));
-        (format!("{title} of the plain build"), words)
-    }))
-    .into()
-}
-
-/// Scales the ratios of the notes benchmark to the plain build.
-pub fn beside_node(all: &[Measurement], of_notes: &[Measurement]) -> String {
-    let words = |case| {
-        let plain = find_labelled(all, case, RATIO, Metric::GoodputRatio)?;
-        let guided = notes::rate_beside_node(of_notes, case)?;
-        describe(Metric::CallsPerSecond, Some(plain * guided))
-    };
-    let (Some(reads), Some(writes)) = (words(READS), words(WRITES)) else {
-        return String::new();
-    };
-    format!(
-        "Against Node with PostgreSQL, that makes the plain build {reads} in reads and {writes} in writes.\n\n"
-    )
 }

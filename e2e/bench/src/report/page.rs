@@ -39,6 +39,22 @@ pub fn check(directory: &Path) -> Result<()> {
     read_results(directory).map(drop)
 }
 
+/// Fails unless the figures that `driver` measures on `flower` may be published. The page shows
+/// the Dockerfile's default build, and a slower driver would take CPU time from the servers.
+pub fn check_builds(flower: &Path, driver: &Path) -> Result<()> {
+    for (path, build) in [
+        (flower, "release/flower-plain"),
+        (driver, "release/flower-compare"),
+    ] {
+        ensure!(
+            path.ends_with(build),
+            "{} is not the build that the page shows; run `cargo e2e bench --publish`",
+            path.display()
+        );
+    }
+    Ok(())
+}
+
 /// The default benchmarks that the page lacks, followed by those that it has from another binary.
 pub fn remaining(directory: &Path, build: &str) -> Result<Vec<Name>> {
     let sections = read_sections(directory)?;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-use crate::benchmarks::{Name, pgo};
+use crate::benchmarks::Name;
 use crate::report::summary::{Headline, Loss, Summary};
 use crate::report::{Metric, Results, number};
 
@@ -24,7 +24,6 @@ pub struct Section {
     pub machine: String,
     pub build: String,
     pub versions: Vec<String>,
-    pub training: Vec<Name>,
     pub losses: Vec<Loss>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headlines: Vec<Headline>,
@@ -52,12 +51,6 @@ impl Section {
         if name == Name::Table {
             text += &format!("![Bar charts of the table above]({})\n\n", super::CHART);
         }
-        if name == Name::Pgo
-            && let Some(notes) = results.get(&Name::Notes)
-            && notes.build == report.build
-        {
-            text += &pgo::beside_node(all, &notes.measurements);
-        }
         let failed: f64 = all
             .iter()
             .filter_map(|measured| measured.get(Metric::Failed))
@@ -71,7 +64,6 @@ impl Section {
             machine: report.machine.clone(),
             build: report.build.clone(),
             versions: report.versions.clone(),
-            training: report.training.clone(),
             losses,
             headlines,
             text: format!("{text}Command: `{}`", report.command),

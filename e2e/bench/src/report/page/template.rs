@@ -32,7 +32,6 @@ pub fn fill(sections: &Sections) -> Result<String> {
     Ok(parts
         .join(HEADING)
         .replace("{{provenance}}", &provenance(sections))
-        .replace("{{training}}", &training(sections))
         .replace("{{losses}}", losses(sections).trim_end()))
 }
 
@@ -49,15 +48,6 @@ fn link(name: Name) -> String {
         Some(title) => format!("[{title}](#{})", title.to_lowercase().replace(' ', "-")),
         None => format!("[{0}](../../e2e/bench/README.md#{0})", spelling(&name)),
     }
-}
-
-fn training(sections: &Sections) -> String {
-    let names = BTreeSet::from_iter(sections.values().flat_map(|section| &section.training));
-    if names.is_empty() {
-        return "The measured binary is not from a release, so its training is unknown.".into();
-    }
-    let links = list(names.into_iter().copied().map(link));
-    format!("Short runs of these workloads trained the profile: {links}.")
 }
 
 fn losses(sections: &Sections) -> String {

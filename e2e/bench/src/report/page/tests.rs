@@ -8,7 +8,6 @@ fn report(build: &str, metric: Metric, figures: &[(&str, &str, f64)]) -> Report 
         build: build.into(),
         machine: format!("machine {build}"),
         versions: vec![VERSION.into()],
-        training: vec![Name::Notes, Name::Watches],
         measurements: figures.iter().map(measurement).collect(),
         ..Report::default()
     }
@@ -48,7 +47,7 @@ const LOSSES: &str = "\
     | 1.3 times slower than PostgreSQL | 1 of 1 | Some";
 
 #[test]
-fn the_page_lists_losses_by_size_and_names_the_training() -> Result<()> {
+fn the_page_lists_losses_by_size() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let path = directory.path();
     assert!(render(path).is_err(), "nothing is recorded yet");
@@ -56,7 +55,6 @@ fn the_page_lists_losses_by_size_and_names_the_training() -> Result<()> {
     publish(path, Name::Notes, &notes("a"))?;
     let page = page(path)?;
     assert!(page.contains(LOSSES), "{page}");
-    assert!(page.contains("profile: [Whole systems](#whole-systems) and [watches]("));
     assert!(page.contains("All figures were measured") && !page.contains('×'));
     assert!(page.contains("## Overload") && !page.contains("## Allocator"));
     Ok(())
@@ -171,26 +169,14 @@ fn the_figures_of_another_version_are_dropped() -> Result<()> {
 }
 
 #[test]
-fn the_plain_build_is_compared_with_node_through_the_same_binary() -> Result<()> {
-    let directory = tempfile::tempdir()?;
-    let path = directory.path();
-    let ratios = [READS, WRITES].map(|case| (case, "Flower, plain / with profile", 0.75));
-    publish(path, Name::Pgo, &report("a", Metric::GoodputRatio, &ratios))?;
-    assert!(page(path)?.contains("| Reads/s of the plain build | 1.3 times slower |"));
-    let rates = [
-        (READS, "Flower, all nodes", 2400.0),
-        (READS, "Node with PostgreSQL", 1000.0),
-        (WRITES, "Flower, all nodes", 2000.0),
-        (WRITES, "Node with PostgreSQL", 1000.0),
-    ];
-    let sentence = "1.8 times faster in reads and 1.5 times faster in writes";
-    for build in ["a", "b"] {
-        publish(
-            path,
-            Name::Notes,
-            &report(build, Metric::CallsPerSecond, &rates),
-        )?;
-        assert_eq!(page(path)?.contains(sentence), build == "a");
-    }
-    Ok(())
+fn only_the_plain_release_build_is_published() {
+    let check = |flower: &str, driver: &str| check_builds(flower.as_ref(), driver.as_ref()).is_ok();
+    let driver = "target/release/flower-compare";
+    assert!(check("target/release/flower-plain", driver));
+    assert!(!check("target/release/flower-measured", driver));
+    assert!(!check("target/shipped/flower", driver));
+    assert!(!check(
+        "target/release/flower-plain",
+        "target/tuning/flower-compare"
+    ));
 }
