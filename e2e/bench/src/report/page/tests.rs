@@ -1,5 +1,4 @@
 use super::*;
-use crate::benchmarks::notes::{READS, WRITES};
 use crate::report::{Measurement, Metric};
 
 fn report(build: &str, metric: Metric, figures: &[(&str, &str, f64)]) -> Report {
