@@ -52,7 +52,7 @@ pub struct Settings {
     #[arg(long, default_value_t = 60, default_value_if("quick", "true", "4"), value_parser = value_parser!(u64).range(1..=3600))]
     pub duration: u64,
     /// Seconds of load in each comparison run, or 0 to skip them; 2 with --quick
-    #[arg(long, default_value_t = 5, default_value_if("quick", "true", "2"), value_parser = value_parser!(u64).range(..=3600))]
+    #[arg(long, default_value_t = 10, default_value_if("quick", "true", "2"), value_parser = value_parser!(u64).range(..=3600))]
     pub comparison_duration: u64,
     /// Seconds of unmeasured load before each comparison run; 1 with --quick
     #[arg(long, default_value_t = 5, default_value_if("quick", "true", "1"), value_parser = value_parser!(u64).range(..=3600))]
