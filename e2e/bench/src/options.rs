@@ -38,7 +38,7 @@ pub struct Options {
     /// Format of the results; progress goes to standard error
     #[arg(long, default_value = "table")]
     pub output: Output,
-    /// Put the results of a release's binary on the performance page; without names, those that it lacks
+    /// Put the results of the plain release build on the performance page; without names, those that it lacks
     #[arg(long, conflicts_with_all = ["quick", "rows", "systems", "protocols", "url"])]
     pub publish: bool,
     /// Write the page to this directory instead, for any binary and options
