@@ -57,6 +57,9 @@ export async function eventually(check) {
 /** A node refuses unknown `FLOWER_` variables, such as those of the test harness. */
 const ENVIRONMENT = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("FLOWER_")));
 
+/** On a busy machine, a call can exceed the default time limit. */
+const LIMITS = { FLOWER_LIMIT_WALL_MS: "60000" };
+
 /** @type {Set<() => unknown>} */
 const stops = new Set();
 process.on("exit", () => {
@@ -68,7 +71,7 @@ process.on("exit", () => {
  * @param {Test | null} t @param {string} program @param {string[]} args @param {Options} options
  */
 export function launch(t, program, args, { cwd, env, inherited = ENVIRONMENT, stdio = ["ignore", "pipe", "pipe"], signal } = {}) {
-  const child = spawn(program, args, { cwd, env: { ...inherited, ...env }, stdio });
+  const child = spawn(program, args, { cwd, env: { ...inherited, ...LIMITS, ...env }, stdio });
   const [lines, errors] = [child.stdout, child.stderr].map((stream) => {
     const read = /** @type {string[]} */ ([]);
     if (stream) createInterface(stream).on("line", (line) => read.push(line));

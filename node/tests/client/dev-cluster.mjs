@@ -11,8 +11,7 @@ setTimeout(() => assert.fail("the test is stuck"), 900_000).unref();
 
 /** Resolves once the application is deployed, and rejects with the command's error. */
 export function dev(port, ...flags) {
-  // The time limit of a call must not depend on the test machine's load.
-  const options = { env: { FLOWER_LIMIT_WALL_MS: "60000" }, inherited: {}, stdio: ["ignore", "pipe", "inherit"] };
+  const options = { inherited: {}, stdio: ["ignore", "pipe", "inherit"] };
   return launcher.launchDev(null, binary, [app, `--data=${data}`, `--port=${port}`, ...flags], options);
 }
 

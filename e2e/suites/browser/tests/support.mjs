@@ -14,8 +14,7 @@ export const requireTool = createRequire(join(process.env.TOOLS, "package.json")
 export async function startDev(app, { cwd, env, port: reserved, replicas = 1, groups = 1 } = {}) {
   const port = reserved ?? (await reservePorts());
   const args = [app, `--port=${port}`, `--replicas=${replicas}`, `--groups=${groups}`];
-  // On a loaded machine, a call can exceed the default time limit.
-  return launchDev(null, process.env.FLOWER, args, { cwd, env: { FLOWER_LIMIT_WALL_MS: "60000", ...env } });
+  return launchDev(null, process.env.FLOWER, args, { cwd, env });
 }
 
 /** Starts a Chromium that can reach only this computer. */
