@@ -314,9 +314,7 @@ impl Driver {
     /// Checks liveness: the cluster matches its spec and accepts writes within the deadline.
     fn recover(&mut self) -> Result<(), String> {
         let before = self.clients.history.ops().len();
-        self.until("the cluster matches its spec again", HEALS, |driver| {
-            is_whole(&driver.sim, &driver.kube)
-        })?;
+        self.await_spec()?;
         self.until("a write is acknowledged", HEALS, |driver| {
             let ops = driver.clients.history.ops();
             let written = |op: &Op| matches!(op.outcome, Outcome::Written { .. });

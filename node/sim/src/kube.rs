@@ -29,6 +29,8 @@ pub struct Objects {
     pub set_replicas: Option<u32>,
     /// The object's status.
     pub status: FlowerClusterStatus,
+    /// What the operator last said that it waits for.
+    pub hold: Option<String>,
     /// Pods.
     pub pods: BTreeMap<Ordinal, Pod>,
     /// Volume claims.
@@ -83,6 +85,11 @@ impl Kube {
 }
 
 impl Objects {
+    /// Whether the operator asks for a clock to be corrected.
+    pub(crate) fn awaits_clock(&self) -> bool {
+        (self.hold.as_ref()).is_some_and(|hold| hold.contains("the clock of pod"))
+    }
+
     /// Allocates a unique uid.
     pub fn uid(&mut self) -> String {
         self.next_uid += 1;

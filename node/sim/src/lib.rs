@@ -61,5 +61,7 @@ pub mod watch;
 pub mod whole;
 #[cfg(test)]
 mod workflows;
+#[cfg(test)]
+mod wrong_clock;
 
 pub use flower_load::APP;

@@ -71,6 +71,7 @@ async fn reconcile(admin: &SimAdmin, kube: &Kube, audit: &Audit) {
     let planned = plan(facts);
     let view = RaftView::of(&cluster.name, GROUP, &observed).ok();
     save_status(kube, view.as_ref());
+    kube.objects().hold = planned.hold.as_ref().map(|hold| hold.message.clone());
     if planned.apply {
         scale(kube, planned.statefulset_replicas);
     }

@@ -458,9 +458,35 @@ fn withdrawn_for(withdrawn_seconds: Option<u64>) -> Case {
     })
 }
 
+/// A group of five that shrinks, led by its last member, in which pod 0 has a wrong clock.
+fn first_clock_wrong(replicas: u32) -> Case {
+    case(Case::healthy(replicas, 5), |c| {
+        c.node(0).role = Role::Follower;
+        c.node(0).quorum_lease = false;
+        c.node(0).health = Some(Health {
+            has_wrong_clock: true,
+            ..Health::default()
+        });
+        for ordinal in 0..5 {
+            c.node(ordinal).leader = Some(id(4));
+        }
+        c.lead(4);
+    })
+}
+
 #[test]
 fn shrinking() {
     check(vec![
+        (
+            "a wrong clock gets no leadership",
+            first_clock_wrong(3),
+            "transfer 1",
+        ),
+        (
+            "nor is it left alone",
+            first_clock_wrong(1),
+            "NoTransferTarget",
+        ),
         ("the highest goes first", Case::healthy(3, 5), "remove 4"),
         (
             "the leader among those that go hands over",

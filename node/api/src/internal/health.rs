@@ -21,6 +21,9 @@ pub struct Health {
     /// How long it has been withdrawn without a break.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub withdrawn_seconds: Option<u64>,
+    /// Whether a majority contradicts its clock, so that it would give up leadership at once.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_wrong_clock: bool,
 }
 
 /// A part of a member that makes no progress.

@@ -6,7 +6,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicI64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicI64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -44,6 +44,8 @@ pub(crate) struct AgreedClock {
     /// Whether the last comparison found the node's own clock wrong. Locked during a comparison, so
     /// that older readings cannot replace newer ones.
     overruled: tokio::sync::Mutex<bool>,
+    /// Whether a majority agreed on another time at the last comparison.
+    is_outvoted: AtomicBool,
     jumped: Notify,
     skew_ms: Mutex<Option<u64>>,
 }
@@ -55,6 +57,7 @@ impl AgreedClock {
             offset_ms: AtomicI64::new(UNCHECKED),
             own_offset_ms: AtomicI64::new(UNCHECKED),
             overruled: tokio::sync::Mutex::default(),
+            is_outvoted: AtomicBool::new(false),
             jumped: Notify::new(),
             skew_ms: Mutex::default(),
         })
@@ -67,6 +70,11 @@ impl AgreedClock {
             self.jumped.notify_one();
         }
         own_ms
+    }
+
+    /// Whether this node hands over if it leads.
+    pub fn is_outvoted(&self) -> bool {
+        self.is_outvoted.load(Relaxed)
     }
 
     fn offset_of(&self, wall_ms: u64) -> i64 {
@@ -178,6 +186,8 @@ impl ClockMonitor {
         };
         clock.offset_ms.store(offset, Relaxed);
         clock.own_offset_ms.store(own, Relaxed);
+        let is_outvoted = matches!(verdict, Comparison::Outvoted(_));
+        clock.is_outvoted.store(is_outvoted, Relaxed);
         let overruled = offset != UNCHECKED && offset != own;
         if overruled && !*was_overruled {
             let ahead_ms = own - offset;
@@ -197,8 +207,7 @@ impl ClockMonitor {
         let rounds = async {
             loop {
                 let verdict = self.compare().await;
-                let must_hand_over =
-                    matches!(verdict, Comparison::Outvoted(_)) && self.local.elected().is_some();
+                let must_hand_over = clock.is_outvoted() && self.local.elected().is_some();
                 if must_hand_over && let Err(problem) = self.members.hand_over().await {
                     warn!(%problem, "cannot hand over to a member with a better clock");
                 }

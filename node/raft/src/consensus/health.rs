@@ -44,6 +44,7 @@ use self::{
 };
 use super::{
     ConsensusReport, Timing,
+    clock::AgreedClock,
     damage::DamageMonitor,
     local::LocalRaft,
     members::membership::Members,
@@ -64,6 +65,7 @@ pub struct HealthMonitor {
     members: Arc<Members>,
     reporter: Arc<Reporter>,
     damage: Arc<DamageMonitor>,
+    clock: Arc<AgreedClock>,
     timing: Timing,
     state: Mutex<State>,
     verdict: ArcSwap<Verdict>,
@@ -103,6 +105,7 @@ impl HealthMonitor {
         members: &Arc<Members>,
         reporter: &Arc<Reporter>,
         damage: &Arc<DamageMonitor>,
+        clock: &Arc<AgreedClock>,
         timing: Timing,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -110,6 +113,7 @@ impl HealthMonitor {
             members: members.clone(),
             reporter: reporter.clone(),
             damage: damage.clone(),
+            clock: clock.clone(),
             timing,
             state: Mutex::new(State {
                 files: FileGauge::all(),
@@ -133,6 +137,7 @@ impl HealthMonitor {
             fault: verdict.fault.clone(),
             releases_clients: verdict.releases_clients,
             withdrawn_seconds: withdrawal.map(|withdrawal| (now - withdrawal.since).as_secs()),
+            has_wrong_clock: self.clock.is_outvoted(),
         }
     }
 

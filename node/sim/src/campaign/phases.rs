@@ -25,9 +25,14 @@ use crate::{
     entropy,
     features::Event,
     restore,
+    whole::is_whole,
 };
 
 const POLL: Duration = Duration::from_millis(250);
+const CORRECTION: Jump = Jump {
+    target: None,
+    offset_ms: 0,
+};
 
 impl Driver {
     /// Starts the end users, and with backups, a monitor of the leader's backup status.
@@ -91,16 +96,25 @@ impl Driver {
         });
     }
 
+    /// Waits until the cluster matches its spec. Wrong clocks stay wrong unless the operator asks
+    /// for their correction, as it does before it leaves such a member alone.
+    pub(super) fn await_spec(&mut self) -> Result<(), String> {
+        let what = "the cluster matches its spec again";
+        let is_done = |driver: &Self| is_whole(&driver.sim, &driver.kube);
+        let is_held = |driver: &Self| driver.kube.objects().awaits_clock();
+        self.until(what, HEALS, |driver| is_done(driver) || is_held(driver))?;
+        if !is_done(self) {
+            self.begin_event(Event::Clock(CORRECTION));
+        }
+        self.until(what, HEALS, is_done)
+    }
+
     /// Follows the runbook after a clock jump: corrects the clocks and resets the timestamps.
     pub(super) fn correct_clocks(&mut self) -> Result<(), String> {
         if self.faults.clocks.offsets.is_empty() {
             return Ok(());
         }
-        let correction = Jump {
-            target: None,
-            offset_ms: 0,
-        };
-        self.begin_event(Event::Clock(correction));
+        self.begin_event(Event::Clock(CORRECTION));
         let (hosts, began_ms) = (self.clients.hosts.clone(), true_ms());
         let moved_back_ms = self.script("reset", |cluster| async move {
             loop {

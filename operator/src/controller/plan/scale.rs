@@ -105,7 +105,7 @@ pub fn transfer(
     why: &'static str,
     may: impl Fn(Ordinal) -> bool,
 ) -> Verdict {
-    let best = view
+    let (skewed, fit): (Vec<_>, Vec<_>) = view
         .voters()
         .into_iter()
         .filter(|id| *id != view.leader && view.caught_up(*id))
@@ -115,22 +115,32 @@ pub fn transfer(
             let pod = facts.observed.pods.get(ordinal);
             pod.is_some_and(|pod| pod.ready && !pod.terminating)
         })
-        .min_by_key(|(ordinal, id)| {
-            let stale = super::rollout::stale(facts, *ordinal).is_some();
-            (stale, view.lag(*id), *ordinal)
-        });
-    match best {
-        Some((ordinal, member)) => Verdict::Do(Step::Transfer {
+        .partition(|(ordinal, _)| has_wrong_clock(facts, *ordinal));
+    let best = fit.into_iter().min_by_key(|(ordinal, id)| {
+        let stale = super::rollout::stale(facts, *ordinal).is_some();
+        (stale, view.lag(*id), *ordinal)
+    });
+    if let Some((ordinal, member)) = best {
+        return Verdict::Do(Step::Transfer {
             ordinal,
             member,
             why,
-        }),
-        None => Verdict::Block(Hold::new(
-            Reason::NoTransferTarget,
-            format!(
-                "cannot transfer leadership from pod {} ({why}): no other voter is ready and caught up",
-                facts.pod(view.leader_ordinal)
-            ),
-        )),
+        });
     }
+    let obstacle = match skewed.iter().min() {
+        Some((ordinal, _)) => format!(
+            "the clock of pod {} disagrees with the other voters; correct it on the pod's host",
+            facts.pod(*ordinal)
+        ),
+        None => "no other voter is ready and caught up".into(),
+    };
+    let leader = facts.pod(view.leader_ordinal);
+    let message = format!("cannot transfer leadership from pod {leader} ({why}): {obstacle}");
+    Verdict::Block(Hold::new(Reason::NoTransferTarget, message))
+}
+
+/// Whether a member would hand leadership back at once. Older releases do not say.
+pub(super) fn has_wrong_clock(facts: Facts<'_>, ordinal: Ordinal) -> bool {
+    let report = facts.observed.report(ordinal);
+    (report.and_then(|report| report.health.as_ref())).is_some_and(|health| health.has_wrong_clock)
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::ids::GroupId;
 
-use super::{Facts, replacement, space};
+use super::{Facts, replacement, scale, space};
 use crate::{controller::observe::raft_view::RaftView, labels, names::Ordinal};
 
 /// How long a pod must have been ready, so that one that keeps crashing is not chosen.
@@ -87,5 +87,6 @@ fn host(facts: Facts<'_>, ordinal: Ordinal) -> Option<&str> {
 fn can_lead(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> bool {
     replacement::is_sound(facts, view, ordinal)
         && space::can_send(facts, ordinal)
+        && !scale::has_wrong_clock(facts, ordinal)
         && (facts.readiness_seconds(ordinal)).is_none_or(|age| age >= STABLE_SECONDS)
 }
