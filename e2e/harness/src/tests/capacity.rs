@@ -42,6 +42,7 @@ export const thin = mutation(batch, (tx, { n }) => {
 export const add = mutation({ args: { client: t.int(), seq: t.int(), note: t.text() } },
   (tx, { note }) => tx.bulk.insert({ n: -1, text: note }));
 export const read = mutation(batch, (tx, { n }) => tx.bulk.byN.range({ n }).all().length);
+export const bulkRows = query(batch, (db, { n }) => db.bulk.byN.range({ n }).all());
 export const ping = query({ args: {} }, () => "pong");
 "#;
 
@@ -49,7 +50,7 @@ async fn start(flower: &Flower, spec: Value) -> Result<Load> {
     Load::extended(flower, 2, spec, BULK).await
 }
 
-/// Calls `fill`, `read` or `thin` on batches `0..count`.
+/// Calls `fill` or `thin` on batches `0..count`.
 async fn batches(flower: &Flower, name: &str, count: u32) -> Result<()> {
     call_batches(flower, name, 0..count).await
 }

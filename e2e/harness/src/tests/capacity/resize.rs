@@ -1,6 +1,6 @@
 //! Caches and workers follow a pod's resources.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use flower_api::{limits::MIB, report::Report};
 use serde_json::{Value, json};
 
@@ -10,6 +10,12 @@ use crate::flower::Flower;
 use crate::progress::wait_for;
 use crate::steady::Steady;
 use crate::tests::{Test, conditions::reported, plugin::plugin};
+use crate::workload::Caller;
+
+/// The results of these batches fill the query cache of a pod with 4 GiB.
+const BATCHES: u32 = 900;
+/// Less than that pod then uses, and just above the least to which it can shrink in place.
+const SHRUNK_MIB: u64 = 320;
 
 /// The test.
 pub const TEST: Test = Test {
@@ -21,7 +27,7 @@ pub const TEST: Test = Test {
 /// A lower limit for full caches.
 pub const SHRINK: Test = Test {
     name: "memory-shrinks",
-    description: "pods with full caches go from 1 GiB to 256 MiB under load, without a restart or a failed call",
+    description: "pods with full caches go from 4 GiB to 320 MiB under load, without a restart or a failed call",
     run: |fixture| Box::pin(shrink(fixture)),
 };
 
@@ -87,37 +93,32 @@ async fn run(fixture: Fixture) -> Result<String> {
     ))
 }
 
-/// Reads from the disk until the leader's value cache has grown past the new limit. Returns the
-/// leader's resident MiB.
+/// Fills the leader's page cache and query cache, and returns its resident MiB.
 async fn fill_caches(flower: &Flower) -> Result<u64> {
-    let mut resident = 0;
-    for _ in 0..20 {
-        let volume = flower.volume_folder(&flower.wait_leader().await?.0).await?;
-        let evict = "-name state.redb -exec dd if={} iflag=nocache count=0 ;";
-        let volume = volume.to_string_lossy();
-        let args = Vec::from_iter([&*volume].into_iter().chain(evict.split(' ')));
-        crate::run::run("find", &args).await?;
-        batches(flower, "read", 900).await?;
-        let (_, report) = flower.wait_leader().await?;
-        resident = report.footprint.resident_bytes.unwrap_or(0) / MIB;
-        if resident > 256 {
-            return Ok(resident);
-        }
+    let caller = Caller::of_leader(flower).await?;
+    for n in 0..BATCHES {
+        let args = json!({ "n": n });
+        (caller.query_with_retries("bulkRows", "fresh", &args)).await?;
     }
-    bail!("the leader uses only {resident} MiB")
+    let (_, report) = flower.wait_leader().await?;
+    let resident = report.footprint.resident_bytes.unwrap_or(0) / MIB;
+    ensure!(resident > SHRUNK_MIB, "the leader uses only {resident} MiB");
+    Ok(resident)
 }
 
 async fn shrink(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
-    let spec = json!({"resources": memory(1_024), "storage": {"size": "3Gi"}});
+    let spec = json!({"resources": memory(4_096), "storage": {"size": "3Gi"}});
     let load = start(&flower, spec).await?;
-    batches(&flower, "fill", 900).await?;
+    batches(&flower, "fill", BATCHES).await?;
     let before = fill_caches(&flower).await?;
     let (pods, steady) = (flower.incarnations().await?, Steady::start(&flower).await?);
     let terms = flower.wait_leader().await?.1.term;
 
-    flower.change(json!({"resources": memory(256)})).await?;
-    members(&flower, "the caches shrink", 3, sized_for(256)).await?;
+    flower
+        .change(json!({"resources": memory(SHRUNK_MIB)}))
+        .await?;
+    members(&flower, "the caches shrink", 3, sized_for(SHRUNK_MIB)).await?;
     flower.ready().await?;
     batches(&flower, "thin", 100).await?;
     ensure!(
