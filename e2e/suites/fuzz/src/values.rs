@@ -26,6 +26,8 @@ pub const RESULTS: Target = Target {
         vec![
             vec![7, 3, 0, 3, 129, 127, 5, 1, 0, 233],
             vec![9, 2, 3, 2, 200, 5, 16, 1, 9],
+            // A key with an unpaired surrogate.
+            vec![9, 253, 252, 2, 216, 5, 16, 9, 2],
         ]
     },
     run: results,

@@ -67,4 +67,6 @@ function decode(bytes) {
 
 const program = { args: { bytes: t.list(t.int(0, 255)) } };
 export const build = query(program, (_, { bytes }) => decode(bytes));
-export const stringify = query(program, (_, { bytes }) => JSON.stringify(decode(bytes)) ?? "null");
+// A result has U+FFFD for an unpaired surrogate, which is the only kind that JSON.stringify escapes.
+const wellFormed = (json) => json.replace(/\\(\\|ud[89a-f]..)/g, (all, rest) => (rest === "\\" ? all : "\ufffd"));
+export const stringify = query(program, (_, { bytes }) => wellFormed(JSON.stringify(decode(bytes)) ?? "null"));
