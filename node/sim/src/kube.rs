@@ -29,7 +29,7 @@ pub struct Objects {
     pub set_replicas: Option<u32>,
     /// The object's status.
     pub status: FlowerClusterStatus,
-    /// What the operator last said that it waits for.
+    /// The message of the operator's current hold.
     pub hold: Option<String>,
     /// Pods.
     pub pods: BTreeMap<Ordinal, Pod>,

@@ -96,8 +96,8 @@ impl Driver {
         });
     }
 
-    /// Waits until the cluster matches its spec. Wrong clocks stay wrong unless the operator asks
-    /// for their correction, as it does before it leaves such a member alone.
+    /// Waits until the cluster matches its spec. Clocks are corrected only if the operator's hold
+    /// names one.
     pub(super) fn await_spec(&mut self) -> Result<(), String> {
         let what = "the cluster matches its spec again";
         let is_done = |driver: &Self| is_whole(&driver.sim, &driver.kube);
