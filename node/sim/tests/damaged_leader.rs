@@ -1,9 +1,10 @@
-//! A leader that knows of damage in its state file, and has no successor at first. Without page
-//! checksums, a mutation that it ran would store wrong values on the sound members.
+//! A leader with damage in its state file. It must leave mutations to a sound member: without page
+//! checksums, one that it ran would store wrong values on the others.
 
 use std::{ops::Range, time::Duration};
 
-use flower_api::{admin::AdminApi, integrity::Scrub};
+use flower_api::{admin::AdminApi, integrity::Scrub, wire::code};
+use flower_load::target::AttemptResult;
 use flower_sim::{
     cluster::{Cluster, endpoint},
     entropy,
@@ -46,11 +47,11 @@ fn pass(sim: &mut Simulation, seconds: u64) {
 }
 
 /// Forms a group with some rows on disk, and returns its hosts, the leader first.
-fn start(seed: u64) -> (Simulation, [String; 3]) {
+fn start(seed: u64, limits: NodeLimits) -> (Simulation, [String; 3]) {
     let mut sim = Simulation::new(&Shape {
         seed,
         hosts: hosts(),
-        limits: NodeLimits::default(),
+        limits,
         latency_ms: 3,
         disk_bytes: 1 << 30,
     });
@@ -63,13 +64,18 @@ fn start(seed: u64) -> (Simulation, [String; 3]) {
     (sim, order.try_into().unwrap())
 }
 
-/// Flips a bit in each copy of the first register, and has a scrub find that.
-fn damage(sim: &mut Simulation, host: &str) {
+/// Flips a bit in each copy of the first register.
+fn flip(sim: &Simulation, host: &str) {
     let disk = &sim.places[host].disk;
     let file = disk.contents(FileName::State).unwrap();
     for at in (0..file.len()).filter(|at| file[*at..].starts_with(MARK.as_bytes())) {
         disk.flip(FileName::State, 8 * at as u64);
     }
+}
+
+/// Flips those bits, and has a scrub find that.
+fn damage(sim: &mut Simulation, host: &str) {
+    flip(sim, host);
     let (at, member) = (endpoint(host), sim.node(host).member.unwrap());
     sim.script(|name, audit| async move {
         let cluster = Cluster::new(&name, &audit);
@@ -80,10 +86,34 @@ fn damage(sim: &mut Simulation, host: &str) {
 }
 
 #[test]
+fn the_call_that_finds_the_damage_succeeds_when_it_is_retried() {
+    entropy::with_seed(1, || {
+        let uncached = NodeLimits {
+            page_cache_bytes: 0,
+            ..NodeLimits::default()
+        };
+        let (mut sim, [leader, follower, _]) = start(1, uncached);
+        flip(&sim, &leader);
+        let (first, retried) = sim.script(|name, audit| async move {
+            let cluster = Cluster::new(&name, &audit);
+            let first = cluster.mutate(&follower, "put", "again", &put(0)).await;
+            let retried = cluster.write(&[follower], "put", "again", &put(0)).await;
+            (first, retried)
+        });
+        let AttemptResult::Problem(problem) = first else {
+            panic!("the call did not read the damaged page: {first:?}");
+        };
+        assert_eq!(problem.code, code::STORAGE_DAMAGED);
+        assert!(problem.retryable);
+        assert_eq!(retried, (json!(2), false));
+    });
+}
+
+#[test]
 fn after_winning_an_election_it_serves_nothing_and_hands_over() {
     for seed in 1..=4 {
         entropy::with_seed(seed, move || {
-            let (mut sim, [leader, damaged, sound]) = start(seed);
+            let (mut sim, [leader, damaged, sound]) = start(seed, NodeLimits::default());
             damage(&mut sim, &damaged);
             // It wins, because its log is the longer one.
             sim.crash(&sound, false);
@@ -106,7 +136,7 @@ fn after_winning_an_election_it_serves_nothing_and_hands_over() {
 #[test]
 fn a_mutation_that_waits_for_a_quorum_runs_on_the_member_that_returns() {
     entropy::with_seed(1, || {
-        let (mut sim, [damaged, sound, other]) = start(1);
+        let (mut sim, [damaged, sound, other]) = start(1, NodeLimits::default());
         sim.crash(&sound, false);
         sim.crash(&other, false);
         pass(&mut sim, 3);

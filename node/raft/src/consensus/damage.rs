@@ -190,6 +190,7 @@ impl DamageMonitor {
         let mode = role.mode(&state.peers.lock(), last.unwrap_or(Mode::Withdrawn));
         containment.mode = Some(mode);
         state.set_mode(mode);
+        (self.local.env.tasks).set_last_resort(mode != Mode::Withdrawn);
         match mode {
             _ if last == Some(mode) => {}
             Mode::Withdrawn => warn!("taking no calls, because the state file is damaged"),
@@ -232,6 +233,7 @@ impl DamageMonitor {
         }
         info!("a snapshot has replaced the damaged state file");
         env.tasks.set_damaged(false);
+        env.tasks.set_last_resort(false);
         state.set_mode(Mode::ReadWrite);
         state.peers.lock().clear();
         self.request_scrub();

@@ -42,6 +42,8 @@ pub struct Tasks {
     requests: Option<Handle>,
     /// Whether the state file is known to be damaged.
     damaged: Arc<AtomicBool>,
+    /// Whether the node serves from a damaged state file, because no other member can.
+    last_resort: Arc<AtomicBool>,
     /// The memory that all tasks share.
     pub(super) memory: Account,
 }
@@ -63,6 +65,7 @@ impl Tasks {
             consensus: None,
             requests: None,
             damaged: Arc::default(),
+            last_resort: Arc::default(),
             memory: Account::default(),
         }
     }
@@ -171,6 +174,15 @@ impl Tasks {
     #[doc(hidden)]
     pub fn set_damaged(&self, damaged: bool) {
         self.damaged.store(damaged, Ordering::Relaxed);
+    }
+
+    #[doc(hidden)]
+    pub fn set_last_resort(&self, is_last_resort: bool) {
+        self.last_resort.store(is_last_resort, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_last_resort(&self) -> bool {
+        self.last_resort.load(Ordering::Relaxed)
     }
 
     /// Fails unless a damaged state file explains a failed read. The node outlives damage, because

@@ -2,15 +2,22 @@
 
 use flower_api::{internal::errors, wire::Problem};
 
+use crate::env::Tasks;
+
 pub fn malformed(detail: impl Into<String>) -> Box<Problem> {
     Box::new(errors::MALFORMED.problem(detail))
 }
 
-/// The error for a call that has read a damaged part of the state file.
-pub fn damaged(error: &flower_engine::ViewError) -> Box<Problem> {
+/// The error for a call that has read a damaged part of the state file. It is retryable until
+/// the node knows that no other member can serve in its place.
+pub fn damaged(tasks: &Tasks, error: &flower_engine::ViewError) -> Box<Problem> {
     let detail = format!(
         "{}. Use another node, or restore a backup if this is the only one",
         error.0
     );
-    Box::new(errors::STORAGE_DAMAGED.problem(detail))
+    let problem = errors::STORAGE_DAMAGED.problem(detail);
+    Box::new(match tasks.is_last_resort() {
+        true => problem,
+        false => problem.retryable(),
+    })
 }

@@ -531,8 +531,10 @@ impl Driver {
             _ => {}
         }
         let outcome = outcome.or_else(|error| {
-            self.parts.env.tasks.tolerate(&error)?;
-            Ok::<_, Fatal>((Prepared::Refuse(damaged(&error)), Some(Arc::default())))
+            let tasks = &self.parts.env.tasks;
+            tasks.tolerate(&error)?;
+            let refusal = Prepared::Refuse(damaged(tasks, &error));
+            Ok::<_, Fatal>((refusal, Some(Arc::default())))
         })?;
         let evaluation = Evaluation {
             command,

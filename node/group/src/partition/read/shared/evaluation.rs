@@ -21,7 +21,7 @@ pub fn read_stamp(env: &Env, what: &str, revision: Revision) -> Stamp {
 /// The error for a failed read of the state. Unless the file is damaged, the node stops.
 pub fn unreadable(tasks: &Tasks, error: &ViewError) -> Box<Problem> {
     let Err(fatal) = tasks.tolerate(error) else {
-        return damaged(error);
+        return damaged(tasks, error);
     };
     tasks.fail(fatal);
     let detail = "this node cannot read its state and is stopping; use another node";
