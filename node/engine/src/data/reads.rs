@@ -36,6 +36,11 @@ impl Window {
             && (space != Space::Data || key.ends_with(ROW_TAIL))
     }
 
+    /// Whether it can hold no key. Merging with such a window would shorten another.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.to.as_ref().is_some_and(|to| *to <= self.from)
+    }
+
     fn ends_before(&self, key: &[u8]) -> bool {
         self.to.as_ref().is_some_and(|to| to < key)
     }
@@ -155,6 +160,9 @@ impl ReadSetBuilder {
 
     /// Records a scan of a half-open range.
     pub fn window(&mut self, window: Window) {
+        if window.is_empty() {
+            return;
+        }
         // Extend the last window if this is its next chunk.
         if let Some(last) = self.windows.last_mut()
             && last.space == window.space
@@ -266,7 +274,6 @@ mod tests {
             }
             let windows: Vec<Window> = windows
                 .into_iter()
-                .filter(|(_, from, to)| to.as_ref().is_none_or(|to| from < to))
                 .map(|(space, from, to)| Window { space, from: from.into(), to: to.map(Bytes::from) })
                 .collect();
             for window in &windows {
@@ -292,7 +299,7 @@ mod tests {
             }
             let distinct: BTreeSet<_> = set.records().collect();
             prop_assert_eq!(distinct.len(), set.records().count());
-            prop_assert_eq!(set.bytes() == 0, records.is_empty() && windows.is_empty());
+            prop_assert_eq!(set.bytes() == 0, records.is_empty() && windows.iter().all(Window::is_empty));
         }
     }
 

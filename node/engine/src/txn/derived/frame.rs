@@ -63,7 +63,7 @@ impl Frame {
     /// Records a scan of an index window; `present` means that it was not empty.
     pub fn window(&mut self, index: &IndexName, window: Window, present: bool) {
         self.empty &= !present;
-        if !self.stored {
+        if !self.stored || window.is_empty() {
             return;
         }
         let last = self.deps.iter_mut().rev().find_map(|dep| match dep {

@@ -79,6 +79,26 @@ fn windows_are_invalidated_only_by_writes_inside_them() {
     assert_eq!(db.query("see", json!({})), json!([4, 0, 5, 1, 1]));
 }
 
+#[test]
+fn counting_an_inverted_range_loses_no_other_dependency() {
+    let mut db = database(
+        "import { derived, mutation, query, t, table } from '@flower/sdk';
+        table('visits', { shop: t.text() }, { indexes: { byShop: { on: ['shop'], count: true } } });
+        const count = (db, gte, lt) => db.visits.byShop.range({ shop: { gte, lt } }).count();
+        const both = derived('both', { at: t.text() }, t.int(), (db, { at }) => count(db, 'x', at) + count(db, at, 'f'),
+          { materialize: 'always' });
+        export const visit = mutation({}, (tx, { shop }) => {
+          tx.visits.insert({ shop });
+          tx.get(both, { at: 'c' });
+        });
+        export const see = query({}, (db) => db.get(both, { at: 'c' }));",
+    );
+    for visits in 1..=2 {
+        db.mutate("visit", json!({"shop": "d"}));
+        assert_eq!(db.query("see", json!({})), json!(visits));
+    }
+}
+
 const SPANS: &str = "
 import { derived, mutation, query, t, table } from '@flower/sdk';
 table('visits', { day: t.int() }, { indexes: { byDay: ['day'] } });
