@@ -32,7 +32,7 @@ async function serveReads({ node, container }, situation) {
 
 /** The node's own reads fill the cgroup, so that the kernel must reclaim. @param {Pod} pod */
 async function reachLimit(pod) {
-  const reads = await readUntil(pod.node, LARGE, () => pod.container.field("memory.events", "max") > 0);
+  const reads = await readUntil(pod.node, LARGE, () => pod.container.hasReachedLimit());
   await serveReads(pod, `at the limit after ${reads} reads`);
   await compareMetrics(pod);
 }

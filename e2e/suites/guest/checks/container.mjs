@@ -22,6 +22,11 @@ export class Container extends Cgroup {
     limitPod();
   }
 
+  /** The pod is charged a little more, so its limit is usually the one that is hit. Its events include the container's. */
+  hasReachedLimit() {
+    return this.field("../memory.events", "max") > 0;
+  }
+
   /** The program sees only this cgroup, as the root of a read-only hierarchy. @param {string[]} program */
   command(program) {
     const remount = `umount ${ROOT} && mount -t cgroup2 -o ro none ${ROOT} && exec "$@"`;

@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import { MIB } from "../../memory/cgroup.mjs";
 import { randomText } from "../../memory/loads.mjs";
+import { say } from "./lab.mjs";
 
 /**
  * @typedef {import("../../memory/cluster.mjs").Node} Node
@@ -13,6 +15,7 @@ import { randomText } from "../../memory/loads.mjs";
 export const LARGE = { folders: 8000, documents: 20, length: 3900 };
 const BATCH_BYTES = 2 ** 20;
 const READERS = 4;
+const READS_PER_REPORT = 250;
 let reader = 0;
 
 /** Makes a node a group of one, and fills it. @param {Node} node @param {Shape} shape */
@@ -46,6 +49,7 @@ export async function readUntil(node, shape, isReached) {
   async function keepReading() {
     while (!isReached(reads)) {
       assert(reads++ < maxReads, `${maxReads} reads did not lead to ${isReached}`);
+      if (reads % READS_PER_REPORT === 0) say(`${reads} reads so far, and memory.current is ${Math.round(Number(node.cgroup.read("memory.current")) / MIB)} MiB`);
       await readFolder(node, shape, (reader * stride) % shape.folders);
     }
   }

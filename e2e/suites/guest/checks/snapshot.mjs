@@ -30,7 +30,7 @@ async function receiveSnapshot({ node, container }) {
     await scope.sleep(1000);
     assert((await node.admin.json("/v1/admin/report")).imagesReceived > 0, `${node.name} has not installed it`);
   });
-  assert(container.field("memory.events", "max") > 0, "the snapshot did not fill the cgroup");
+  assert(container.hasReachedLimit(), "the snapshot did not fill the cgroup");
   say(`${node.name} has installed the snapshot, and written ${Math.round(container.keyed("io.stat", "wbytes") / MIB)} MiB`);
 }
 
