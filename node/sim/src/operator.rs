@@ -1,7 +1,7 @@
 //! The simulated operator: the real planner over observations from the simulated network, one step
 //! per reconciliation. It is stateless, so it can be killed between any two calls.
 
-use std::{cmp::Ordering, collections::BTreeMap, time::Duration};
+use std::{cmp::Ordering, time::Duration};
 
 use flower_api::{
     ClusterId, GroupId,
@@ -110,14 +110,15 @@ fn spec(objects: &crate::kube::Objects) -> ValidatedCluster {
     }
 }
 
+/// Reads the objects before the reports, as the real operator does. An older report could describe
+/// the volume that a new claim has replaced.
 async fn observe(admin: &SimAdmin, kube: &Kube) -> Observed {
-    let ordinals: Vec<Ordinal> = kube.objects().pods.keys().copied().collect();
+    let mut observed = read_objects(&kube.objects());
     let mut requests = tokio::task::JoinSet::new();
-    for ordinal in ordinals {
+    for &ordinal in observed.pods.keys() {
         let admin = admin.clone();
         requests.spawn(async move { (ordinal, admin.report(&endpoint(&host(ordinal))).await) });
     }
-    let mut nodes = BTreeMap::new();
     while let Some(Ok((ordinal, response))) = requests.join_next().await {
         let node = match response {
             Ok(report) if report.identity.name != host(ordinal) => NodeView::Unreachable {
@@ -128,20 +129,21 @@ async fn observe(admin: &SimAdmin, kube: &Kube) -> Observed {
                 why: error.to_string(),
             },
         };
-        nodes.insert(ordinal, node);
+        if let Some(pod) = observed.pods.get_mut(&ordinal) {
+            pod.ready = matches!(&node, NodeView::Reported(report) if report.ready);
+        }
+        observed.nodes.insert(ordinal, node);
     }
-    let objects = kube.objects();
+    observed
+}
+
+fn read_objects(objects: &crate::kube::Objects) -> Observed {
     let pods = objects.pods.iter().map(|(ordinal, pod)| {
-        let reported = nodes.get(ordinal).and_then(|node| match node {
-            NodeView::Reported(report) => Some(report.ready),
-            NodeView::Unreachable { .. } => None,
-        });
         let view = PodView {
             uid: pod.uid.clone(),
             ip: Some(host(*ordinal)),
             started: true,
             running: pod.running,
-            ready: reported == Some(true),
             terminating: pod.terminating,
             template_hash: Some(pod.template.to_string()),
             ..PodView::default()
@@ -165,7 +167,6 @@ async fn observe(admin: &SimAdmin, kube: &Kube) -> Observed {
         statefulset: set,
         pods: pods.collect(),
         claims: claims.collect(),
-        nodes: nodes.clone(),
         auth: AuthView::Present(vec![ADMIN_TOKEN.into()]),
         app: AppView::Bundle {
             hash: hex(&Sha256::digest(objects.bundle.as_bytes())),
