@@ -33,12 +33,12 @@ impl Transaction {
             }
             self.remove(&id)?;
         }
-        if last {
-            self.drop_hollow()?;
-        }
         self.collect()?;
+        // This comes first, because a root above a deferred cell may only seem hollow.
         self.deferred()?;
         if last {
+            self.drop_hollow()?;
+            self.collect()?;
             self.rejected()?;
         }
         Ok(HostAction::Done)

@@ -407,6 +407,32 @@ fn a_cycle_that_loses_its_readers_is_not_an_error() {
     }
 }
 
+const LATE: &str = "
+import { derived, mutation, t, table } from '@flower/sdk';
+table('links', { name: t.text(), on: t.text() }, { indexes: { byName: ['name'] } });
+const end = derived('end', { name: t.text() }, t.text(), (db, key, get) => {
+  const found = db.links.byName.range(key).first();
+  return found ? get(end, { name: found.on }) : key.name;
+}, { materialize: 'always' });
+const top = derived('top', { name: t.text() }, t.text(), (db, key, get) => get(end, key), { materialize: 'always' });
+export const link = mutation({}, (tx, { read, on }) => {
+  tx[read].get({ name: 'a' });
+  tx.links.insert({ name: 'a', on });
+});
+";
+
+/// A root that found nothing when the handler read it still counts once a later write gives it data.
+#[test]
+fn a_cycle_below_a_root_that_was_hollow_is_an_error() {
+    for (read, cells) in [("end", 2), ("top", 3)] {
+        let mut db = database(LATE);
+        let refused = db.fails("link", json!({"read": read, "on": "a"}));
+        assert_eq!(refused.code, "derived-cycle");
+        db.mutate("link", json!({"read": read, "on": "b"}));
+        assert_eq!(db.count(Space::Cells), cells);
+    }
+}
+
 /// An error that a function catches does not affect a cycle that it hits later.
 #[test]
 fn a_caught_key_error_does_not_make_an_unread_cycle_fail() {
