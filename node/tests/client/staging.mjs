@@ -40,7 +40,7 @@ const stagedCount = async () => (await nodes[0].flower("partition list --output 
 await add(Array(300).fill(1), ["_", "acme"]);
 
 // A staged bundle survives writes, a move and restarts.
-assert.match(await deploy("--stage -", app(2)), /Staged.*adds index items.by2/s);
+assert.match(await deploy("--stage -", app(2)), /Staged.*adds index items.by2 on n \(300 rows in the default partition\)/s);
 assert.equal(await stagedCount(), 3);
 await add([5, 6]);
 await nodes[0].flower("partition move acme --to 0");

@@ -13,6 +13,7 @@ use flower_api::{
 };
 use flower_engine::{
     Deployment, View, ViewError, deploy, js,
+    partition::catalog,
     sequencer::{Command, Reply},
 };
 use flower_group::{
@@ -94,7 +95,7 @@ impl Deployer {
                 let deployed = Deployed {
                     hash,
                     changed,
-                    changes: [changes, warnings].concat(),
+                    changes: [self.qualify_row_counts(changes), warnings].concat(),
                 };
                 if building {
                     self.group.builder.wake();
@@ -106,6 +107,18 @@ impl Deployer {
             }
             other => Err(unexpected_reply("a deployment", &other)),
         }
+    }
+
+    /// The planner counts only the rows of `_`. Says so, if the cluster may have other partitions.
+    pub(super) fn qualify_row_counts(&self, changes: Vec<String>) -> Vec<String> {
+        if let Ok(None) = catalog::config(&*self.group.consensus.view()) {
+            return changes;
+        }
+        let qualify = |change: String| match change.strip_suffix(" rows)") {
+            Some(count) => format!("{count} rows in the default partition)"),
+            None => change,
+        };
+        changes.into_iter().map(qualify).collect()
     }
 
     /// Checks a deployment against the named partitions, and returns warnings.

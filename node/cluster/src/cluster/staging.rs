@@ -119,7 +119,7 @@ impl Deployer {
                 Ok(Deployed {
                     hash,
                     changed,
-                    changes,
+                    changes: self.qualify_row_counts(changes),
                 })
             }
             other => Err(unexpected_reply("a deployment", &other)),
