@@ -230,6 +230,11 @@ fn count(plan: &ClusterPlan, is_wanted: impl Fn(WorkKind) -> bool) -> usize {
     plan.work.iter().filter(|one| is_wanted(one.kind)).count()
 }
 
+/// A number with its noun, such as `1 pod` or `3 pods`.
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 fn pods(new: &ValidatedCluster, plan: &ClusterPlan, effects: &mut Effects) {
     let mut add = |work: WorkKind, kind, message: &dyn Fn(usize) -> String| {
         let pods = count(plan, |one| match one {
@@ -242,25 +247,30 @@ fn pods(new: &ValidatedCluster, plan: &ClusterPlan, effects: &mut Effects) {
     };
     let size = &new.storage_size;
     add(WorkKind::Creation, Info, &|n| {
-        format!("creates {n} pods with volumes of {size}")
+        let volumes = if n == 1 { "a volume" } else { "volumes" };
+        format!("creates {} with {volumes} of {size}", counted(n, "pod"))
     });
     add(WorkKind::Hibernation, Disruption, &|_| {
         "stops all pods, with their timers and backups".to_owned()
     });
     add(WorkKind::Wake, Info, &|_| "starts all pods".to_owned());
     add(WorkKind::Resize, Info, &|n| {
+        let pods = counted(n, "pod");
         format!(
-            "resizes {n} pods in place; a pod restarts if its worker count changes or its version cannot shrink. If its node lacks room, it moves or keeps its old resources"
+            "resizes {pods} in place; a pod restarts if its worker count changes or its version cannot shrink. If its node lacks room, it moves or keeps its old resources"
         )
     });
-    add(WorkKind::Repair, Restart, &|n| {
-        format!("restarts {n} pods, one at a time in each group, the leader last")
+    add(WorkKind::Repair, Restart, &|n| match n {
+        1 => "restarts 1 pod".to_owned(),
+        _ => format!("restarts {n} pods, one at a time in each group, the leader last"),
     });
-    add(WorkKind::Addition, Move, &|n| {
-        format!("adds {n} members, each of which copies its group's data")
+    add(WorkKind::Addition, Move, &|n| match n {
+        1 => "adds 1 member, which copies its group's data".to_owned(),
+        _ => format!("adds {n} members, each of which copies its group's data"),
     });
-    add(WorkKind::Removal, DataAtRisk, &|n| {
-        format!("removes {n} members and deletes their volumes")
+    add(WorkKind::Removal, DataAtRisk, &|n| match n {
+        1 => "removes 1 member and deletes its volume".to_owned(),
+        _ => format!("removes {n} members and deletes their volumes"),
     });
     if new.replicas == 1 {
         add(WorkKind::Repair, Disruption, &|_| {
@@ -274,15 +284,21 @@ fn pods(new: &ValidatedCluster, plan: &ClusterPlan, effects: &mut Effects) {
 fn volumes(new: &ValidatedCluster, plan: &ClusterPlan, effects: &mut Effects) {
     let size = &new.storage_size;
     if let count @ 1.. = count(plan, |kind| kind == WorkKind::Expansion) {
-        let message = format!(
-            "expands {count} volumes to {size}, or replaces them if their class cannot grow"
-        );
+        let message = match count {
+            1 => format!("expands 1 volume to {size}, or replaces it if its class cannot grow"),
+            _ => format!(
+                "expands {count} volumes to {size}, or replaces them if their class cannot grow"
+            ),
+        };
         effects.add(Info, message);
     }
     if let count @ 1.. = count(plan, |kind| matches!(kind, WorkKind::Replacement(_))) {
-        let message = format!(
-            "replaces {count} volumes, one at a time in each group, if the data fits in {size}"
-        );
+        let message = match count {
+            1 => format!("replaces 1 volume if the data fits in {size}"),
+            _ => format!(
+                "replaces {count} volumes, one at a time in each group, if the data fits in {size}"
+            ),
+        };
         effects.add(Move, message);
     }
 }
@@ -300,8 +316,14 @@ fn operations(state: &ClusterState, plan: &ClusterPlan, effects: &mut Effects) {
             WhenDeleted::Retain => "keeps",
             WhenDeleted::Delete => "deletes",
         };
+        let partitions = counted(partitions as usize, "partition");
+        let groups = match after {
+            1 => "group".to_owned(),
+            _ => format!("{after} groups"),
+        };
+        let pods = counted(pods, "pod");
         let message = format!(
-            "moves {partitions} partitions to the first {after} groups if they fit, then removes {pods} pods and {claims} their emptied volumes"
+            "moves {partitions} to the first {groups} if they fit, then removes {pods} and {claims} the emptied volumes"
         );
         effects.add(Move, message);
     }

@@ -85,6 +85,18 @@ fn less_protection_is_reported() {
 }
 
 #[test]
+fn a_single_pod_is_named_in_the_singular() {
+    let live = flower_cluster("db", json!({ "replicas": 1 }));
+    let wanted = flower_cluster("db", json!({ "replicas": 1, "image": "b" }));
+    let effects = preview::cluster(Some(&live), &wanted);
+    assert_eq!(effects[1].message, "restarts 1 pod");
+    let effects = preview::cluster(None, &wanted);
+    let is_creation =
+        |one: &preview::Effect| one.message.starts_with("creates 1 pod with a volume");
+    assert!(effects.iter().any(is_creation), "{effects:?}");
+}
+
+#[test]
 fn a_partition_change_shows_moves_and_full_quotas() {
     let partition = |mut spec: Value| {
         spec["clusterName"] = json!("db");
