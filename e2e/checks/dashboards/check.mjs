@@ -19,7 +19,6 @@ const load = createRequire(join(tools, "index.js"));
 // The package expects a browser.
 const { window } = new (load("jsdom").JSDOM)("", { url: "http://localhost" });
 Object.assign(globalThis, { window, document: window.document, localStorage: window.localStorage });
-globalThis.navigator ??= window.navigator;
 const grafana = load("@grafana/data");
 
 /** @type {{ title: string, panels: Panel[] }[]} */
@@ -60,9 +59,9 @@ const declarations = dashboards.flatMap(({ panels, ...dashboard }) => [
 writeFileSync(
   join(tools, "dashboards.ts"),
   `import type { Dashboard, Panel, RowPanel } from "@grafana/schema";
-import type * as bars from "@grafana/schema/dist/types/raw/composable/bargauge/panelcfg/x/BarGaugePanelCfg_types.gen.d.ts";
-import type * as stat from "@grafana/schema/dist/types/raw/composable/stat/panelcfg/x/StatPanelCfg_types.gen.d.ts";
-import type * as series from "@grafana/schema/dist/types/raw/composable/timeseries/panelcfg/x/TimeSeriesPanelCfg_types.gen.d.ts";
+import type * as bars from "@grafana/schema/dist/esm/raw/composable/bargauge/panelcfg/x/BarGaugePanelCfg_types.gen";
+import type * as stat from "@grafana/schema/dist/esm/raw/composable/stat/panelcfg/x/StatPanelCfg_types.gen";
+import type * as series from "@grafana/schema/dist/esm/raw/composable/timeseries/panelcfg/x/TimeSeriesPanelCfg_types.gen";
 
 // Enums become their values, and every field is optional because Grafana fills in defaults.
 type Json<T> = T extends string ? \`\${T}\`
