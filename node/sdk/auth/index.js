@@ -41,6 +41,18 @@ const TRANSIENT = [429, 502, 503, 504];
 // This creates better-auth's property of `globalThis`, which is frozen once the bundle has loaded.
 getBetterAuthVersion();
 
+/**
+ * The passkey plugin's CBOR decoder compares its input with `SharedArrayBuffer.prototype`, without
+ * testing for that global. The runtime has no shared memory, so a class without instances answers it.
+ */
+function defineSharedArrayBuffer() {
+  /** @type {Unchecked} */ (globalThis).SharedArrayBuffer ??= class SharedArrayBuffer {
+    constructor() {
+      throw new TypeError("SharedArrayBuffer is not available in Flower; use ArrayBuffer");
+    }
+  };
+}
+
 /** @type {(status: number, code: string, message: string) => Response} */
 const refusal = (status, code, message) => Response.json({ code, message }, { status });
 
@@ -86,6 +98,7 @@ function withCors(response, origin, request) {
 /** @type {(options?: import("./index.js").Options) => import("./index.js").Logins} */
 export function flowerAuth(given = {}) {
   const options = parseOptions(given);
+  if (pluginsOf(options).has("passkey")) defineSharedArrayBuffer();
   const secretsOf = declareSecrets();
   const schema = getAuthTables({ ...options.library, plugins: [...pluginsOf(options).values()] });
   const counters = declareCounters();
