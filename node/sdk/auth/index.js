@@ -46,7 +46,7 @@ getBetterAuthVersion();
  * testing for that global. The runtime has no shared memory, so a class without instances answers it.
  */
 function defineSharedArrayBuffer() {
-  /** @type {Unchecked} */ (globalThis).SharedArrayBuffer ??= class SharedArrayBuffer {
+  /** @type {Unchecked} */ (globalThis).SharedArrayBuffer ??= class {
     constructor() {
       throw new TypeError("SharedArrayBuffer is not available in Flower; use ArrayBuffer");
     }
