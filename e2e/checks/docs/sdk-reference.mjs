@@ -4,11 +4,14 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { requireTool, root } from "./tools.mjs";
 
-/** @import { Statement } from "typescript" */
+/** @import { Statement } from "typescript/ast" */
 /** @typedef {{ isExported: boolean, isType: boolean, comments: string[], declarations: string[] }} Entry */
 
-/** @type {typeof import("typescript")} */
-const ts = requireTool("typescript");
+/** @type {typeof import("typescript/ast")} */
+const ts = requireTool("typescript/ast");
+/** @type {typeof import("typescript/sync")} */
+const { API } = requireTool("typescript/sync");
+using compiler = new API();
 
 /** The modules of each page, with their files in node/sdk. */
 const PAGES = {
@@ -34,7 +37,7 @@ const PAGES = {
 function nameOf(statement) {
   if (ts.isImportDeclaration(statement) || ts.isExportDeclaration(statement)) return undefined;
   const [declaration] = ts.isVariableStatement(statement) ? statement.declarationList.declarations : [statement];
-  const name = ts.getNameOfDeclaration(/** @type {import("typescript").Declaration} */ (declaration));
+  const name = ts.getNameOfDeclaration(/** @type {import("typescript/ast").Declaration} */ (declaration));
   if (!name) throw new Error(`cannot document this statement: ${statement.getText()}`);
   return name.getText();
 }
@@ -50,8 +53,8 @@ function entriesOf(files) {
   /** @type {Map<string, Entry>} */
   const entries = new Map();
   for (const file of files) {
-    const source = ts.createSourceFile(file, readFileSync(join(root, "node/sdk", file), "utf8"), ts.ScriptTarget.Latest, true);
-    for (const statement of source.statements) {
+    using parsed = compiler.createSourceFileFromFile(join(root, "node/sdk", file));
+    for (const statement of parsed.sourceFile.statements) {
       const name = nameOf(statement);
       if (!name) continue;
       const text = statement.getText().replace(/^ *\/\/ biome-ignore.*\n/gm, "");

@@ -5,20 +5,13 @@ import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:https";
 import { test } from "node:test";
-import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from "node:zlib";
+import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync, zstdCompressSync } from "node:zlib";
 import { until } from "../client/dev-cluster.mjs";
 import { dotenv, mockService, serve } from "./actions-support.mjs";
 import { project } from "./project.mjs";
 
 const TEXT = "a,b\n1,é\n".repeat(5_000);
 const LIMIT = 64 << 10;
-
-/** A zstd frame with one uncompressed block, because Node 20 has no encoder. */
-function zstdFrame(bytes) {
-  const head = Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x38, 0, 0, 0]);
-  head.writeUIntLE((bytes.length << 3) | 1, 6, 3);
-  return Buffer.concat([head, bytes]);
-}
 
 async function secureServer(t, identity) {
   const server = createServer(identity, (_, response) => response.end("secure"));
@@ -49,7 +42,7 @@ await test("fetch", async (t) => {
     ["deflate", deflateRawSync],
     ["br", brotliCompressSync],
     ["X-Gzip, identity, br", (bytes) => brotliCompressSync(gzipSync(bytes))],
-    ["gzip,zstd", (bytes) => zstdFrame(gzipSync(bytes))],
+    ["gzip,zstd", (bytes) => zstdCompressSync(gzipSync(bytes))],
   ];
 
   await t.test("compressed bodies are decoded, and lose the headers of their encoded form", async () => {

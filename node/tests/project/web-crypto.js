@@ -5,8 +5,8 @@ const hex = (data) => Array.from(new Uint8Array(data), (byte) => byte.toString(1
 const unhex = (text) => Uint8Array.from(text.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
 const bytes = (length, first = 1) => Uint8Array.from({ length }, (_, at) => first + 7 * at);
 const each = (cases, run) => Promise.all(cases.map(run));
-/** The result as hexadecimal if it is bytes, or the name of the error, which Node.js 20 misspells in one case. */
-const outcome = (promise) => promise.then((value) => (value instanceof ArrayBuffer ? hex(value) : value), ({ name }) => name.replace("Exception", "Error"));
+/** The result as hexadecimal if it is bytes, or the name of the error. */
+const outcome = (promise) => promise.then((value) => (value instanceof ArrayBuffer ? hex(value) : value), ({ name }) => name);
 const secret = (name, length, usages, extractable = false) => subtle.importKey("raw", bytes(length), name, extractable, usages);
 const MESSAGE = bytes(100);
 

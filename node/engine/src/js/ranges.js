@@ -56,7 +56,7 @@
     }
   }
 
-  /** @type {(value: unknown) => value is Row} */
+  /** @param {unknown} value @returns {value is Row} */
   const isObject = (value) => typeof value === "object" && value !== null;
 
   /**

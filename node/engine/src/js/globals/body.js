@@ -12,7 +12,7 @@
 
   /** @type {(value: unknown, type: string) => boolean} */
   const isA = (value, type) => actions.pipes !== undefined && value instanceof Reflect.get(globalThis, type);
-  /** @type {(value: unknown) => value is ReadableStream} */
+  /** @param {unknown} value @returns {value is ReadableStream} */
   const isStream = (value) => isA(value, "ReadableStream");
   /** The standard keeps this flag from applications, and so does the package. */
   const isDisturbed = (/** @type {Unchecked} */ stream) => stream._disturbed === true;

@@ -219,7 +219,7 @@
         z: (style) => (style === "short" ? shortName(String(timeZone), ms, offset, abbreviation) : offsetText(offset, style === "longOffset")),
       };
       return this.#pattern.map((piece) => {
-        const type = TYPES[/** @type {keyof TYPES} */ (piece)];
+        const type = TYPES[/** @type {keyof typeof TYPES} */ (piece)];
         return type ? { type, value: values[piece](fields[type]) } : { type: "literal", value: piece.replace("@", "at") };
       });
     }
