@@ -33,13 +33,25 @@ function randomCase() {
   const fields = { weekday: names, year: numbers, month: [...numbers, ...names], day: numbers, hour: numbers, minute: numbers, second: numbers };
   const options = Object.fromEntries([
     ...(random() < 0.2 ? some(0.6, { dateStyle: styles, timeStyle: styles }) : some(pick([0, 0.25, 0.6, 0.9]), fields)),
-    // Without `hourCycle`, releases differ on whether `hour12: false` shows midnight as 24.
-    ...some(0.15, { era: names, fractionalSecondDigits: [1, 2, 3], hour12: [true], timeZoneName: ["short", "shortOffset", "longOffset", "long"] }),
+    ...some(0.15, { era: names, fractionalSecondDigits: [1, 2, 3], hour12: [true, false], timeZoneName: ["short", "shortOffset", "longOffset", "long"] }),
     ...some(0.4, { hourCycle: ["h11", "h12", "h23", "h24"], timeZone: ["asia/kolkata", "America/Chicago", "Etc/GMT+5", "GMT", "Europe/London"] }),
   ]);
   const ms = pick([0, 43_200_000, 8.64e15, -8.64e15, -1e14, Math.floor(random() * 54 * YEAR), Math.floor(random() * 54 * YEAR)]);
   const method = pick(["Intl", "Intl", "toLocaleString", "toLocaleDateString", "toLocaleTimeString"]);
   return [method, pick([null, "en", "en-us", ["en-US", "de"], "en-u-hc-h23", "en-GB"]), options, ms];
+}
+
+/**
+ * The same case with its default fields spelled out, where V8 gets those wrong: it ignores the cycles h11 and h24
+ * for a default hour, and then caches that pattern for later calls.
+ */
+function withExplicitHour([method, locale, options, ms]) {
+  const [date, time] = [["year", "month", "day"], ["hour", "minute", "second"]];
+  const defaults = { toLocaleString: [...date, ...time], toLocaleTimeString: time }[method] ?? [];
+  const replacing = [...defaults, "fractionalSecondDigits", "dateStyle", "timeStyle", ...(method === "toLocaleString" ? ["weekday"] : [])];
+  const isAffected = ["h11", "h24"].includes(options.hourCycle) && !replacing.some((name) => name in options);
+  const added = isAffected ? defaults.map((name) => [name, "numeric"]) : [];
+  return [method, locale, { ...options, ...Object.fromEntries(added) }, ms];
 }
 
 /** Seeded instants, and both sides of a change of offset between two of them. */
@@ -66,7 +78,7 @@ test("dates", async (t) => {
     let supported = 0;
     for (let round = 0; round < 10; round++) {
       const cases = Array.from({ length: 200 }, randomCase);
-      const expected = plain(native.formats({ cases }));
+      const expected = plain(native.formats({ cases: cases.map(withExplicitHour) }));
       for (const [at, actual] of (await app.client.query("formats", { cases })).entries()) {
         if (/(the combination of .*|'en-GB'|'long'|'full') is not supported/.test(actual.RangeError)) continue;
         supported++;
