@@ -346,7 +346,8 @@ fn a_new_leader_completes_the_upload_and_the_log() {
     // Followers would normally purge this much.
     controls.down.store(true, SeqCst);
     fill(&nodes[old], 6);
-    nodes.remove(old).kill();
+    let mut killed = nodes.remove(old);
+    killed.kill();
     controls.down.store(false, SeqCst);
 
     let new = leader(&nodes, &[0, 1]);
@@ -365,6 +366,8 @@ fn a_new_leader_completes_the_upload_and_the_log() {
     eventually("orphaned parts go", || {
         (fixture.objects("parts").len() == 3).then_some(())
     });
+    // Until then, the follower also keeps the log that the absent voter may need.
+    killed.restart(&fixture.settings());
     nodes[1 - new].report("the follower purges", |r| r.positions.purged > 10);
 }
 
