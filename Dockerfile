@@ -2,7 +2,7 @@
 #   docker build --target flower -t flowerdb.dev/flower:0.6.0 .
 #   docker build --target flower-operator -t flowerdb.dev/flower-operator:0.6.0 .
 
-ARG RUST_IMAGE=docker.io/library/rust:1.95.0-bookworm
+ARG RUST_IMAGE=docker.io/library/rust:1.100.1-bookworm
 ARG RUNTIME_IMAGE=docker.io/library/debian:bookworm-slim
 
 FROM ${RUST_IMAGE} AS build

@@ -262,7 +262,7 @@ pub fn build(options: &Options) -> Result<String> {
     }
     let path = options.flower()?;
     let binary = std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
-    Ok(format!("{:.12x}", Sha256::digest(binary)))
+    Ok(hex::encode(&Sha256::digest(binary)[..6]))
 }
 
 /// A server's resident memory, its own part of that, and its highest resident memory.

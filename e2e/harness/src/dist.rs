@@ -287,7 +287,7 @@ async fn pack_npm(out: &Path) -> Result<()> {
         let source = copy.path().display().to_string();
         run_in(out, &[], "npm", &["pack", "--loglevel=error", &source])
             .await
-            .context("packing needs Node 20 with npm")?;
+            .context("packing needs Node 26 with npm")?;
     }
     Ok(())
 }

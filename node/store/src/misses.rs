@@ -49,7 +49,7 @@ pub trait Scheduler {
 
 /// The reads for which a deferred call waits. They are in progress.
 #[derive(Default)]
-pub struct PendingRead(SmallVec<[Request; 2]>);
+pub struct PendingRead(SmallVec<Request, 2>);
 
 struct Request {
     cache: Arc<dyn FileCache>,

@@ -15,7 +15,7 @@ use std::{
 
 use parking_lot::RwLock;
 use redb::StorageBackend;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::{
@@ -35,7 +35,7 @@ const COMPLETE: [u8; SUM_BYTES] = *b"done";
 /// The system's error for an unreadable sector.
 const EIO: i32 = 5;
 
-type Sums = SmallVec<[u8; 4 * SUM_BYTES]>;
+type Sums = SmallVec<u8, { 4 * SUM_BYTES }>;
 
 /// The checksums of adjacent pages. Each depends on its page's place.
 fn sums_of(offset: u64, pages: &[u8]) -> Sums {
@@ -168,7 +168,7 @@ impl PageFile {
         let sums = self.sums.read();
         let sums = sums.as_ref().filter(|_| offset >= HEADER_BYTES);
         let length = sums.map_or(0, |_| out.len().div_ceil(PAGE_BYTES) * SUM_BYTES);
-        let mut stored: Sums = smallvec![0; length];
+        let mut stored: Sums = smallvec::from_elem(0, length);
         let mut pending = PendingRead::default();
         let cache = self.cache.as_ref().filter(|_| can_abandon);
         let of_page = Read::start(&*self.file, cache, offset, out, &mut pending);

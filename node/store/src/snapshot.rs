@@ -70,7 +70,7 @@ fn decoded<T: serde::de::DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Ok(value),
         Ok(_) => Err(refused(format!("trailing bytes after its {what}"))),
-        Err(e) => Err(refused(format!("its {what} is damaged: {e}"))),
+        Err(e) => Err(refused(format!("its {what} is damaged: {e:?}"))),
     }
 }
 

@@ -388,7 +388,7 @@ pub(crate) fn put_metadata(
     txn: &WriteTransaction,
     metadata: &StateMetadata,
 ) -> Result<(), redb::Error> {
-    let bytes = postcard::to_stdvec(metadata)
+    let bytes = postcard::to_vec(metadata)
         .map_err(|e| redb::Error::Corrupted(format!("cannot encode the state metadata: {e}")))?;
     txn.open_table(OWN)?.insert(own::STANDING, &bytes[..])?;
     Ok(())
@@ -399,7 +399,7 @@ pub(crate) fn put_membership(
     position: LogPosition,
     bytes: &Bytes,
 ) -> Result<(), redb::Error> {
-    let bytes = postcard::to_stdvec(&(position, &bytes[..]))
+    let bytes = postcard::to_vec(&(position, &bytes[..]))
         .map_err(|e| redb::Error::Corrupted(format!("the configuration: {e}")))?;
     txn.open_table(OWN)?.insert(own::MEMBERSHIP, &bytes[..])?;
     Ok(())

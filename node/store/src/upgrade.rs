@@ -102,7 +102,7 @@ mod tests {
             let mut table = txn.open_table(tables::of_space(*space)).unwrap();
             table.insert(&b"k"[..], &b"v"[..]).unwrap();
         }
-        let bytes = postcard::to_stdvec(&old).unwrap();
+        let bytes = postcard::to_vec(&old).unwrap();
         let mut table = txn.open_table(OWN).unwrap();
         table.insert(own::STANDING, &bytes[..]).unwrap();
         drop(table);

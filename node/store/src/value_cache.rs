@@ -168,7 +168,7 @@ impl ValueCache {
         }
         let key = CacheKey {
             space: entry.space,
-            key: SmallVec::from_slice(entry.key),
+            key: SmallVec::from(entry.key),
         };
         entries.insert(key, held);
     }
@@ -208,7 +208,7 @@ impl ValueCache {
 struct CacheKey {
     space: Option<Space>,
     /// Most partition names fit inline, which saves a CPU cache miss per lookup.
-    key: SmallVec<[u8; 22]>,
+    key: SmallVec<u8, 22>,
 }
 
 /// The key of a cache entry. Without a space, it names the partition whose metadata the entry holds.

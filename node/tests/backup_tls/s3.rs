@@ -70,12 +70,7 @@ impl Controls {
             std::future::pending::<()>().await;
         }
         let fail = |left: u64| left.checked_sub(1);
-        if part
-            && self
-                .failing_parts
-                .fetch_update(SeqCst, SeqCst, fail)
-                .is_ok()
-        {
+        if part && self.failing_parts.try_update(SeqCst, SeqCst, fail).is_ok() {
             return Some((503, "Slow Down"));
         }
         if request.method() == "DELETE"

@@ -10,7 +10,7 @@ use std::{
 
 use flower_api::tls::{Mode, TlsStatus};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::{ClientConnection, RootCertStore, StreamOwned};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
@@ -142,7 +142,7 @@ fn plaintext_get(port: u16, path: &str) -> String {
 fn dial_peer_port(node: &Node, ca: &Ca, identity: Option<Identity>) {
     let mut roots = RootCertStore::empty();
     roots.add(ca.der().clone()).unwrap();
-    let builder = ClientConfig::builder().with_root_certificates(roots);
+    let builder = flower_runtime::env::tls::files::client_builder().with_root_certificates(roots);
     let config = match identity {
         Some((certificate, key)) => {
             let key = key.serialize_der().try_into().unwrap();

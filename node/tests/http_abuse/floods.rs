@@ -218,7 +218,7 @@ async fn a_client_that_leaves_many_responses_unread_is_disconnected() {
     // A client that reads is refused briefly at most, and then the idle ones are closed to make
     // room.
     let asks = async {
-        for n in 1_000.. {
+        for n in 1_000..u32::MAX {
             node.http.query("long", "local", json!({ "n": n })).await;
         }
     };

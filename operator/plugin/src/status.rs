@@ -236,7 +236,7 @@ pub fn table<const N: usize>(
 ) -> String {
     let mut table = Table::new();
     table
-        .load_preset(presets::NOTHING)
+        .load_style(presets::NOTHING)
         .set_header(heading)
         .add_rows(rows);
     for column in table.column_iter_mut() {

@@ -17,6 +17,7 @@ use super::{Identity, Pair};
 
 const PEM_END: &str = "-----END CERTIFICATE-----";
 
+#[expect(deprecated, reason = "ring has no post-quantum key exchange")]
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

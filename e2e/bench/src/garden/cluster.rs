@@ -150,7 +150,7 @@ impl Cluster {
 
 /// A SHA-256 hash in hexadecimal.
 pub fn sha256(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }
 
 struct Admin {

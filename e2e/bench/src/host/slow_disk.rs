@@ -14,7 +14,7 @@ pub fn delay_fsyncs(server: &mut Command, directory: &Path, micros: u32) -> Resu
         std::fs::write(&source, include_str!("slow_disk.c"))?;
         let mut compiler = Command::new("cc");
         compiler
-            .args(["-O2", "-shared", "-fPIC"])
+            .args(["-std=c23", "-O2", "-shared", "-fPIC"])
             .arg(format!("-DDELAY_MICROS={micros}"))
             .arg("-o")
             .args([&library, &source]);

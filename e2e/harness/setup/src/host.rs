@@ -69,7 +69,7 @@ fn tools() -> Vec<String> {
     }
     if !on_path("go") && !programs::cluster_is_installed() {
         problems
-            .push("go is not on the PATH; install Go 1.26, which builds etcd and CoreDNS".into());
+            .push("go is not on the PATH; install Go 1.27, which builds etcd and CoreDNS".into());
     }
     let missing = debian::unavailable();
     if !missing.is_empty() {

@@ -3,3 +3,6 @@
 //! libraries enable in common dependencies.
 //!
 //! It leaves out the test hooks and tokio's `test-util`, which would reach `cargo build --release`.
+
+use num_traits as _;
+use simdutf8 as _;

@@ -59,7 +59,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let sha256 = (0..FILE_MIB)
         .map(block)
         .fold(Sha256::new(), Sha256::chain_update);
-    let sha256 = format!("{:x}", sha256.finalize());
+    let sha256 = hex::encode(sha256.finalize());
     ensure!(
         file["size"] == FILE_MIB << 20 && file["sha256"] == sha256,
         "{file}"
@@ -153,7 +153,7 @@ async fn download(flower: &Flower, id: &str) -> Result<String> {
         while let Some(frame) = response.frame().await {
             hash.update(frame?.into_data().unwrap_or_default());
         }
-        Ok(format!("{:x}", hash.finalize()))
+        Ok(hex::encode(hash.finalize()))
     };
     tokio::time::timeout(TRANSFER_LIMIT, receive).await?
 }

@@ -83,8 +83,7 @@ pub struct Connector {
 }
 
 fn trusting(roots: RootCertStore) -> Arc<ClientConfig> {
-    files::install_provider();
-    let builder = ClientConfig::builder().with_root_certificates(roots);
+    let builder = files::client_builder().with_root_certificates(roots);
     builder.with_no_client_auth().into()
 }
 

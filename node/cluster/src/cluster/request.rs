@@ -100,13 +100,14 @@ impl<B: Serialize + DeserializeOwned, R> GroupRequest<B, R> {
     pub fn of(&self, body: B) -> Message<R> {
         Message {
             number: self.number,
-            body: postcard::to_stdvec(&body).unwrap_or_default(),
+            body: postcard::to_vec(&body).unwrap_or_default(),
             response: PhantomData,
         }
     }
 
     pub fn body(&self, envelope: &Envelope) -> Result<B> {
-        postcard::from_bytes(&envelope.bytes[envelope.body_start..]).map_err(undecodable)
+        postcard::from_bytes(&envelope.bytes[envelope.body_start..])
+            .map_err(|e| undecodable(format_args!("{e:?}")))
     }
 }
 
@@ -124,7 +125,7 @@ pub(super) struct Envelope {
 
 impl Envelope {
     pub fn new<R>(recipient: Recipient, message: &Message<R>) -> Self {
-        let head = postcard::to_stdvec(&(&recipient, message.number)).unwrap_or_default();
+        let head = postcard::to_vec(&(&recipient, message.number)).unwrap_or_default();
         Self {
             recipient,
             number: message.number,
@@ -135,7 +136,8 @@ impl Envelope {
     }
 
     pub fn parse(bytes: &Bytes) -> Result<Self> {
-        let ((recipient, number), body) = postcard::take_from_bytes(bytes).map_err(undecodable)?;
+        let ((recipient, number), body) =
+            postcard::take_from_bytes(bytes).map_err(|e| undecodable(format_args!("{e:?}")))?;
         Ok(Self {
             recipient,
             number,

@@ -374,8 +374,8 @@ impl Cell {
         };
         let mut out = revision.0.to_be_bytes().to_vec();
         out.push(FORMAT);
-        // Serializing these types into a `Vec` cannot fail.
-        postcard::to_extend(&stored, out).unwrap_or_default().into()
+        postcard::to_extend(&stored, &mut out).expect("postcard into a vector");
+        out.into()
     }
 
     /// The inverse of [`Self::encode`]; `None` if the bytes are malformed.

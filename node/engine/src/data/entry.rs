@@ -91,7 +91,8 @@ impl Entry {
     /// Never: postcard cannot fail for these types.
     pub fn encode_after(&self, mut buffer: Vec<u8>) -> Vec<u8> {
         buffer.push(FORMAT);
-        postcard::to_extend(self, buffer).expect("postcard into a vector")
+        postcard::to_extend(self, &mut buffer).expect("postcard into a vector");
+        buffer
     }
 
     /// The inverse of [`Entry::encode`].
@@ -103,8 +104,8 @@ impl Entry {
         match bytes.split_first() {
             None => Err(damaged("it is empty")),
             Some((&FORMAT, body)) => {
-                let (entry, rest) =
-                    postcard::take_from_bytes::<Self>(body).map_err(|e| damaged(&e.to_string()))?;
+                let (entry, rest) = postcard::take_from_bytes::<Self>(body)
+                    .map_err(|e| damaged(&format!("{e:?}")))?;
                 if !rest.is_empty() || !entry.patches.iter().all(|p| p.is_well_formed()) {
                     return Err(damaged("trailing bytes or unsorted writes"));
                 }

@@ -135,18 +135,14 @@ pub mod meta {
 }
 
 /// A temporary key. Most fit on the stack.
-pub(crate) type Key = SmallVec<[u8; INLINE]>;
+pub(crate) type Key = SmallVec<u8, INLINE>;
 const INLINE: usize = 96;
 
 #[inline]
 pub(crate) fn join<const N: usize>(parts: [&[u8]; N]) -> Key {
-    let (mut inline, mut length) = ([0_u8; INLINE], 0);
+    let mut key = Key::with_capacity(parts.iter().map(|part| part.len()).sum());
     for part in parts {
-        let Some(target) = inline.get_mut(length..length + part.len()) else {
-            return parts.concat().into();
-        };
-        target.copy_from_slice(part);
-        length += part.len();
+        key.extend_from_slice_copy(part);
     }
-    Key::from_buf_and_len(inline, length)
+    key
 }

@@ -284,7 +284,9 @@ impl List<'_> {
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(value, vec![FORMAT]).expect("postcard into a vector")
+    let mut bytes = vec![FORMAT];
+    postcard::to_extend(value, &mut bytes).expect("postcard into a vector");
+    bytes
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ViewError> {

@@ -92,7 +92,7 @@ proptest! {
     #[test]
     fn a_corrupt_command_never_reaches_the_default_partition(at in 0..200usize, byte in any::<u8>()) {
         let batch = Records::page(&source(1), &named("a"), None).unwrap();
-        let mut encoded = postcard::to_stdvec(&Command::Change(named("a"), 2, Change::Receive(0, batch))).unwrap();
+        let mut encoded = postcard::to_vec(&Command::Change(named("a"), 2, Change::Receive(0, batch))).unwrap();
         let at = at % encoded.len();
         encoded[at] = byte;
         let mut group = MemoryView::default();

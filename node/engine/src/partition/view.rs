@@ -103,8 +103,8 @@ impl<G: Deref<Target: View> + Send + Sync> View for Scoped<G> {
         let mut key = Key::new();
         group.scan(space, from, to, direction, &mut |stored, value| {
             key.clear();
-            key.extend_from_slice(prefix);
-            key.extend_from_slice(&stored[skip..]);
+            key.extend_from_slice_copy(prefix);
+            key.extend_from_slice_copy(&stored[skip..]);
             visit(&key, value)
         })
     }

@@ -231,7 +231,8 @@ impl Receipt {
         let mut out = Vec::with_capacity(64 + self.mutation.len());
         out.extend_from_slice(&self.revision.0.to_be_bytes());
         out.push(FORMAT);
-        postcard::to_extend(&stored, out).expect("postcard into a vector")
+        postcard::to_extend(&stored, &mut out).expect("postcard into a vector");
+        out
     }
 
     /// The inverse of [`Self::encode`].
@@ -248,7 +249,7 @@ impl Receipt {
             Some((other, _)) => return Err(bad(format!("format {other} is unknown"))),
             None => return Err(bad("it is too short".into())),
         };
-        let stored: Stored = postcard::from_bytes(body).map_err(|e| bad(e.to_string()))?;
+        let stored: Stored = postcard::from_bytes(body).map_err(|e| bad(format!("{e:?}")))?;
         Ok(Self {
             revision: Revision(u64::from_be_bytes(*revision)),
             mutation: stored.mutation,

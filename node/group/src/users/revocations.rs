@@ -95,7 +95,7 @@ impl Revocations {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        let contents = postcard::to_allocvec(self).expect("maps and numbers can be encoded");
+        let contents = postcard::to_vec(self).expect("maps and numbers can be encoded");
         [FORMAT, &Sha256::digest(&contents)[..], &contents[..]].concat()
     }
 

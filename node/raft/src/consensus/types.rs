@@ -252,12 +252,11 @@ pub(super) const FORMAT: u8 = 1;
 /// Never: postcard into a growing vector does not fail for these types.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
     // A vector that grows would double the memory of a large append.
-    let size = postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default());
-    let mut bytes = Vec::with_capacity(1 + size.unwrap_or(0_usize));
+    let size = postcard::serialized_size(value);
+    let mut bytes = Vec::with_capacity(1 + size.unwrap_or(0));
     bytes.push(FORMAT);
-    postcard::to_extend(value, bytes)
-        .expect("postcard into a vector")
-        .into()
+    postcard::to_extend(value, &mut bytes).expect("postcard into a vector");
+    bytes.into()
 }
 
 /// Decodes a prefix of an encoded value and ignores the rest.
@@ -267,7 +266,7 @@ pub(crate) fn decode_first<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> io::
     let first = postcard::take_from_bytes(body);
     first
         .map(|(value, _)| value)
-        .map_err(|e| bad_data(format!("damaged message: {e}")))
+        .map_err(|e| bad_data(format!("damaged message: {e:?}")))
 }
 
 /// The inverse of [`encode`].
@@ -277,7 +276,7 @@ pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> io::Result
         Some((&FORMAT, body)) => match postcard::take_from_bytes(body) {
             Ok((value, [])) => Ok(value),
             Ok(_) => Err(bad_data("trailing bytes after a message")),
-            Err(e) => Err(bad_data(format!("damaged message: {e}"))),
+            Err(e) => Err(bad_data(format!("damaged message: {e:?}"))),
         },
         Some((&other, _)) => Err(bad_data(format!(
             "format {other}; this version supports only format {FORMAT}"

@@ -47,7 +47,7 @@ fn timed_move(scenario: &mut Scenario) -> (Duration, Duration) {
         let (start, slowest) = (tokio::time::Instant::now(), Cell::new(None));
         let neighbour = cluster.clone().in_partition("neighbour");
         let write = async {
-            for serial in 0.. {
+            for serial in 0..u64::MAX {
                 let (sent, key) = (tokio::time::Instant::now(), format!("during-{serial}"));
                 let hosts = [DESTINATION.to_owned()];
                 neighbour.write(&hosts, "add", &key, &json!({})).await;

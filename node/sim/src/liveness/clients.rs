@@ -266,7 +266,7 @@ struct Client {
 
 impl Client {
     async fn call(&self) {
-        for n in 1_u64.. {
+        for n in 1..u64::MAX {
             let is_large = (n + self.number as u64).is_multiple_of(LARGE_EVERY);
             let text = "x".repeat(if is_large { 70 << 10 } else { 100 });
             let args = json!({ "k": self.number, "n": n, "text": text });

@@ -56,7 +56,7 @@ pub(super) type Entry<'k, 'a> = (&'k [u8], Option<&'a [u8]>, Encoded<'a>);
 /// Reads a block's records in order. Methods return `None` if the block is malformed.
 #[derive(Clone)]
 pub(super) struct Reader<'a> {
-    pub bases: SmallVec<[&'a [u8]; MAX_BASES]>,
+    pub bases: SmallVec<&'a [u8], MAX_BASES>,
     rest: &'a [u8],
     /// The number of records before `rest`, modulo [`RESTART_EVERY`].
     phase: usize,
@@ -151,7 +151,7 @@ type Placed<'a> = (Range<usize>, Option<&'a [u8]>, Encoded<'a>);
 /// A block with all of its keys decoded.
 #[derive(Default)]
 pub(super) struct Decoded<'a> {
-    pub bases: SmallVec<[&'a [u8]; MAX_BASES]>,
+    pub bases: SmallVec<&'a [u8], MAX_BASES>,
     keys: Vec<u8>,
     records: Vec<Placed<'a>>,
 }
@@ -233,7 +233,7 @@ pub(super) fn entry_bytes(key: &[u8], block: &[u8]) -> usize {
 
 #[derive(Default)]
 struct Builder<'a> {
-    bases: SmallVec<[Base<'a>; MAX_BASES]>,
+    bases: SmallVec<Base<'a>, MAX_BASES>,
     body: Vec<u8>,
     delta: Vec<u8>,
 }

@@ -84,7 +84,7 @@ impl Journal {
             return Ok(false);
         }
         let body: Body = (committed, records.iter().map(LogRecord::encode).collect());
-        let body = postcard::to_stdvec(&body).map_err(io::Error::other)?;
+        let body = postcard::to_vec(&body).map_err(io::Error::other)?;
         let end = self.offset + (HEAD_BYTES + body.len()) as u64;
         if end > self.capacity {
             return Ok(false);
@@ -125,7 +125,7 @@ pub(super) fn read(disk: &dyn Disk, epoch: u64) -> Result<Vec<Frame>, OpenError>
     let (mut offset, mut frames) = (0, Vec::new());
     while let Some(body) = frame_at(&bytes, offset, epoch) {
         let (committed, records): Body =
-            postcard::from_bytes(body).map_err(|e| OpenError::damaged(FILE, e))?;
+            postcard::from_bytes(body).map_err(|e| OpenError::damaged(FILE, format!("{e:?}")))?;
         let records: Result<_, _> = records.iter().map(|raw| LogRecord::decode(raw)).collect();
         frames.push((committed, records.map_err(|e| OpenError::damaged(FILE, e))?));
         offset += HEAD_BYTES + body.len();

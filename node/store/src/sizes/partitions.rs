@@ -82,7 +82,7 @@ impl Partitions {
     pub fn save(&self, txn: &WriteTransaction, checksum: u128) -> Result<(), redb::Error> {
         let level = feature_level(&txn.open_table(tables::of_space(Space::Meta))?)?;
         if level >= FeatureLevel::TENANTS {
-            let bytes = postcard::to_stdvec(&(checksum, self))
+            let bytes = postcard::to_vec(&(checksum, self))
                 .map_err(|e| redb::Error::Corrupted(format!("cannot encode the sizes: {e}")))?;
             txn.open_table(SIZES)?.insert(SAVED, &bytes[..])?;
         }

@@ -37,7 +37,7 @@ impl Parts {
     }
 
     pub fn save(&self, txn: &WriteTransaction, checksum: u128) -> Result<(), redb::Error> {
-        let bytes = postcard::to_stdvec(&(checksum, self))
+        let bytes = postcard::to_vec(&(checksum, self))
             .map_err(|e| redb::Error::Corrupted(format!("cannot encode the sizes: {e}")))?;
         txn.open_table(OWN)?.insert(own::PARTS, &bytes[..])?;
         Ok(())

@@ -232,5 +232,5 @@ fn unreadable(error: &ViewError) -> Fatal {
 
 fn encoded<T: Serialize>(value: &T) -> Vec<u8> {
     // Serializing these types into a `Vec` cannot fail.
-    postcard::to_stdvec(value).expect("postcard into a vector")
+    postcard::to_vec(value).expect("postcard into a vector")
 }

@@ -59,12 +59,12 @@ fn corrupt_metadata_does_not_panic() {
         installed: Some(at(9)),
         images: 3,
     };
-    let valid = [StateMetadata::default(), full].map(|one| postcard::to_stdvec(&one).unwrap());
+    let valid = [StateMetadata::default(), full].map(|one| postcard::to_vec(&one).unwrap());
     damaged(1, own::STANDING, &valid);
 }
 
 #[test]
 fn a_corrupt_configuration_does_not_panic() {
-    let of = |bytes: &[u8]| postcard::to_stdvec(&(at(70_000), bytes)).unwrap();
+    let of = |bytes: &[u8]| postcard::to_vec(&(at(70_000), bytes)).unwrap();
     damaged(2, own::MEMBERSHIP, &[of(b""), of(&[7; 200])]);
 }

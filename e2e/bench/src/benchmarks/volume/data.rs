@@ -56,7 +56,8 @@ fn name(options: &Options, system: System, table: Table) -> Result<String> {
         _ => system.version(options)? + SCHEMA,
     };
     let hash = Sha256::digest(format!("{schema} {ROWS_PER_OWNER} {AGED_PERCENT}"));
-    Ok(format!("{}-{}-{hash:.8x}", spelling(&system), table.rows))
+    let hash = hex::encode(&hash[..4]);
+    Ok(format!("{}-{}-{hash}", spelling(&system), table.rows))
 }
 
 async fn start(options: &Options, system: System) -> Result<Group> {

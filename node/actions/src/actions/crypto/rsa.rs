@@ -131,8 +131,7 @@ pub(super) fn parse_spki(der: &[u8]) -> Result<Vec<u8>> {
 
 pub(super) fn parse_pkcs8(der: &[u8]) -> Result<Vec<u8>> {
     let info = PrivateKeyInfoRef::from_der(der).map_err(Error::invalid_key)?;
-    let key =
-        Some(info.private_key.as_bytes()).filter(|_| info.algorithm.oid == pkcs1::ALGORITHM_OID);
+    let key = (info.algorithm.oid == pkcs1::ALGORITHM_OID).then_some(info.private_key.as_bytes());
     from_components(&components(Kind::Private, key.unwrap_or_default())?)
 }
 

@@ -211,13 +211,12 @@ impl TreePath {
     /// groups of bits end in a one, and the last group ends in a zero followed by its length.
     fn key(&self, begin: &[u8]) -> Vec<u8> {
         let mut out = [begin, &[FORK]].concat();
-        let groups = self.0.chunks_exact(PACK);
-        let last = groups.remainder();
+        let (groups, last) = self.0.as_chunks::<PACK>();
         let bits = |group: &[bool]| {
             let high = group.iter().enumerate();
             high.fold(0, |byte, (n, bit)| byte | u8::from(*bit) << (PACK - n))
         };
-        out.extend(groups.map(|group| bits(group) | 1));
+        out.extend(groups.iter().map(|group| bits(group) | 1));
         out.push(bits(last));
         // Less than PACK.
         out.push(last.len() as u8);

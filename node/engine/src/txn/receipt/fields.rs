@@ -49,8 +49,9 @@ pub fn record_with_fields(
     args: &str,
 ) {
     record(patch, scope, key, receipt);
-    let extended = digests(key, args).map(|all| postcard::to_extend(&all, receipt.encode()));
-    if let Some(Ok(bytes)) = extended {
+    if let Some(all) = digests(key, args) {
+        let mut bytes = receipt.encode();
+        postcard::to_extend(&all, &mut bytes).expect("postcard into a vector");
         patch.put(Space::Receipts, scope.record_key(key), bytes);
     }
 }

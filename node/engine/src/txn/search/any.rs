@@ -58,7 +58,7 @@ struct Position {
 impl Position {
     /// The fingerprint is inverted, so that the cursors of the two kinds of search differ.
     fn encode(&self, query: &Query) -> String {
-        let bytes = postcard::to_stdvec(&(!query.fingerprint(), self));
+        let bytes = postcard::to_vec(&(!query.fingerprint(), self));
         URL_SAFE_NO_PAD.encode(bytes.unwrap_or_default())
     }
 

@@ -36,7 +36,7 @@ impl Position {
     }
 
     pub fn encode(&self, query: &Query) -> String {
-        let bytes = postcard::to_stdvec(&(query.fingerprint(), self));
+        let bytes = postcard::to_vec(&(query.fingerprint(), self));
         URL_SAFE_NO_PAD.encode(bytes.unwrap_or_default())
     }
 

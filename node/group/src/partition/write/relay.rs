@@ -94,9 +94,9 @@ pub(super) async fn send(
 }
 
 fn encode(message: &impl Serialize) -> Option<Bytes> {
-    postcard::to_extend(message, Vec::with_capacity(256))
-        .ok()
-        .map(Bytes::from)
+    let mut bytes = Vec::with_capacity(256);
+    postcard::to_extend(message, &mut bytes).ok()?;
+    Some(bytes.into())
 }
 
 fn decode(bytes: &[u8]) -> Option<RelayResult> {

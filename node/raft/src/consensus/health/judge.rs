@@ -149,7 +149,7 @@ pub(super) fn is_healthier(trouble: u64, stall: u64) -> bool {
 pub(super) fn judge(signs: &Signs) -> Verdict {
     let (stall, lag) = (longest_stall(signs), signs.lag.as_secs());
     let seconds = stall.seconds;
-    let stall = Some(stall).filter(|_| seconds >= FAULT);
+    let stall = (seconds >= FAULT).then_some(stall);
     let peer = |trouble: fn(Trouble) -> u64| signs.best_peer.map_or(u64::MAX, trouble);
     let is_behind_peer = |seconds| is_healthier(peer(|it| it.serving), seconds);
     // A leader without a successor still confirms reads.

@@ -8,7 +8,7 @@ use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use flower_api::{ClusterId, GroupId, MemberId, features::FeatureLevel, report::Recovery};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use rand::RngCore;
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
@@ -190,7 +190,7 @@ impl Transcript {
     }
 
     fn mac(&self, token: &str, role: &[u8]) -> Hmac<Sha256> {
-        let mut mac = <Hmac<Sha256> as Mac>::new_from_slice(token.as_bytes())
+        let mut mac = Hmac::<Sha256>::new_from_slice(token.as_bytes())
             .expect("HMAC takes a key of any length");
         mac.update(role);
         mac.update(&(self.request.len() as u64).to_be_bytes());

@@ -2,6 +2,7 @@
 //! their messages, so a leader's memory for it does not grow with the group.
 
 use std::{
+    convert::Infallible,
     io,
     sync::{Arc, Weak},
 };
@@ -101,13 +102,15 @@ struct Pieces<'a> {
 
 impl Flavor for Pieces<'_> {
     type Output = Vec<Bytes>;
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.open.push(byte);
         Ok(())
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         let is_it = |record: &&Bytes| is_large(bytes) && std::ptr::eq(&record[..], bytes);
         match self.records.iter().find(is_it) {
             Some(record) => {
@@ -119,7 +122,7 @@ impl Flavor for Pieces<'_> {
         Ok(())
     }
 
-    fn finalize(mut self) -> postcard::Result<Vec<Bytes>> {
+    fn finalize(mut self) -> Result<Vec<Bytes>, Infallible> {
         self.done.push(self.open.into());
         Ok(self.done)
     }

@@ -2,7 +2,7 @@
 //! so that the next node knows its port and source and does not count it a second time.
 
 use flower_group::users::tokens::{Api, Tokens};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use http::HeaderValue;
 use sha2::Sha256;
 

@@ -94,6 +94,21 @@ fn a_failed_call_reports_its_cost() {
     assert_eq!(db.isolate.failed_cost(), None, "the call never started");
 }
 
+#[test]
+fn a_call_that_the_database_stops_keeps_its_isolate() {
+    let limits = Limits {
+        rows_read: 2,
+        ..Limits::default()
+    };
+    let mut db = database_with(USE, limits);
+    let error = db.fails("many", json!({"ns": [0, 0, 0]}));
+    assert_eq!(
+        error.setting.as_deref(),
+        Some(crate::limits::setting::ROWS_READ)
+    );
+    assert!(!db.isolate.must_recycle());
+}
+
 /// An index entry that is inserted and deleted leaves nothing in the patch, but is still tracked
 /// for open loops and for derived values that may have read it.
 #[test]

@@ -199,6 +199,14 @@ fn a_function_that_fails_and_recovers() {
 }
 
 #[test]
+fn an_error_that_scripts_cannot_catch_is_stored_like_another() {
+    let mut db = database(&app("for (let s = 'x'; ; ) s += s", ""));
+    let stored = db.mutate("keep", json!({"owner": "ann"}));
+    assert_eq!(stored, format!("DerivedError: {KEY}: string too long"));
+    assert_eq!(db.query("see", json!({"owner": "ann"})), stored);
+}
+
+#[test]
 fn an_error_can_refuse_the_mutation() {
     let body = "const n = db.pets.byOwner.range(key).sum('n');
         if (n > 9) throw new Error('too much'); return n";

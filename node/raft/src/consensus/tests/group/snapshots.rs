@@ -80,7 +80,7 @@ async fn aborts_a_snapshot_when_the_retained_log_grows_too_large() {
     lead.write(1).await;
     let _busy = occupy(&other, ThreadId::Image).await;
     let writes = async {
-        for n in 2.. {
+        for n in 2..u64::MAX {
             lead.try_write(n, 256 << 10).await.unwrap();
         }
     };
