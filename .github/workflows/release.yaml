@@ -23,11 +23,11 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: rustup toolchain install && rustup component add llvm-tools
       - name: Check that the tag names the version, and that the changelog has it
         run: test "$GITHUB_REF_NAME" = "v$(cargo pkgid flower-node | sed 's/.*[#@]//')" && grep -qx "## ${GITHUB_REF_NAME#v}" CHANGELOG.md
@@ -87,7 +87,7 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           # Trusted publishing needs npm 11.5.1 or later.
-          node-version: 24
+          node-version: 26
           registry-url: https://registry.npmjs.org
       - name: Push and sign the images, the charts and the npm packages
         run: |

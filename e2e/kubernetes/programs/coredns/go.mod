@@ -1,6 +1,6 @@
 module flowerdb.dev/e2e/kube/coredns
 
-go 1.26
+go 1.27.0
 
 require github.com/coredns/coredns v1.13.1
 

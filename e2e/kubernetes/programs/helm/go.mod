@@ -1,6 +1,6 @@
 module flowerdb.dev/e2e/kube/helm
 
-go 1.26
+go 1.27.0
 
 require helm.sh/helm/v3 v3.20.2
 

@@ -1,3 +1,3 @@
 module flowerdb.dev/e2e/kube/pause
 
-go 1.26
+go 1.27.0
