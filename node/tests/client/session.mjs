@@ -149,9 +149,11 @@ failing();
 
 // A closed client ends its calls, and does not say that nothing happened. Its watches just end.
 far.watch("read", { key: "a" }, () => {}, { onError: (error) => assert.fail(error) });
+between.state.cut = 1_000;
+const given = far.mutate("bump", { key: "a" });
+await until("an answer is lost", () => between.state.cut < 1_000);
 between.server.close();
 for (const end of [...between.state.open]) end();
-const given = far.mutate("bump", { key: "a" });
 setTimeout(() => far.close(), 50);
 await assert.rejects(given, { code: "closed", outcome: "unknown" });
 db.close();
