@@ -8,7 +8,7 @@
 // a function that does not end is left alone after a while.
 
 import { createReadStream } from "node:fs";
-import { register } from "node:module";
+import { registerHooks } from "node:module";
 import { createInterface } from "node:readline";
 import { isDeepStrictEqual } from "node:util";
 import { Script } from "node:vm";
@@ -29,9 +29,9 @@ class Unfit extends Error {}
 // Where an application finds the reference instead of the node's module.
 function useReference() {
   const target = new URL("./index.js", import.meta.url).href;
-  const hook = `export const resolve = (name, context, next) =>
-    name === "@flower/sdk" ? { url: ${JSON.stringify(target)}, shortCircuit: true } : next(name, context);`;
-  register(`data:text/javascript,${encodeURIComponent(hook)}`);
+  registerHooks({
+    resolve: (name, context, next) => (name === "@flower/sdk" ? { url: target, shortCircuit: true } : next(name, context)),
+  });
 }
 
 async function read(file) {
