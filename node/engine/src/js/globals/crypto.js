@@ -17,7 +17,8 @@
   hide(globalThis, "crypto", {
     /** @param {Uint8Array} array */
     getRandomValues(array) {
-      if (!ArrayBuffer.isView(array) || !/int/i.test(array[Symbol.toStringTag])) {
+      if (!ArrayBuffer.isView(array)) throw new TypeError("getRandomValues requires a typed array of integers");
+      if (!/int/i.test(array[Symbol.toStringTag])) {
         throw new DOMException("getRandomValues requires a typed array of integers", "TypeMismatchError");
       }
       new Bytes(array.buffer, array.byteOffset).set(random(+array.byteLength));
