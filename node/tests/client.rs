@@ -77,7 +77,7 @@ fn piped(mut command: Command) -> (Child, BufReader<ChildStdout>) {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
-        .expect("the program is on PATH (node: Debian package nodejs, 20 or later)");
+        .expect("the program is on PATH (node: install Node.js 26)");
     let lines = BufReader::new(child.stdout.take().unwrap());
     (child, lines)
 }

@@ -290,7 +290,7 @@ fn check(file: &Path) -> (i32, String) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("sdk/reference/check.mjs");
     let mut command = std::process::Command::new("node");
     let done = command.arg(script).arg(file).output();
-    let done = done.expect("node is on PATH (Debian package nodejs, 20 or later)");
+    let done = done.expect("node is on PATH (install Node.js 26)");
     let output = [done.stdout, done.stderr].concat();
     let output = String::from_utf8(output).unwrap();
     (done.status.code().unwrap_or(-1), output)
