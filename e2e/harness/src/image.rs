@@ -100,9 +100,13 @@ impl Image {
             .with_context(|| format!("cannot read {ROOT_CAS}; install ca-certificates"))?;
         base.file(ROOT_CAS, roots, 0o644);
         base.folder("tmp", 0o1777);
-        for library in libraries(binary).await? {
-            let content = std::fs::read(&library)
-                .with_context(|| format!("reading {}", library.display()))?;
+        for library in libraries(&run("ldd", &[binary]).await?)? {
+            let content = std::fs::read(&library).with_context(|| {
+                format!(
+                    "cannot read {}; install the system's package of it",
+                    library.display()
+                )
+            })?;
             base.file(&library.to_string_lossy(), content, 0o755);
         }
         let mut own = Layer::default();
@@ -146,17 +150,26 @@ pub fn pause(program: &Path, tag: &str, archive: &Path) -> Result<()> {
     )
 }
 
-/// The shared libraries of a program, with its loader.
-async fn libraries(binary: &Path) -> Result<Vec<PathBuf>> {
-    let listed = run("ldd", &[binary]).await?;
-    let library = |line: &str| {
-        let words: Vec<_> = line.split_whitespace().collect();
-        words
-            .iter()
-            .find(|word| word.starts_with('/'))
-            .map(PathBuf::from)
-    };
-    Ok(listed.lines().filter_map(library).collect())
+/// The shared libraries of a program, with its loader, from the output of `ldd`.
+///
+/// An image has no `ld.so.cache`, so its loader misses a library in another folder, such as that of
+/// a compiler in `/opt`. This takes the one beside the C library, which the licence files describe.
+fn libraries(listed: &str) -> Result<Vec<PathBuf>> {
+    let mut named = Vec::new();
+    let mut files = Vec::new();
+    for line in listed.lines() {
+        match line.split_whitespace().collect::<Vec<_>>()[..] {
+            [name, "=>", path, ..] if !name.starts_with('/') => named.push((name, Path::new(path))),
+            [loader, ..] if loader.starts_with('/') => files.push(PathBuf::from(loader)),
+            _ => {}
+        }
+    }
+    let system = named
+        .iter()
+        .find_map(|(name, path)| path.parent().filter(|_| name.starts_with("libc.so")))
+        .context("ldd lists no C library; use the Dockerfile instead")?;
+    files.extend(named.iter().map(|(name, _)| system.join(name)));
+    Ok(files)
 }
 
 /// The files of one layer, sorted by name.
@@ -269,4 +282,23 @@ fn write_archive(
         std::fs::create_dir_all(parent)?;
     }
     write_atomically(archive, &bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn libraries_come_from_the_folder_that_the_loader_searches() {
+        let listed = "\tlinux-vdso.so.1 (0x01)
+            libgcc_s.so.1 => /opt/gcc/lib/libgcc_s.so.1 (0x02)
+            libc.so.6 => /lib/x86_64-linux-gnu/libc.so.6 (0x03)
+            /lib64/ld-linux-x86-64.so.2 (0x04)";
+        let expected = [
+            "/lib64/ld-linux-x86-64.so.2",
+            "/lib/x86_64-linux-gnu/libgcc_s.so.1",
+            "/lib/x86_64-linux-gnu/libc.so.6",
+        ];
+        assert_eq!(libraries(listed).unwrap(), expected.map(PathBuf::from));
+    }
 }
