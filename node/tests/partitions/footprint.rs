@@ -87,7 +87,8 @@ fn parts_follow_writes_and_restarts_and_give_progress_its_counts() {
         r#"{ n: t.int() }, { indexes: { byN: ["n"] } });"#,
     );
     let changes = cluster.deploy(&indexed).unwrap()["changes"].to_string();
-    assert!(changes.contains("(about 11520 rows)"), "{changes}");
+    let counted = "(about 11520 rows in the default partition)";
+    assert!(changes.contains(counted), "{changes}");
 }
 
 #[test]
