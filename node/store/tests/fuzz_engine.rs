@@ -17,7 +17,7 @@ use flower_engine::{
     receipt::{self, Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
     view::MemoryView,
 };
-use flower_store::fuzz::{Depth, another_leaf, fuzz, json_depth};
+use flower_store::fuzz::{Depth, SeededRng, another_leaf, fuzz, json_depth};
 
 const COUNT: u32 = 4_000;
 /// Few iterations, because each one creates a JavaScript context.
@@ -314,6 +314,17 @@ fn export_lines() {
     tally.must_be_deep();
 }
 
+/// A `repair` function for bundles, because few mutations are still JavaScript. Replaces `bytes` with
+/// [`APP`] in which one expression is changed; the original bytes seed the choices.
+fn another_expression(bytes: &mut Vec<u8>) {
+    let old = "'notes' 'size' 'n' 'text' 'always' 'byValue' 40 409 t.int() t.text(9)";
+    let new = "null undefined -1 0.5 1e300 1n '' '\\0' '__proto__' 'x'.repeat(5000) [] ({}) t";
+    let [old, new] = [old, new].map(|all| Vec::from_iter(all.split(' ')));
+    let mut rng = SeededRng::new(bytes.iter().map(|byte| u64::from(*byte)).sum());
+    let (old, new) = (old[rng.below(old.len())], new[rng.below(new.len())]);
+    *bytes = APP.replacen(old, new, 1).into_bytes();
+}
+
 #[test]
 fn bundles() {
     let valid = [
@@ -321,27 +332,21 @@ fn bundles() {
         APP.replace("'size'", "'much'").into_bytes(),
     ];
     let limits = limits();
-    let tally = fuzz(
-        6,
-        &valid,
-        BUNDLES,
-        |_| {},
-        |bytes| {
-            let text = String::from_utf8_lossy(bytes);
-            match inspect(&text, &limits, &Deadline::never()) {
-                Ok(manifest) => {
-                    // An accepted manifest can be served, and it round-trips.
-                    let json = serde_json::to_vec(&manifest).unwrap();
-                    assert_eq!(serde_json::from_slice(&json).ok(), Some(manifest.clone()));
-                    let deployment = Arc::new(Deployment::fresh(&text, manifest));
-                    assert!(Isolate::new(deployment, &limits).is_ok());
-                    Depth::Whole
-                }
-                Err(why) if why.to_string().contains("SyntaxError") => Depth::Header,
-                Err(_) => Depth::Body,
+    let tally = fuzz(6, &valid, BUNDLES, another_expression, |bytes| {
+        let text = String::from_utf8_lossy(bytes);
+        match inspect(&text, &limits, &Deadline::never()) {
+            Ok(manifest) => {
+                // An accepted manifest can be served, and it round-trips.
+                let json = serde_json::to_vec(&manifest).unwrap();
+                assert_eq!(serde_json::from_slice(&json).ok(), Some(manifest.clone()));
+                let deployment = Arc::new(Deployment::fresh(&text, manifest));
+                assert!(Isolate::new(deployment, &limits).is_ok());
+                Depth::Whole
             }
-        },
-    );
+            Err(why) if why.to_string().contains("SyntaxError") => Depth::Header,
+            Err(_) => Depth::Body,
+        }
+    });
     tally.must_be_deep();
 }
 
