@@ -21,7 +21,7 @@ use super::{
     messages::{Event, Output},
     meter::{Account, Meter, Stop},
     plain,
-    promises::{self, Promises},
+    promises::Promises,
     source_map::SourceMap,
 };
 
@@ -185,7 +185,7 @@ impl Engine {
         self.meter.stack.begin(&self.context);
         let loaded = self.context.with(|ctx| {
             let found = evaluate(&ctx, BUNDLE_NAME, source);
-            while self.meter.stopped().is_none() && promises::run_job(&ctx) {}
+            while self.meter.stopped().is_none() && ctx.execute_pending_job() {}
             found.map(|namespace| Persistent::save(&ctx, namespace))
         });
         if let Some(stop) = self.meter.stopped() {
@@ -309,7 +309,7 @@ impl Engine {
                 runtime
                     .get::<_, Function>("deliver")?
                     .call::<_, ()>((event.json.as_str(), attachment))?;
-                while self.meter.stopped().is_none() && promises::run_job(&ctx) {}
+                while self.meter.stopped().is_none() && ctx.execute_pending_job() {}
                 runtime.get::<_, Function>("effects")?.call(())
             };
             step().map_err(|error| why(&ctx, &error))

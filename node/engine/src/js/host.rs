@@ -4,8 +4,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
-use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, Value, object::Property, qjs};
-use serde_json::json;
+use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, Value, object::Property};
 
 use super::{
     callee,
@@ -52,7 +51,10 @@ fn with<T>(
         ));
     };
     if running.failure.is_some() {
-        return Err(throw_internal(ctx, "the call has already failed"));
+        return Err(Exception::throw_internal(
+            ctx,
+            "the call has already failed",
+        ));
     }
     act(&mut running.transaction).map_err(|error| match error {
         DbError::Wrong(why) => Exception::throw_type(ctx, &why),
@@ -65,25 +67,9 @@ fn with<T>(
         DbError::Stop(failure) => {
             let text = failure.to_string();
             running.failure = Some(*failure);
-            throw_internal(ctx, &text)
+            Exception::throw_internal(ctx, &text)
         }
     })
-}
-
-/// Throws an `InternalError` that `runtime.js` can catch. An uncatchable one would make the isolate
-/// load its bundle again, also after a call that only waits for the disk.
-fn throw_internal(ctx: &Ctx<'_>, message: &str) -> Error {
-    let error = Exception::throw_internal(ctx, message);
-    // SAFETY: the context is live.
-    unsafe { qjs::JS_ResetUncatchableError(ctx.as_raw().as_ptr()) };
-    error
-}
-
-/// What `derive` would return for an exception that it cannot catch, such as "string too long".
-fn uncaught(ctx: &Ctx<'_>) -> String {
-    let message = ctx.catch().as_exception().and_then(Exception::message);
-    let error = json!({ "name": "InternalError", "message": message.unwrap_or_default() });
-    format!("e{error}")
 }
 
 /// Throws an error with this name.
@@ -435,9 +421,12 @@ fn evaluate<'js>(
         }
         // Propagate QuickJS's own interrupt exception, because scripts cannot catch it.
         result?;
-        return Err(throw_internal(ctx, "the call has already failed"));
+        return Err(Exception::throw_internal(
+            ctx,
+            "the call has already failed",
+        ));
     } else {
-        match (result.unwrap_or_else(|_| uncaught(ctx)), unfinished) {
+        match (result.unwrap_or_default(), unfinished) {
             (result, Some(error)) if result.starts_with(['v', 'u']) => format!("e{error}"),
             (result, _) => result,
         }
@@ -454,7 +443,7 @@ pub(super) fn charge<'js>(ctx: &Ctx<'js>, meter: &Rc<Meter>) -> Result<Function<
     let meter = Rc::clone(meter);
     Function::new(ctx.clone(), move |ctx: Ctx<'_>, operations: f64| {
         if meter.spend(operations.clamp(0.0, 1e15) as u64) {
-            return Err(throw_internal(&ctx, "interrupted"));
+            return Err(Exception::throw_internal(&ctx, "interrupted"));
         }
         Ok(())
     })

@@ -91,7 +91,7 @@ impl Interrupt {
 ///
 /// # Safety
 /// `interrupt` points to an [`Interrupt`].
-unsafe extern "C" fn must_stop(_: *mut qjs::JSContext, interrupt: *mut c_void) -> c_int {
+unsafe extern "C" fn must_stop(_: *mut qjs::JSRuntime, interrupt: *mut c_void) -> c_int {
     // SAFETY: valid by the contract, and only shared references to it exist.
     let interrupt = unsafe { &*interrupt.cast::<Interrupt>() };
     c_int::from(interrupt.must_stop())

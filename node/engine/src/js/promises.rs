@@ -95,21 +95,6 @@ impl Promises {
     }
 }
 
-/// Runs the oldest promise job and drops its exception; false if there is none.
-///
-/// `Ctx::drain_jobs` would go on after the meter has stopped the script, and would keep a reference
-/// into the heap for each exception, which a reset invalidates.
-pub(super) fn run_job(ctx: &Ctx<'_>) -> bool {
-    let mut context = ctx.as_raw().as_ptr();
-    // SAFETY: the context is live, and keeps its runtime alive. It is the runtime's only one.
-    let status =
-        unsafe { qjs::JS_ExecutePendingJob(qjs::JS_GetRuntime(context), &raw mut context) };
-    if status < 0 {
-        ctx.catch();
-    }
-    status != 0
-}
-
 fn has_jobs(ctx: &Ctx<'_>) -> bool {
     // SAFETY: the context is live, and keeps its runtime alive.
     unsafe { qjs::JS_IsJobPending(qjs::JS_GetRuntime(ctx.as_raw().as_ptr())) }

@@ -230,7 +230,7 @@ fn allocation_ends_at_the_heap() {
         &[
             (
                 "let s = 'x'; for (;;) s += s; ",
-                Throws("InternalError: string too long (at <anonymous> (app.js:2:74))"),
+                Throws("InternalError: string too long"),
             ),
             ("return 'x'.repeat(1e9)", Gas),
             ("return 'x'.padStart(1e9)", Gas),

@@ -22,6 +22,18 @@ fn assert_fails(body: &str, cause: &str) {
     assert!(detail.contains(cause), "{body}: {detail}");
 }
 
+/// QuickJS keeps a long concatenation as a tree of its parts, which not every operator expects.
+#[test]
+fn a_long_template_literal_equals_its_stored_copy() {
+    let mut db = app("const part = 'x'.repeat(args.length), made = `a:${part}`;
+         const stored = tx.notes.get(tx.notes.insert({ text: made })).text;
+         return [made == stored, stored != made, made === stored, 'a:' + part === stored]");
+    for length in [512, 513, 10_000] {
+        let compared = db.mutate("f", json!({ "length": length }));
+        assert_eq!(compared, json!([true, false, true, true]), "{length}");
+    }
+}
+
 #[test]
 fn unfinished_asynchronous_work_fails_the_call() {
     let mut db = database(include_str!("apps/async-helper.js"));

@@ -199,7 +199,7 @@ fn a_function_that_fails_and_recovers() {
 }
 
 #[test]
-fn an_error_that_scripts_cannot_catch_is_stored_like_another() {
+fn an_error_of_quickjs_itself_is_stored_like_another() {
     let mut db = database(&app("for (let s = 'x'; ; ) s += s", ""));
     let stored = db.mutate("keep", json!({"owner": "ann"}));
     assert_eq!(stored, format!("DerivedError: {KEY}: string too long"));
