@@ -121,7 +121,7 @@ impl Authority {
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         Ok(Pair {
             certificate: params.signed_by(&key, &issuer)?.pem(),
             key: key.serialize_pem(),
@@ -129,8 +129,13 @@ impl Authority {
     }
 }
 
+/// Every TLS client supports this curve, but some proxies do not offer rcgen's default.
+fn new_key() -> Result<KeyPair> {
+    Ok(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
+}
+
 fn new_ca(now: Timestamp) -> Result<Pair> {
-    let key = KeyPair::generate()?;
+    let key = new_key()?;
     let params = valid_for(ca_params(&key), CA_SECONDS, now);
     Ok(Pair {
         certificate: params.self_signed(&key)?.pem(),

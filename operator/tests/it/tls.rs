@@ -239,6 +239,16 @@ async fn a_provided_secret_is_checked_and_its_ca_can_change_at_once() {
 }
 
 #[test]
+fn keys_are_on_the_curve_that_every_client_supports() {
+    let identity = issue(&NAMES, day(0));
+    for text in [&identity.ca_bundle, &identity.leaf.certificate] {
+        let (_, pem) = x509_parser::pem::parse_x509_pem(text.as_bytes()).unwrap();
+        let certificate = pem.parse_x509().unwrap();
+        assert_eq!(certificate.public_key().parsed().unwrap().key_size(), 256);
+    }
+}
+
+#[test]
 fn certificates_stay_valid_for_twenty_years_for_a_client_with_an_older_bundle() {
     let mut authority = Authority::new(&POLICY, day(0)).unwrap();
     let mut history = vec![Identity::default()];
