@@ -8,6 +8,10 @@ use flower_api::{
 };
 use flower_runtime::config::Schedule;
 use flower_store::fuzz::{Depth, another_leaf, fuzz, json_depth};
+use tokio::{
+    io::{AsyncBufReadExt, BufReader},
+    net::TcpListener,
+};
 
 use super::{
     catalog::Catalog,
@@ -16,6 +20,10 @@ use super::{
     segments::chain,
     store::Folder,
 };
+use crate::objects::{Client, Purpose};
+
+const GOOGLE_KEY: &str =
+    r#"{"private_key":"","private_key_id":"","client_email":"","disable_oauth":true}"#;
 
 fn point(index: u64) -> Point {
     Point {
@@ -275,7 +283,6 @@ fn a_schedule_is_due_once_per_occurrence() {
 #[test]
 fn no_client_is_built_without_explicit_credentials() {
     let dir = tempfile::tempdir().unwrap();
-    let google = r#"{"private_key":"","private_key_id":"","client_email":"","disable_oauth":true}"#;
     for (url, files, value) in [
         (
             "s3://b/p",
@@ -287,7 +294,7 @@ fn no_client_is_built_without_explicit_credentials() {
             &["AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_ACCOUNT_KEY"],
             "test",
         ),
-        ("gs://b/p", &["GOOGLE_SERVICE_ACCOUNT_KEY"], google),
+        ("gs://b/p", &["GOOGLE_SERVICE_ACCOUNT_KEY"], GOOGLE_KEY),
     ] {
         let mut store = Store {
             url: url.into(),
@@ -303,6 +310,24 @@ fn no_client_is_built_without_explicit_credentials() {
         }
         assert_eq!(error(&store), None);
     }
+}
+
+#[tokio::test]
+async fn gcs_deletes_with_the_xml_api() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("GOOGLE_SERVICE_ACCOUNT_KEY"), GOOGLE_KEY).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let store = Store {
+        url: "gs://b/p".into(),
+        endpoint: Some(format!("http://{}", listener.local_addr().unwrap())),
+        credentials_dir: Some(dir.path().display().to_string()),
+        ..Store::default()
+    };
+    let client = Client::open(&store, Purpose::Backups).unwrap();
+    tokio::spawn(async move { client.delete(&"old".into()).await });
+    let (stream, _) = listener.accept().await.unwrap();
+    let request = BufReader::new(stream).lines().next_line().await.unwrap();
+    assert_eq!(request.unwrap(), "DELETE /b/old HTTP/1.1");
 }
 
 #[tokio::test]

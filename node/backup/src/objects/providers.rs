@@ -114,6 +114,8 @@ pub(super) fn gcs(store: &Store, timeout: Duration) -> Result<GoogleCloudStorage
     let key = credential(store, "GOOGLE_SERVICE_ACCOUNT_KEY", true)?;
     b = set(b, B::with_service_account_key, key);
     b = set(b, |b, url| b.with_base_url(&url), store.endpoint.clone());
+    // Batches need the JSON API, which an endpoint may lack, and their failed parts are not retried.
+    b = b.with_disable_bulk_delete(true);
     Ok(b.with_client_options(options(store, timeout)?)
         .with_retry(retry()))
 }
