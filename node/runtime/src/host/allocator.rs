@@ -15,6 +15,8 @@ const BATCH_BYTES: usize = 64 << 10;
 const PURGE_DELAY: c_int = 15;
 /// With no delay, each large call faults its pages in again, which costs a fifth more CPU time.
 const PURGE_DELAY_MS: c_long = 10;
+/// `mi_option_arena_purge_mult`, a factor for the delay.
+const PURGE_FACTOR: c_int = 24;
 
 unsafe extern "C" {
     safe fn mi_collect(force: bool);
@@ -78,7 +80,10 @@ pub mod internal {
     /// No other thread is running.
     pub unsafe fn purge_eagerly() {
         // SAFETY: by the contract, nothing reads the options meanwhile.
-        unsafe { super::mi_option_set_default(super::PURGE_DELAY, super::PURGE_DELAY_MS) }
+        unsafe {
+            super::mi_option_set_default(super::PURGE_DELAY, super::PURGE_DELAY_MS);
+            super::mi_option_set_default(super::PURGE_FACTOR, 1);
+        }
     }
 }
 
