@@ -193,7 +193,7 @@ impl FromStr for Destinations {
     fn from_str(list: &str) -> Result<Self, String> {
         let mut all = Self::default();
         for entry in list.split(',').map(str::trim).filter(|e| !e.is_empty()) {
-            let network = entry
+            let network = without_leading_zeros(entry)
                 .parse()
                 .or_else(|_| entry.parse::<IpAddr>().map(IpNet::from));
             match network {
@@ -215,6 +215,17 @@ impl FromStr for Destinations {
             false => Ok(all),
         }
     }
+}
+
+/// Reads the numbers of a network such as `010.0.0.0/08` as decimal.
+fn without_leading_zeros(network: &str) -> String {
+    let trimmed = network.split_inclusive(['.', '/']).map(|mut number| {
+        while let [b'0', b'0'..=b'9', ..] = number.as_bytes() {
+            number = &number[1..];
+        }
+        number
+    });
+    trimmed.collect()
 }
 
 #[cfg(test)]
@@ -264,6 +275,14 @@ mod tests {
             ),
         ] {
             assert_eq!(allows(list, name, address), expected, "{name:?} {address}");
+        }
+    }
+
+    #[test]
+    fn leading_zeros_in_a_network_are_decimal() {
+        for list in ["010.000.0.0/16", "10.0.0.0/016", "10.00.0.0/08"] {
+            assert!(allows(list, None, "10.0.9.9"), "{list}");
+            assert!(!allows(list, None, "192.168.0.1"), "{list}");
         }
     }
 

@@ -162,7 +162,7 @@ fn pairs(text: &str) -> Option<BTreeMap<String, String>> {
 fn headers(text: &str) -> Option<HeaderMap> {
     let mut headers = HeaderMap::new();
     for (name, value) in pairs(text)? {
-        let mut value = HeaderValue::try_from(value).ok()?;
+        let mut value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
         value.set_sensitive(true);
         headers
             .try_insert(HeaderName::try_from(name).ok()?, value)
@@ -214,5 +214,15 @@ impl TraceOptions {
             sampler: sampler.flatten().unwrap_or(own_sampler),
             warnings: standard.warnings,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_header_may_hold_any_letter() {
+        let headers = super::headers("api-key=k,team=z%C3%BCrich").unwrap();
+        assert_eq!(headers["api-key"], "k");
+        assert_eq!(headers["team"].as_bytes(), "zürich".as_bytes());
     }
 }
