@@ -26,7 +26,7 @@ fn assert_fails(body: &str, cause: &str) {
 #[test]
 fn a_long_template_literal_equals_its_stored_copy() {
     let mut db = app("const part = 'x'.repeat(args.length), made = `a:${part}`;
-         const stored = tx.notes.get(tx.notes.insert({ text: made })).text;
+         const stored = tx.notes.get(tx.notes.insert({ text: '', j: made })).j;
          return [made == stored, stored != made, made === stored, 'a:' + part === stored]");
     for length in [512, 513, 10_000] {
         let compared = db.mutate("f", json!({ "length": length }));
