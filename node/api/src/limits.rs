@@ -49,8 +49,8 @@ pub const FRAME_BYTES: u64 = MIB;
 pub const PEER_MESSAGE_BYTES: u64 = 64 * MIB;
 /// JavaScript heap of a worker (`FLOWER_LIMIT_HEAP`).
 pub const HEAP_BYTES: u64 = 32 * MIB;
-/// JavaScript stack.
-pub const STACK_BYTES: u64 = 256 * KIB;
+/// JavaScript stack. A nested call takes about 0.7 KiB of it with GCC 12, and 1.8 KiB with GCC 16.
+pub const STACK_BYTES: u64 = 512 * KIB;
 /// Wall time of one evaluation in milliseconds (`FLOWER_LIMIT_WALL_MS`).
 pub const WALL_MS: u64 = 1_000;
 /// Interrupts (each about 10,000 operations) of one evaluation (`FLOWER_LIMIT_GAS`).

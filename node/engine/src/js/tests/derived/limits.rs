@@ -97,7 +97,7 @@ const MISTAKES: [(&str, &str); 25] = [
     ),
     (
         "const f = () => f() + 1; return f()",
-        "stack overflow (fixed limit of 262144 bytes)",
+        "stack overflow (fixed limit of 524288 bytes)",
     ),
     (
         "return 'x'.repeat(300000)",
