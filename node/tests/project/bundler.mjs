@@ -98,6 +98,7 @@ test("flower dev follows every input and recovers from a failed build", { timeou
   assert.equal(consoleUrl, `http://127.0.0.1:${port + 2}/console/`);
   write("lib/value.ts", "import n from '../data/n.json'; export const value = () => n;");
   assert.match((await until(() => events("failed")[0])).message, /n\.json/);
+  assert.doesNotMatch(events("failed")[0].message, /child_process|pid:/);
   const client = connect(`http://127.0.0.1:${port}`);
   assert.equal(await client.query("read"), 2);
   for (const [index, n] of [10, 20].entries()) {

@@ -95,6 +95,10 @@ impl Esbuild {
             return String::from_utf8(output.stdout).map_err(io::Error::other);
         }
         let errors = String::from_utf8_lossy(&output.stderr);
+        // Without its install script, esbuild runs under Node.js, which adds its own crash report.
+        let (errors, _) = errors
+            .split_once("\nnode:child_process:")
+            .unwrap_or((&errors, ""));
         // esbuild's own advice for these is a flag that does not apply here.
         let lines = errors.trim_end().lines().map(|line| match line.contains("is built into node") {
             true => "  Node.js modules are not available in Flower; use a package that also runs in browsers.",
