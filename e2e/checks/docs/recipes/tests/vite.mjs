@@ -61,11 +61,6 @@ test("a Vite front end", async (t) => {
   const browser = await startBrowser();
   t.after(() => browser.close());
 
-  await t.test("has the application's types", async () => {
-    work.write("web/tsconfig.json", JSON.stringify({ extends: "../tsconfig.json", include: ["*.ts"] }));
-    assert.equal(await work.run("npx tsc --project web"), "");
-  });
-
   await t.test("works through Vite, with mailed links", async () => {
     const origin = `http://127.0.0.1:${vitePort}`;
     await visit(browser, origin, async () => {
@@ -74,6 +69,12 @@ test("a Vite front end", async (t) => {
       assert.equal(new URL(link).origin, origin);
       assert.match(await (await fetch(link)).text(), /<title>Tasks/);
     });
+  });
+
+  // After the visit, because a new tsconfig.json makes Vite reload the next page that connects.
+  await t.test("has the application's types", async () => {
+    work.write("web/tsconfig.json", JSON.stringify({ extends: "../tsconfig.json", include: ["*.ts"] }));
+    assert.equal(await work.run("npx tsc --project web"), "");
   });
 
   await t.test("works through Traefik, with the paths of the Ingress", async () => {
