@@ -23,5 +23,5 @@ export interface Browser {
 
 export function browser(app: App, options?: { path?: string; headers?: Record<string, string> }): Browser;
 
-/** Waits for the mails that are due, and lists those in the node's log. `url` is the text of a mail without a link. */
+/** Waits for the mails that are due, and lists those in the node's log, in the order in which they were requested. `url` is the text of a mail without a link. */
 export function mails(app: App): Promise<{ to: string; kind: string; subject: string; url: string }[]>;

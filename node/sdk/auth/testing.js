@@ -9,8 +9,10 @@ const LOGGED_MAIL = /^Mail to (\S+) \((.*?)\): (.*)\n([\s\S]*)$/;
 export async function mails(app) {
   await app.advance(0);
   const response = await fetch(`${app.adminUrl}/v1/admin/logs?function=authMail`);
-  /** @type {{ calls: { console: { text: string }[] }[] }} */
+  /** @type {{ calls: { requestId: string, console: { text: string }[] }[] }} */
   const { calls } = await response.json();
+  // Jobs run side by side, and are logged as they end. Their ids are in the order of scheduling.
+  calls.sort((a, b) => (a.requestId < b.requestId ? -1 : 1));
   const matches = calls.flatMap((call) => call.console.map(({ text }) => LOGGED_MAIL.exec(text))).filter((match) => match !== null);
   return matches.map(([, to, kind, subject, url]) => ({ to, kind, subject, url }));
 }

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { scryptSync } from "node:crypto";
 import { test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { browser, mails } from "../../sdk/auth/testing.js";
 import { authProject } from "./auth-support.mjs";
 import { start } from "./project.mjs";
@@ -155,4 +156,22 @@ test("credentials", async (t) => {
       assert.equal(await status("/ok"), 500);
     }
   });
+});
+
+test("mails are listed in the order of their requests, even if an earlier one is slower", async (t) => {
+  const source = `import { flowerAuth } from "@flower/auth";
+    export const { auth, authRead, authWrite, authMail } = flowerAuth({
+      emailAndPassword: { enabled: true },
+      sendMail: async (_, { to }) => void (to === "slow@example.com" && (await fetch("https://mail.example"))),
+    });`;
+  async function afterTheOtherMail() {
+    const log = `${app.adminUrl}/v1/admin/logs?function=authMail`;
+    while ((await (await fetch(log)).json()).calls.length === 0) await setTimeout(20);
+    return new Response();
+  }
+  const app = await start(authProject(t, { "app.js": source }).path("app.js"), { fetch: afterTheOtherMail });
+  t.after(app.stop);
+  const addresses = ["slow@example.com", "fast@example.com"];
+  for (const email of addresses) await browser(app).call("/sign-up/email", { email, password: PASSWORD, name: "Ann" });
+  assert.deepEqual((await mails(app)).map(({ to }) => to), addresses);
 });
