@@ -143,7 +143,9 @@ impl Observer {
         let before = self.last_index.get(host).copied();
         if before != Some(position.index) {
             self.last_index.insert(host.to_owned(), position.index);
-            if let Some(why) = self.states.see(host, position, view.checksum()) {
+            // This looks up every key of the write buffer, and on a cold disk each would miss.
+            let checksum = sim.places[host].disk.without_latency(|| view.checksum());
+            if let Some(why) = self.states.see(host, position, checksum) {
                 return Some(why);
             }
         }

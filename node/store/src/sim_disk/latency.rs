@@ -131,6 +131,15 @@ impl SimDisk {
         });
     }
 
+    /// Runs reads that are not the program's own. They neither wait nor change the cache.
+    #[doc(hidden)]
+    pub fn without_latency<T>(&self, read: impl FnOnce() -> T) -> T {
+        let cache = self.device.lock().cache.take();
+        let result = read();
+        self.device.lock().cache = cache;
+        result
+    }
+
     /// What it has read since [`Self::set_latency`].
     #[doc(hidden)]
     pub fn read_stats(&self) -> ReadStats {
