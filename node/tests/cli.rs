@@ -1,6 +1,7 @@
 //! CLI commands against a `flower dev` node, as a developer runs them.
 
 mod dataset;
+mod lost_deployment;
 mod readers;
 mod tables;
 mod waiting;

@@ -142,6 +142,12 @@ async fn send(
             Err(error) if poll::is_transient(&error) && in_error(&error).is_none() => {
                 Err(error.into())
             }
+            // The newer deployment may be an earlier attempt that came late, so look again.
+            Err(error) if error.code() == Some(code::STALE_DEPLOYMENT) => {
+                let mut failure = Failure::from(error);
+                failure.is_transient = true;
+                Err(failure)
+            }
             response => Ok(response),
         }
     })

@@ -1,10 +1,8 @@
 //! Commands that wait for long work outlast a restart of their node.
 
 use std::{
-    io::{BufRead, BufReader, Read, Write},
-    net::{Shutdown, TcpListener, TcpStream},
+    io::{BufRead, BufReader},
     process::Stdio,
-    sync::atomic::{AtomicU32, Ordering::SeqCst},
 };
 
 use crate::common::{Node, Process, flower, group::form, json};
@@ -37,57 +35,4 @@ fn a_wait_for_migrations_outlasts_a_restart() {
     node.restart(&[]);
     let rest = Vec::from_iter(progress.map(Result::unwrap));
     assert!(waiter.0.wait().unwrap().success(), "{rest:?}");
-}
-
-/// The step of [`lossy_proxy`]: 0 before the loss, 1 before the error page, and then 2.
-static STEP: AtomicU32 = AtomicU32::new(0);
-
-/// Passes requests on to a port, but loses the response to the first deployment, and responds to
-/// the next request with an error page of its own.
-fn lossy_proxy(port: u16) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let relay = move |mut client: TcpStream| {
-        let mut node = TcpStream::connect(("127.0.0.1", port))?;
-        let (mut responses, mut back) = (node.try_clone()?, client.try_clone()?);
-        std::thread::spawn(move || std::io::copy(&mut responses, &mut back));
-        let mut buffer = [0; 1 << 16];
-        while let length @ 1.. = client.read(&mut buffer)? {
-            let request = &buffer[..length];
-            if STEP.compare_exchange(1, 2, SeqCst, SeqCst).is_ok() {
-                let page =
-                    "HTTP/1.1 502 Bad Gateway\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-                return client.write_all(page.as_bytes());
-            }
-            let deploys = request.starts_with(b"POST /v1/admin/deploy ");
-            if deploys && STEP.compare_exchange(0, 1, SeqCst, SeqCst).is_ok() {
-                client.shutdown(Shutdown::Both)?;
-            }
-            node.write_all(request)?;
-        }
-        std::io::Result::Ok(())
-    };
-    std::thread::spawn(move || {
-        for client in listener.incoming().flatten() {
-            std::thread::spawn(move || relay(client));
-        }
-    });
-    url
-}
-
-#[test]
-fn a_deployment_outlasts_a_lost_response_and_a_proxys_error_page() {
-    let dir = tempfile::tempdir().unwrap();
-    let nodes = [Node::start(dir.path(), "a", &[])];
-    form(&nodes, APP);
-    let next = dir.path().join("next.js");
-    std::fs::write(
-        &next,
-        format!("{APP}\nexport const two = mutation(() => 2);"),
-    )
-    .unwrap();
-    let proxy = lossy_proxy(nodes[0].base + 2);
-    json(&["deploy", next.to_str().unwrap(), "--admin-url", &proxy]);
-    assert_eq!(STEP.load(SeqCst), 2);
-    assert_eq!(nodes[0].ok("call two")["result"], 2);
 }
