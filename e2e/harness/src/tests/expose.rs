@@ -36,12 +36,13 @@ pub async fn install_gateway_api(fixture: &Fixture) -> Result<()> {
     let module: Value = serde_json::from_str(&module)?;
     let folder = module["Dir"].as_str().context("go reports no folder")?;
     let (cluster, crds) = (&fixture.cluster, format!("{folder}/config/crd/standard"));
-    cluster
-        .kubectl(&["apply", "--server-side", "-f", &crds])
-        .await?;
+    // The API server allows a write 34 seconds, which on a busy host is too little for these schemas.
+    let apply = ["apply", "--server-side", "-f", &crds];
+    wait_for("the Gateway API's CRDs", || cluster.kubectl(&apply)).await?;
     let routes = "crd/httproutes.gateway.networking.k8s.io";
+    let established = "--for=condition=Established";
     cluster
-        .kubectl(&["wait", "--for=condition=Established", routes])
+        .kubectl(&["wait", established, "--timeout=10m", routes])
         .await?;
     Ok(())
 }
