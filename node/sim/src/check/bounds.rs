@@ -3,9 +3,9 @@
 
 use crate::node::NodeLimits;
 
-/// Allowance for unflushed records beyond the log tail: one replication batch of 64 entries, at the
-/// largest size that a run writes.
-const PENDING: u64 = 1 << 20;
+/// Allowance for unflushed records beyond the log tail: one append, which the leader limits to this
+/// size. In a long run the lists grow, and 64 entries can reach it.
+const PENDING: u64 = 4 << 20;
 /// Allowance for the 16 entries that are retained behind a compaction point for lagging followers.
 const KEPT: u64 = 256 << 10;
 /// Caches count whole pages, and may exceed their capacity by a few.
@@ -88,5 +88,20 @@ mod tests {
         };
         let why = find_violation("a", &held, &limits).unwrap();
         assert!(why.starts_with("a: the volume has"), "{why}");
+    }
+
+    #[test]
+    fn the_tail_may_hold_one_unflushed_append() {
+        let limits = NodeLimits::default();
+        let check = |unflushed: u64| {
+            let held = Held {
+                log_tail: limits.log_tail_bytes + unflushed,
+                ..Held::default()
+            };
+            find_violation("a", &held, &limits)
+        };
+        assert_eq!(check(1_653_985), None);
+        let why = check(5 << 20).unwrap();
+        assert!(why.starts_with("a: the log's tail has"), "{why}");
     }
 }
