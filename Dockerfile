@@ -1,6 +1,6 @@
 # Release images for linux/amd64 and linux/arm64. See docs/install.md.
-#   docker build --target flower -t flowerdb.dev/flower:0.6.0 .
-#   docker build --target flower-operator -t flowerdb.dev/flower-operator:0.6.0 .
+#   docker build --target flower -t flowerdb.dev/flower:0.7.0 .
+#   docker build --target flower-operator -t flowerdb.dev/flower-operator:0.7.0 .
 
 ARG RUST_IMAGE=docker.io/library/rust:1.100.1-bookworm
 ARG RUNTIME_IMAGE=docker.io/library/debian:bookworm-slim
@@ -28,7 +28,7 @@ RUN --mount=type=cache,id=flower-registry-${TARGETARCH},target=/usr/local/cargo/
     && e2e/suites/packaging/licences flower-operator >/out/flower-operator.txt
 
 FROM ${RUNTIME_IMAGE} AS runtime
-LABEL org.opencontainers.image.version="0.6.0" \
+LABEL org.opencontainers.image.version="0.7.0" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.url="https://flowerdb.dev"
 RUN install -d -o 65532 -g 65532 /var/lib/flower

@@ -2,8 +2,8 @@ apiVersion: v2
 name: flower-crds
 description: Custom resource definitions of Flower. Kept when the release is uninstalled.
 type: application
-version: 0.6.0
-appVersion: 0.6.0
+version: 0.7.0
+appVersion: 0.7.0
 kubeVersion: ">=1.33.0-0"
 home: https://flowerdb.dev
 annotations:

@@ -2,8 +2,8 @@ apiVersion: v2
 name: flower-operator
 description: Runs replicated Flower databases on Kubernetes.
 type: application
-version: 0.6.0
-appVersion: 0.6.0
+version: 0.7.0
+appVersion: 0.7.0
 # Bound by the API that the operator is built against, and by pod security fields it sets.
 kubeVersion: ">=1.33.0-0"
 home: https://flowerdb.dev

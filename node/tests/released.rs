@@ -21,9 +21,13 @@ use flower_store::{RealDisk, State};
 use serde_json::{Value, json};
 
 use crate::{common, support::quick};
-use sample::{AE76E98, DDBD74A, F759853, LEVEL_FIVE, Sample, V5B47ADB, V26CF4D7, V83964B5, admin};
+use sample::{
+    AE76E98, C5342E0, DDBD74A, F759853, LEVEL_FIVE, Sample, V5B47ADB, V26CF4D7, V83964B5, admin,
+};
 
-const SAMPLES: [Sample; 6] = [AE76E98, V26CF4D7, DDBD74A, F759853, V5B47ADB, V83964B5];
+const SAMPLES: [Sample; 7] = [
+    AE76E98, V26CF4D7, DDBD74A, F759853, V5B47ADB, V83964B5, C5342E0,
+];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_released_data_directory_opens() {

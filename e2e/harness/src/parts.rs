@@ -503,6 +503,7 @@ pub const ALL: &[Part] = &[
     upgrade(&[t::upgrade::FROM_F759853]),
     upgrade(&[t::upgrade::FROM_5B47ADB]),
     upgrade(&[t::upgrade::FROM_83964B5]),
+    upgrade(&[t::upgrade::FROM_C5342E0]),
 ];
 
 /// An upgrade test is a part of its own, because it first builds two versions.

@@ -12,7 +12,7 @@ use flower_runtime::config::{BackupSettings, ServeSettings};
 use serde_json::{Value, json};
 
 use super::sample::{
-    DDBD74A, F759853, Sample, V5B47ADB, V26CF4D7, V83964B5, file_url, until_ready,
+    C5342E0, DDBD74A, F759853, Sample, V5B47ADB, V26CF4D7, V83964B5, file_url, until_ready,
 };
 use crate::{
     common,
@@ -28,7 +28,7 @@ struct Archive {
     last_time: &'static str,
 }
 
-const ARCHIVES: [Archive; 5] = [
+const ARCHIVES: [Archive; 6] = [
     Archive {
         sample: V26CF4D7,
         first_revision: 9,
@@ -58,6 +58,12 @@ const ARCHIVES: [Archive; 5] = [
         first_revision: 13,
         last_revision: 97,
         last_time: "2027-01-04T15:37:46.9Z",
+    },
+    Archive {
+        sample: C5342E0,
+        first_revision: 3,
+        last_revision: 97,
+        last_time: "2027-01-09T12:59:14.609Z",
     },
 ];
 

@@ -55,9 +55,13 @@ pub const V83964B5: Sample = Sample {
     commit: "83964b5",
     now_ms: 1_799_077_200_000,
 };
+pub const C5342E0: Sample = Sample {
+    commit: "c5342e0",
+    now_ms: 1_799_499_600_000,
+};
 
 /// The samples with the records of feature level 5, page checksums and an encrypted archive.
-pub const LEVEL_FIVE: [Sample; 3] = [F759853, V5B47ADB, V83964B5];
+pub const LEVEL_FIVE: [Sample; 4] = [F759853, V5B47ADB, V83964B5, C5342E0];
 
 /// The time at which the samples' timers and actions are due, and their rows expire.
 pub const DUE_MS: u64 = 4_102_444_800_000;

@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -29,10 +29,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 ---
 # Source: flower-operator/templates/dashboards.yaml
 apiVersion: v1
@@ -43,10 +43,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
     grafana_dashboard: "1"
 data:
   flower-cluster.json: |-
@@ -61,10 +61,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
     grafana_dashboard: "1"
 data:
   flower-footprint.json: |-
@@ -79,10 +79,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
     grafana_dashboard: "1"
 data:
   flower-functions.json: |-
@@ -97,10 +97,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
     grafana_dashboard: "1"
 data:
   flower-tenants.json: |-
@@ -114,10 +114,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [flowerdb.dev]
@@ -132,10 +132,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: [flowerdb.dev]
@@ -153,10 +153,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [flowerdb.dev]
@@ -174,10 +174,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 rules:
   # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
@@ -275,10 +275,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 rules:
   # Detect a local volume whose node was deleted, so that its member can be replaced.
   - apiGroups: [""]
@@ -301,10 +301,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -322,10 +322,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -345,10 +345,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -363,10 +363,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -385,10 +385,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 spec:
   selector:
     app.kubernetes.io/name: flower-operator
@@ -408,10 +408,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 spec:
   replicas: 2
   selector:
@@ -423,10 +423,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.6.0
+        helm.sh/chart: flower-operator-0.7.0
     spec:
       serviceAccountName: flower-operator
       terminationGracePeriodSeconds: 30
@@ -449,7 +449,7 @@ spec:
                     app.kubernetes.io/instance: flower-operator
       containers:
         - name: operator
-          image: flowerdb.dev/flower-operator:0.6.0
+          image: flowerdb.dev/flower-operator:0.7.0
           imagePullPolicy: IfNotPresent
           args: [run]
           env:
@@ -466,7 +466,7 @@ spec:
             - name: FLOWER_OPERATOR_WATCH_NAMESPACES
               value: ""
             - name: FLOWER_OPERATOR_NODE_IMAGE
-              value: flowerdb.dev/flower:0.6.0
+              value: flowerdb.dev/flower:0.7.0
             - name: FLOWER_OPERATOR_LOG
               value: "info,kube_runtime=warn"
           ports:
@@ -504,10 +504,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 spec:
   selector:
     matchLabels:
@@ -528,10 +528,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 spec:
   # Alerts on Flower clusters and their operator. Tests: tests/rules.yaml beside the chart's
   # templates, run by promtool. RUNBOOKS stands for the value monitoring.rules.runbookBase. The chart
@@ -1203,10 +1203,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-2"
@@ -1235,10 +1235,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "0"
@@ -1253,10 +1253,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.6.0
+        helm.sh/chart: flower-operator-0.7.0
     spec:
       restartPolicy: OnFailure
       automountServiceAccountToken: false
@@ -1269,7 +1269,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: call
-          image: flowerdb.dev/flower:0.6.0
+          image: flowerdb.dev/flower:0.7.0
           imagePullPolicy: IfNotPresent
           # A mutation: it is answered only by a cluster that has formed and runs the bundle.
           args: [call, greet, '{"name": "helm"}', --timeout, "60"]
@@ -1307,10 +1307,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-1"

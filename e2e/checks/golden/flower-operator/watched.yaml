@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -29,10 +29,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 ---
 # Source: flower-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -43,10 +43,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 rules:
   # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
@@ -145,10 +145,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 rules:
   # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
@@ -248,10 +248,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -266,10 +266,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -288,10 +288,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -310,10 +310,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -332,10 +332,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 spec:
   selector:
     app.kubernetes.io/name: flower-operator
@@ -355,10 +355,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
 spec:
   replicas: 1
   selector:
@@ -370,10 +370,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.6.0
+        helm.sh/chart: flower-operator-0.7.0
     spec:
       serviceAccountName: billing-flower
       terminationGracePeriodSeconds: 30
@@ -455,10 +455,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-2"
@@ -487,10 +487,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "0"
@@ -505,10 +505,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.6.0
+        helm.sh/chart: flower-operator-0.7.0
     spec:
       restartPolicy: OnFailure
       automountServiceAccountToken: false
@@ -561,10 +561,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.6.0
+    helm.sh/chart: flower-operator-0.7.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-1"

@@ -58,6 +58,13 @@ pub const FROM_83964B5: Test = Test {
     run: |fixture| Box::pin(run(fixture, Previous("83964b5"))),
 };
 
+/// From release 0.6.0, which has the feature levels of 0.3.0.
+pub const FROM_C5342E0: Test = Test {
+    name: "upgrade-c5342e0",
+    description: "CRD, operator and image go from c5342e0 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
+    run: |fixture| Box::pin(run(fixture, Previous("c5342e0"))),
+};
+
 const WITHOUT_TIMERS: Flavor = Previous("ae76e98");
 
 async fn run(fixture: Fixture, previous: Flavor) -> Result<String> {
