@@ -9,6 +9,8 @@ mod callee;
 mod calls;
 mod collation;
 mod console;
+mod context;
+mod derived;
 mod engine;
 mod globals;
 pub(crate) mod heap;
@@ -16,13 +18,14 @@ mod host;
 mod integers;
 mod interrupt;
 mod isolate;
+mod locale;
 mod messages;
 mod meter;
-mod names;
 mod plain;
 mod promises;
 mod redactor;
 mod row;
+mod scripts;
 pub mod source_map;
 mod stack;
 pub(crate) mod tokens;
@@ -39,6 +42,7 @@ pub use console::emit_held;
 pub use globals::multipart;
 use isolate::Inspection;
 pub use isolate::Isolate;
+pub(crate) use isolate::Loaded;
 
 #[cfg(test)]
 mod tests;
@@ -85,7 +89,7 @@ pub fn has_imports(source: &str) -> bool {
         let quotes = ['"', '\''];
         imports
             && token.text.starts_with(quotes)
-            && token.text.trim_matches(quotes) != engine::SDK_NAME
+            && token.text.trim_matches(quotes) != scripts::SDK_NAME
     })
 }
 

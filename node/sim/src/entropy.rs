@@ -119,6 +119,8 @@ pub unsafe extern "C" fn clock_gettime(
 mod tests {
     use std::{collections::HashSet, time::SystemTime};
 
+    use flower_engine::{Deadline, Limits, inspect};
+
     use super::*;
 
     /// Samples the standard library's hasher and clock.
@@ -137,5 +139,21 @@ mod tests {
             Duration::from_secs(BEGINNING_S)
         );
         assert_ne!(time, SystemTime::now(), "other threads have the system's");
+    }
+
+    #[test]
+    fn the_hash_seeds_of_quickjs_come_from_the_seed() {
+        let next_bytes_after = |runtimes: usize| {
+            with_seed(1, || {
+                for _ in 0..runtimes {
+                    drop(inspect("", &Limits::default(), &Deadline::never()));
+                }
+                let mut bytes = [0; 16];
+                assert!(fill(&mut bytes));
+                bytes
+            })
+        };
+        assert_eq!(next_bytes_after(2), next_bytes_after(2));
+        assert_ne!(next_bytes_after(2), next_bytes_after(1));
     }
 }

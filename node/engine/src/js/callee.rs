@@ -5,7 +5,7 @@
 //! position of `x`, so the message names both.
 
 use super::{
-    engine::BUNDLE_NAME,
+    scripts::BUNDLE_NAME,
     tokens::{Token, is_word, tokens},
 };
 

@@ -13,7 +13,7 @@ use flower_api::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{builtin, engine::JsOutcome, integers, names};
+use super::{builtin, engine::JsOutcome, integers};
 use crate::{
     data::{
         cell::DERIVED_ERROR,
@@ -119,10 +119,6 @@ pub(super) fn parse_args<'a>(
         return Err(refused(format!(
             "the arguments of {name} must be a JSON object"
         )));
-    }
-    if names::has_hash_flood(args, &value) {
-        let why = "too many field names have the same hash";
-        return Err(refused(format!("the arguments of {name}: {why}")));
     }
     let mut errors = Errors::default();
     let mut converted = false;

@@ -1,58 +1,36 @@
-//! Wraps QuickJS: the runtime, its hardened context and the bundle's module. Only this file
-//! compiles and calls scripts, and it has no access to data.
+//! Wraps QuickJS: the runtime, its hardened context and the bundle's module. It has no access to
+//! data.
 
-use std::{cell::RefCell, collections::BTreeMap, mem::ManuallyDrop, rc::Rc};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    mem::ManuallyDrop,
+    rc::Rc,
+};
 
 use flower_api::manifest::{FunctionKind, Manifest};
 use rquickjs::{
-    ArrayBuffer, Context, Ctx, Error, Exception, Function, Module, Object, Persistent, Runtime,
-    Value,
-    context::{EvalOptions, intrinsic},
-    promise::PromiseState,
+    ArrayBuffer, Context, Ctx, Error, Function, Object, Persistent, Runtime, context::intrinsic,
     qjs,
 };
 
 use super::{
-    BundleError, Stamp, callee, collation, console,
+    BundleError, Stamp,
+    context::{Handles, prepare},
     globals::Globals,
     heap::{self, Blocks, Heap},
-    host::{self, Slot},
-    interrupt::Interrupt,
+    host::Slot,
+    interrupt::{self, PollCounter},
     messages::{Event, Output},
     meter::{Account, Meter, Stop},
-    plain,
     promises::Promises,
+    scripts::{BUNDLE_NAME, evaluate, run_jobs, script, why},
     source_map::SourceMap,
 };
 
-const PRELUDE: &str = include_str!("prelude.js");
-const LOCALE: &str = include_str!("locale.js");
-const JSON: &str = include_str!("json.js");
-const FORMAT: &str = include_str!("format.js");
-const BUILTIN: &str = include_str!("builtin.js");
-const RANGES: &str = include_str!("ranges.js");
-const RUNTIME: &str = include_str!("runtime.js");
-const SDK: &str = include_str!("../../../sdk/index.js");
 const SEARCH: &str = include_str!("search.js");
 const GROUPS: &str = include_str!("groups.js");
 const FILES: &str = include_str!("files.js");
-/// The modules that the SDK imports, by resolved name.
-const SDK_PARTS: [(&str, &str); 4] = [
-    ("@flower/schema.js", include_str!("../../../sdk/schema.js")),
-    (
-        "@flower/actions.js",
-        include_str!("../../../sdk/actions.js"),
-    ),
-    ("@flower/files.js", include_str!("../../../sdk/files.js")),
-    ("@flower/jobs.js", include_str!("../../../sdk/jobs.js")),
-];
-
-/// The module that an application imports.
-pub(super) const SDK_NAME: &str = "@flower/sdk";
-/// The name of the application's module in stack traces.
-pub(super) const BUNDLE_NAME: &str = "app.js";
-/// The start of QuickJS's error for an unresolved import.
-const NO_MODULE: &str = "could not load module '";
 
 /// The intrinsics of every context; [`Globals`] adds others. Weak references and `performance`
 /// are left out because they are nondeterministic.
@@ -73,21 +51,6 @@ pub(super) enum JsOutcome {
     Error(String),
     /// The engine interrupted the script or failed itself.
     Broken(String),
-}
-
-/// Handles into the context.
-struct Handles {
-    /// The object returned by `runtime.js`, with `describe`, `load` and `invoke`.
-    runtime: Persistent<Object<'static>>,
-    /// The prelude's function that sets the clock and the seed.
-    begin: Persistent<Function<'static>>,
-    /// Does nothing; the interrupt handler calls it.
-    _idle: Persistent<Function<'static>>,
-    invoke: Persistent<Function<'static>>,
-    sdk: Persistent<Object<'static>>,
-    /// Every function that is written in Rust. Each owns memory outside the heap, so none may be
-    /// finalized while a snapshot can bring it back.
-    _natives: Vec<Persistent<Function<'static>>>,
 }
 
 /// The state of an action that waits while the engine runs others.
@@ -112,8 +75,9 @@ pub(super) struct Engine {
     runtime: ManuallyDrop<Runtime>,
     blocks: Rc<Blocks>,
     meter: Rc<Meter>,
-    _interrupt: Rc<Interrupt>,
     globals: Globals,
+    /// Whether a script has run since the heap was saved or reset.
+    is_used: Cell<bool>,
 }
 
 impl Drop for Engine {
@@ -147,10 +111,12 @@ impl Engine {
         let runtime = Runtime::new_with_alloc(Heap::new(&blocks)).map_err(fail)?;
         let context = Context::custom::<Intrinsics>(&runtime).map_err(fail)?;
         meter.stack.begin(&context);
-        let (handles, interrupt) = context.with(|ctx| {
-            let prepared = prepare(&ctx, meter, slot, &globals);
+        let handles = context.with(|ctx| {
+            let prepared = prepare(&ctx, meter, &blocks, slot, &globals);
             prepared.map_err(|e| BundleError::one(format!("the engine failed: {}", why(&ctx, &e))))
         })?;
+        // SAFETY: the engine keeps the meter until its scripts have ended.
+        context.with(|ctx| unsafe { interrupt::install(&ctx, meter) });
         if !meter.arm() {
             let (needed, refusal) = (2 * meter.heap(), meter.refusal(Stop::Heap));
             return Err(BundleError::one(format!(
@@ -165,9 +131,16 @@ impl Engine {
             runtime: ManuallyDrop::new(runtime),
             blocks,
             meter: Rc::clone(meter),
-            _interrupt: interrupt,
             globals,
+            is_used: Cell::new(false),
         })
+    }
+
+    /// Enters the context, to run a script.
+    fn enter<T>(&self, run: impl FnOnce(Ctx<'_>) -> T) -> T {
+        self.is_used.set(true);
+        self.meter.stack.begin(&self.context);
+        self.context.with(run)
     }
 
     pub fn seed_crypto(&self, entropy: [u8; 32]) {
@@ -182,10 +155,9 @@ impl Engine {
     /// Evaluates the application's module and runs the promise jobs that it queued, as libraries
     /// often do. No job may remain, or every call would appear to have left it behind.
     pub fn load(&self, source: &str) -> Result<(), BundleError> {
-        self.meter.stack.begin(&self.context);
-        let loaded = self.context.with(|ctx| {
+        let loaded = self.enter(|ctx| {
             let found = evaluate(&ctx, BUNDLE_NAME, source);
-            while self.meter.stopped().is_none() && ctx.execute_pending_job() {}
+            run_jobs(&ctx, &self.meter);
             found.map(|namespace| Persistent::save(&ctx, namespace))
         });
         if let Some(stop) = self.meter.stopped() {
@@ -264,8 +236,7 @@ impl Engine {
         what: &str,
         ask: impl for<'js> FnOnce(Function<'js>, Object<'js>, Object<'js>) -> Result<T, Error>,
     ) -> Result<T, BundleError> {
-        self.meter.stack.begin(&self.context);
-        self.context.with(|ctx| {
+        self.enter(|ctx| {
             let attempt = (|| {
                 let runtime = self.handles.runtime.clone().restore(&ctx)?;
                 let saved = self.namespace.borrow().clone().ok_or(Error::Unknown)?;
@@ -299,8 +270,7 @@ impl Engine {
 
     /// Delivers an event to the running action, and runs it until it waits again.
     pub fn deliver(&self, event: &Event, stamp: Stamp) -> Result<Output, String> {
-        self.meter.stack.begin(&self.context);
-        self.context.with(|ctx| {
+        self.enter(|ctx| {
             let step = || -> Result<Output, Error> {
                 let copy = |bytes: &[u8]| ArrayBuffer::new_copy(ctx.clone(), bytes);
                 let attachment = event.attachment.as_deref().map(copy).transpose()?;
@@ -309,7 +279,7 @@ impl Engine {
                 runtime
                     .get::<_, Function>("deliver")?
                     .call::<_, ()>((event.json.as_str(), attachment))?;
-                while self.meter.stopped().is_none() && ctx.execute_pending_job() {}
+                run_jobs(&ctx, &self.meter);
                 runtime.get::<_, Function>("effects")?.call(())
             };
             step().map_err(|error| why(&ctx, &error))
@@ -327,8 +297,7 @@ impl Engine {
         stamp: Stamp,
         call: impl for<'js> FnOnce(&Ctx<'js>) -> Result<String, Error>,
     ) -> JsOutcome {
-        self.meter.stack.begin(&self.context);
-        self.context.with(|ctx| {
+        self.enter(|ctx| {
             let (result, unfinished) = self.meter.promises.track(&ctx, || {
                 self.set_stamp(&ctx, stamp)?;
                 call(&ctx)
@@ -343,28 +312,39 @@ impl Engine {
         })
     }
 
-    /// Saves the heap for [`Self::reset`], if that fits under the heap limit.
-    pub fn save(&self) {
+    /// Seals the heap, and saves it for [`Self::reset`] if that fits under the heap limit.
+    pub fn save(&self, manifest: &Manifest) {
         self.meter.promises.release();
         self.runtime.run_gc();
-        // SAFETY: the context keeps its runtime alive, and loading has ended.
-        unsafe { heap::add_empty_slabs(self.context.get_runtime_ptr(), &self.meter) };
+        self.context.with(|ctx| PollCounter::FULL.set(&ctx));
         // Otherwise, a heap just below the threshold would be collected after every reset.
         let threshold = self.meter.heap() + self.meter.heap() / 2;
-        // SAFETY: the context keeps its runtime alive.
-        unsafe { qjs::JS_SetGCThreshold(self.context.get_runtime_ptr(), threshold as _) };
+        // SAFETY: the context keeps its runtime alive, loading has ended, and `Heap` frees all
+        // blocks when the runtime drops it.
+        unsafe {
+            let runtime = self.context.get_runtime_ptr();
+            flower_quickjs::JS_Seal(runtime);
+            qjs::JS_SetGCThreshold(runtime, threshold as _);
+        }
         self.blocks.take_snapshot();
+        if !manifest.derived.is_empty() {
+            self.blocks.keep_snapshot();
+        }
+        self.is_used.set(false);
     }
 
-    /// Returns the runtime to its state at [`Self::save`]; false if there is no snapshot.
-    #[must_use]
+    /// Returns the runtime to its state at [`Self::save`]; false if that needs a snapshot, and there
+    /// is none.
     pub fn reset(&mut self) -> bool {
-        self.meter.promises.release();
-        // SAFETY: the exclusive borrow means that no script runs and no value is on the stack.
-        // Rust refers into the heap only through `handles`, `namespace` and `context`, which have
-        // not changed since the snapshot, and through the rejection that was just released. The
-        // heap owns Rust memory only through the native functions, which `handles` keeps alive.
-        unsafe { self.blocks.restore_snapshot() }
+        if self.is_used.get() {
+            self.meter.promises.release();
+            // SAFETY: the exclusive borrow means that no script runs and no value is on the stack.
+            // Rust refers into the heap only through `handles`, `namespace` and `context`, which
+            // have not changed since the snapshot, and through the rejection that was just released.
+            // The heap owns Rust memory only through the native functions, which are immortal.
+            self.is_used.set(!unsafe { self.blocks.restore_snapshot() });
+        }
+        !self.is_used.get()
     }
 
     /// Frees unreachable cycles.
@@ -375,9 +355,11 @@ impl Engine {
     /// Sets the running action's state aside, and resets the runtime; `None` without a snapshot.
     pub fn suspend(&mut self) -> Option<Suspended> {
         self.meter.promises.release();
+        // SAFETY: as in `reset`.
+        let heap = unsafe { self.blocks.suspend() }?;
+        self.is_used.set(false);
         Some(Suspended {
-            // SAFETY: as in `reset`.
-            heap: unsafe { self.blocks.suspend() }?,
+            heap,
             account: self.meter.exchange(Account::default()),
             random: self.globals.random.exchange(None),
         })
@@ -389,6 +371,7 @@ impl Engine {
     /// `suspended` came from this engine.
     pub unsafe fn resume(&mut self, suspended: Suspended) -> bool {
         self.meter.promises.release();
+        self.is_used.set(true);
         self.meter.exchange(suspended.account);
         self.globals.random.exchange(suspended.random);
         // SAFETY: by the contract, and as in `reset`.
@@ -398,11 +381,6 @@ impl Engine {
     /// The size of the heap after loading.
     pub fn loaded_bytes(&self) -> u64 {
         self.blocks.loaded_bytes()
-    }
-
-    /// Brings [`Self::snapshot_bytes`] up to date, as every reset does.
-    pub fn measure_snapshot(&self) {
-        self.blocks.measure_snapshot();
     }
 
     /// The memory held for [`Self::reset`]; `None` if that is no longer possible.
@@ -425,136 +403,4 @@ pub(super) fn outcome(mut result: String) -> JsOutcome {
         'f' => JsOutcome::Fault(result),
         _ => JsOutcome::Error(result),
     }
-}
-
-/// Hardens the context and loads SDK and runtime into it.
-fn prepare(
-    ctx: &Ctx<'_>,
-    meter: &Rc<Meter>,
-    slot: &Slot,
-    globals: &Globals,
-) -> Result<(Handles, Rc<Interrupt>), Error> {
-    let (collate, encoder) = (collation::function(ctx)?, plain::encoder(ctx)?);
-    let (charge, log) = (host::charge(ctx, meter)?, console::function(ctx, meter)?);
-    let (ambient, host) = (
-        host::ambient(ctx, slot)?,
-        host::functions(ctx, slot, meter)?,
-    );
-    let mut natives = Vec::from([&collate, &encoder, &charge, &log, &ambient].map(Clone::clone));
-    natives.push(Promises::observe(ctx, meter)?);
-    script(ctx, "locale.js", LOCALE)?.call::<_, ()>((collate,))?;
-    // Before the prelude, so that it captures the native `JSON.stringify`.
-    let encode: Function = script(ctx, "json.js", JSON)?.call((encoder,))?;
-    let format: Object = script(ctx, "format.js", FORMAT)?.call(())?;
-    let prelude: Function = script(ctx, "prelude.js", PRELUDE)?;
-    let (extensions, native) = globals.prepare(ctx, meter, slot)?;
-    for entry in native
-        .iter()
-        .chain([&host])
-        .flat_map(Object::props::<String, _>)
-    {
-        natives.push(entry?.1);
-    }
-    let stamp: Object = prelude.call((charge, log, ambient, extensions, native, format.clone()))?;
-    let runtime: Function = script(ctx, "runtime.js", RUNTIME)?;
-    let begin: Function = stamp.get("begin")?;
-    let builtins: Function = script(ctx, "builtin.js", BUILTIN)?;
-    let ranges: Function = script(ctx, "ranges.js", RANGES)?;
-    let runtime: Object = runtime.call((host, stamp, encode, builtins, format, ranges))?;
-    let invoke: Function = runtime.get("invoke")?;
-    for (name, source) in SDK_PARTS {
-        evaluate(ctx, name, source).map_err(|why| Exception::throw_message(ctx, &why))?;
-    }
-    let sdk = evaluate(ctx, SDK_NAME, SDK).map_err(|why| Exception::throw_message(ctx, &why))?;
-    // A promise's resolve function is a no-op after its first call.
-    let (_, idle, _) = ctx.promise()?;
-    idle.call::<_, ()>(())?;
-    // SAFETY: the engine keeps both until its scripts have ended.
-    let interrupt = unsafe { Interrupt::begin(ctx, &idle, meter) };
-    let handles = Handles {
-        runtime: Persistent::save(ctx, runtime),
-        begin: Persistent::save(ctx, begin),
-        _idle: Persistent::save(ctx, idle),
-        invoke: Persistent::save(ctx, invoke),
-        sdk: Persistent::save(ctx, sdk),
-        _natives: natives
-            .into_iter()
-            .map(|f| Persistent::save(ctx, f))
-            .collect(),
-    };
-    Ok((handles, interrupt))
-}
-
-pub(super) fn script<'js>(
-    ctx: &Ctx<'js>,
-    name: &str,
-    source: &str,
-) -> Result<Function<'js>, Error> {
-    let mut options = EvalOptions::default();
-    options.filename = Some(name.to_owned());
-    ctx.eval_with_options(source, options)
-}
-
-/// Compiles and evaluates a module. Returns its namespace or an error message.
-fn evaluate<'js>(ctx: &Ctx<'js>, name: &str, source: &str) -> Result<Object<'js>, String> {
-    let explain = |error: Error| explained(describe_error(ctx, &error, source));
-    let module = Module::declare(ctx.clone(), name, source).map_err(explain)?;
-    let (module, promise) = module.eval().map_err(explain)?;
-    match promise.state() {
-        PromiseState::Resolved => {}
-        PromiseState::Pending => {
-            return Err("top-level await is not supported".into());
-        }
-        PromiseState::Rejected => {
-            let reason = promise.result::<Value>();
-            let error = reason.and_then(Result::err).unwrap_or(Error::Unknown);
-            return Err(explain(error));
-        }
-    }
-    module.namespace().map_err(explain)
-}
-
-/// Adds a hint to the error of an unresolved import, or of a library that needs time zones.
-fn explained(why: String) -> String {
-    if why.starts_with("ReferenceError: Intl is not defined") {
-        return format!("{why}; import enableIntl from '{SDK_NAME}', and call it at the top level");
-    }
-    let Some((_, rest)) = why.split_once(NO_MODULE) else {
-        return why;
-    };
-    let module = rest.split('\'').next().unwrap_or_default();
-    format!(
-        "the bundle imports '{module}', but only '{SDK_NAME}' can be imported. Bundle other \
-             dependencies first with `flower check app.js --emit bundle.js`, or with `npx esbuild app.js \
-             --bundle --format=esm --external:{SDK_NAME} --outfile=bundle.js`"
-    )
-}
-
-/// Formats an error, taking the pending exception if there is one.
-pub(super) fn why(ctx: &Ctx<'_>, error: &Error) -> String {
-    describe_error(ctx, error, "")
-}
-
-/// Like [`why`], but uses the bundle's `source` to name the callee in "not a function".
-fn describe_error(ctx: &Ctx<'_>, error: &Error, source: &str) -> String {
-    if !matches!(error, Error::Exception) {
-        return error.to_string();
-    }
-    let thrown = ctx.catch();
-    let Some(exception) = thrown.as_exception() else {
-        return format!("a value of type {} was thrown", thrown.type_name());
-    };
-    let message = exception.message().unwrap_or_default();
-    let kind: String = exception.as_object().get("name").unwrap_or_default();
-    let stack = exception.stack().unwrap_or_default();
-    let message = match message.as_str() {
-        callee::NOT_A_FUNCTION => callee::message(source, callee::Site::of(&stack)),
-        _ => message,
-    };
-    let place = stack
-        .lines()
-        .map(str::trim)
-        .find(|l| l.contains(BUNDLE_NAME));
-    let place = place.map_or(String::new(), |p| format!(" ({p})"));
-    format!("{kind}: {message}{place}")
 }

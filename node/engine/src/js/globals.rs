@@ -5,6 +5,7 @@
 //! the global object, and naming that installs every group. Installing before the bundle runs,
 //! rather than on first use, keeps a call's gas independent of earlier calls.
 
+mod locales;
 pub mod multipart;
 mod native;
 mod overrides;
@@ -15,9 +16,9 @@ use std::rc::Rc;
 use rquickjs::{Ctx, Error, Function, Object, qjs};
 
 use super::{
-    engine::{SDK_NAME, script},
     host::Slot,
     meter::Meter,
+    scripts::{SDK_NAME, script},
     source_map,
     tokens::is_word,
 };
@@ -39,11 +40,14 @@ const ACTIONS: u16 = 128;
 /// Streams, blobs, forms and channels. A body leads to most without a name, so the isolates of actions
 /// always have them. The others need them only if the bundle might use them while it loads.
 const STREAMS: u16 = 256;
-/// Time zones and options in the `toLocale…` methods of dates.
-const DATES: u16 = 512;
-/// A library that finds `Intl` uses parts of it that do not exist here, so a bundle must ask for it.
+/// The `toLocale…` methods of numbers and dates.
+const FORMATS: u16 = 512;
 const INTL: u16 = 1024;
 const OVERRIDES: u16 = 2048;
+/// The bundle's top level runs without `Intl.Collator` and `Intl.NumberFormat`.
+const LATE_INTL_PARTS: u16 = 4096;
+/// The bundle's top level runs without `Intl`.
+const LATE_INTL: u16 = 8192;
 
 /// The unchanged package, in a function that gives it somewhere to put its exports.
 const STREAMS_PACKAGE: &str = concat!(
@@ -85,8 +89,15 @@ const SCRIPTS: &[(u16, &str, &str)] = &[
         include_str!("globals/passwords.js"),
     ),
     (ACTIONS, "files.js", include_str!("globals/files.js")),
-    (DATES, "dates.js", include_str!("globals/dates.js")),
+    (FORMATS, "locales.js", include_str!("globals/locales.js")),
+    (FORMATS, "numbers.js", include_str!("globals/numbers.js")),
+    (FORMATS, "dates.js", include_str!("globals/dates.js")),
     (INTL, "intl.js", include_str!("globals/intl.js")),
+    (
+        LATE_INTL_PARTS | LATE_INTL,
+        "late-intl.js",
+        include_str!("globals/late-intl.js"),
+    ),
     (
         OVERRIDES,
         "overrides.js",
@@ -98,7 +109,8 @@ const SCRIPTS: &[(u16, &str, &str)] = &[
 fn required_by(word: &str) -> u16 {
     match word {
         "globalThis" | "self" => BINARY | PROXY | URL | TEXT | CLONE | CRYPTO | BASE64,
-        "toLocaleString" | "toLocaleDateString" | "toLocaleTimeString" => DATES,
+        "Intl" => INTL | FORMATS,
+        "toLocaleLowerCase" | "toLocaleUpperCase" => 0,
         "ArrayBuffer" | "DataView" | "Int8Array" | "Uint8Array" | "Uint8ClampedArray"
         | "Int16Array" | "Uint16Array" | "Int32Array" | "Uint32Array" | "BigInt64Array"
         | "BigUint64Array" | "Float16Array" | "Float32Array" | "Float64Array" => BINARY,
@@ -122,6 +134,8 @@ fn required_by(word: &str) -> u16 {
         | "Blob"
         | "File"
         | "FormData" => STREAMS,
+        // Also the start of a computed name.
+        _ if word.starts_with("toLocale") => FORMATS,
         _ => 0,
     }
 }
@@ -146,6 +160,7 @@ fn imports(code: &str, functions: &[&str]) -> bool {
 }
 
 /// The optional globals of one isolate.
+#[derive(Clone)]
 pub(super) struct Globals {
     groups: u16,
     overrides: Overrides,
@@ -164,9 +179,7 @@ impl Globals {
             false => named & !STREAMS,
         };
         Self {
-            groups: groups
-                | only(INTL | DATES, imports(code, &["enableIntl"]))
-                | only(OVERRIDES, !overrides.is_empty()),
+            groups: groups | only(OVERRIDES, !overrides.is_empty()),
             overrides,
             random: Random::default(),
         }
@@ -179,13 +192,26 @@ impl Globals {
         globals
     }
 
+    /// The globals for the next attempt to load a bundle. A library that finds a part of `Intl` may
+    /// go on to use what is missing, although it works without. So that stored bundles always load,
+    /// these steps lead back through what earlier releases showed to a bundle's top level.
+    pub fn with_less_intl(&self) -> Option<Self> {
+        let mut steps = [LATE_INTL_PARTS, LATE_INTL].into_iter();
+        let step = steps.find(|step| self.groups & step == 0)?;
+        (self.groups & INTL != 0).then(|| Self {
+            groups: self.groups | step,
+            ..self.clone()
+        })
+    }
+
     /// The memory that the globals may take beyond the heap limit, so that they leave a bundle as
     /// much room as the releases without them did.
     pub fn allowance_bytes(&self) -> u64 {
         let parts = [
             (ACTIONS, 384 << 10),
             (STREAMS, 592 << 10),
-            (DATES, 64 << 10),
+            (FORMATS, 96 << 10),
+            (INTL, 32 << 10),
             (OVERRIDES, 32 << 10),
         ];
         let present = parts
@@ -214,7 +240,7 @@ impl Globals {
         }
         let wanted = SCRIPTS.iter().filter(|(group, ..)| has(*group));
         let scripts = wanted.map(|(_, name, source)| script(ctx, name, source));
-        let native = has(URL | TEXT | CRYPTO | DATES | OVERRIDES)
+        let native = has(URL | TEXT | CRYPTO | FORMATS | OVERRIDES)
             .then(|| native::functions(ctx, meter, slot, self));
         Ok((scripts.collect::<Result<_, _>>()?, native.transpose()?))
     }

@@ -6,7 +6,6 @@ mod arena;
 mod mapping;
 mod pages;
 mod shared_memory;
-mod size_classes;
 mod snapshot;
 
 use std::{
@@ -25,7 +24,6 @@ use super::meter::Meter;
 pub(super) use pages::UNTRACKED;
 pub use pages::tracks_heap_pages;
 pub use shared_memory::shared_heap_bytes;
-pub(super) use size_classes::add_empty_slabs;
 pub(super) use snapshot::Suspended;
 
 /// The header of every block. It has 32 bytes, so that the payload is aligned for any C type.
@@ -50,6 +48,8 @@ pub(super) struct Blocks {
     /// Present while the bundle loads. Its blocks are saved afterwards.
     arena: RefCell<Option<Arena>>,
     snapshot: RefCell<Option<SavedPages>>,
+    /// Whether an allocation fails rather than take the snapshot's memory.
+    keeps_snapshot: Cell<bool>,
     /// The addresses of the arena.
     range: RefCell<Option<Mapping>>,
     /// Bytes of the saved blocks, and of those among them that QuickJS has freed since.
@@ -86,6 +86,7 @@ impl Blocks {
             // SAFETY: the range is new, and `release` frees it last.
             arena: RefCell::new(range.as_ref().map(|range| unsafe { Arena::new(range) })),
             snapshot: RefCell::default(),
+            keeps_snapshot: Cell::new(false),
             range: RefCell::new(range),
             saved: Cell::new(0),
             retired: Cell::new(0),
@@ -107,11 +108,7 @@ impl Blocks {
 
     /// Whether the heap may grow by `more` bytes.
     fn admit(&self, more: usize) -> bool {
-        let admitted = self.meter.admit(more);
-        if admitted {
-            self.yield_memory(more);
-        }
-        admitted
+        self.meter.admit(more) && self.make_room(more)
     }
 
     /// Whether the block must keep its address and size.

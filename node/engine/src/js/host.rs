@@ -1,6 +1,5 @@
 //! Host functions, which act on the running call's transaction. They exchange strings and numbers,
-//! except that small values are passed decoded. Only those that evaluate derived values
-//! call back into JavaScript.
+//! except that small values are passed decoded. None of them calls back into JavaScript.
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
@@ -10,13 +9,12 @@ use super::{
     callee,
     calls::{RESTRICT_ERROR, UNIQUE_ERROR},
     meter::Meter,
-    row::{Row, frozen},
+    row::Row,
 };
 use crate::{
     error::CallError,
     txn::{
         cursor::{BAD_CURSOR, RangeRequest},
-        derived::{FunctionResult, HostAction},
         search,
         transaction::{DbError, Transaction},
     },
@@ -35,40 +33,40 @@ pub(super) struct Running {
 /// Shares the running call with the host functions. It is empty while a bundle loads.
 pub(super) type Slot = Rc<RefCell<Option<Box<Running>>>>;
 
-type DbResult<T> = Result<T, DbError>;
+pub(super) type DbResult<T> = Result<T, DbError>;
+
+/// Runs `act` on the transaction, unless the call has failed. It does not touch the JavaScript heap.
+pub(super) fn attempt<T>(
+    slot: &Slot,
+    act: impl FnOnce(&mut Transaction) -> DbResult<T>,
+) -> DbResult<T> {
+    let mut slot = slot.borrow_mut();
+    let Some(running) = slot.as_mut() else {
+        let why = "the database is only available while a function is running";
+        return Err(DbError::Wrong(why.to_owned()));
+    };
+    if let Some(failure) = &running.failure {
+        return Err(DbError::Stop(Box::new(failure.clone())));
+    }
+    act(&mut running.transaction).inspect_err(|error| match error {
+        DbError::BadCursor => running.bad_cursor = true,
+        DbError::Stop(failure) => running.failure = Some((**failure).clone()),
+        _ => {}
+    })
+}
 
 /// Runs `act` on the transaction and converts its errors to JavaScript exceptions.
-fn with<T>(
+pub(super) fn with<T>(
     ctx: &Ctx<'_>,
     slot: &Slot,
     act: impl FnOnce(&mut Transaction) -> DbResult<T>,
 ) -> Result<T, Error> {
-    let mut slot = slot.borrow_mut();
-    let Some(running) = slot.as_mut() else {
-        return Err(Exception::throw_type(
-            ctx,
-            "the database is only available while a function is running",
-        ));
-    };
-    if running.failure.is_some() {
-        return Err(Exception::throw_internal(
-            ctx,
-            "the call has already failed",
-        ));
-    }
-    act(&mut running.transaction).map_err(|error| match error {
+    attempt(slot, act).map_err(|error| match error {
         DbError::Wrong(why) => Exception::throw_type(ctx, &why),
         DbError::Duplicate(why) => named_error(ctx, UNIQUE_ERROR, &why).unwrap_or_else(|e| e),
         DbError::Referenced(why) => named_error(ctx, RESTRICT_ERROR, &why).unwrap_or_else(|e| e),
-        DbError::BadCursor => {
-            running.bad_cursor = true;
-            Exception::throw_range(ctx, BAD_CURSOR)
-        }
-        DbError::Stop(failure) => {
-            let text = failure.to_string();
-            running.failure = Some(*failure);
-            Exception::throw_internal(ctx, &text)
-        }
+        DbError::BadCursor => Exception::throw_range(ctx, BAD_CURSOR),
+        DbError::Stop(failure) => Exception::throw_internal(ctx, &failure.to_string()),
     })
 }
 
@@ -117,7 +115,6 @@ pub(super) fn functions<'js>(
     rows(ctx, slot, &host)?;
     ranges(ctx, slot, &host)?;
     pages(ctx, slot, &host)?;
-    derived(ctx, slot, meter, &host)?;
     acts!(
         host,
         ctx,
@@ -323,119 +320,6 @@ fn pages<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Err
         }
     );
     Ok(())
-}
-
-fn ended(outcome: &str) -> FunctionResult<'_> {
-    let body = outcome.get(1..).unwrap_or_default();
-    match outcome.as_bytes().first() {
-        Some(b'v') => FunctionResult::Value(body),
-        Some(b'u') => FunctionResult::Undefined,
-        Some(b'g') => FunctionResult::Gas,
-        Some(b's') => FunctionResult::Stack,
-        _ => FunctionResult::Thrown(body),
-    }
-}
-
-/// Adds the host functions for derived values. `cell(derive, name, key)` reads one, and
-/// `dirty(derive, last)` updates the stored ones. Both call `derive(name, key)` to run a derived
-/// function, and do not borrow the slot while it runs.
-fn derived<'js>(
-    ctx: &Ctx<'js>,
-    slot: &Slot,
-    meter: &Rc<Meter>,
-    host: &Object<'js>,
-) -> Result<(), Error> {
-    let (of, gauge) = (Rc::clone(slot), Rc::clone(meter));
-    let cell = move |ctx: Ctx<'js>, derive: Function<'js>, name: String, key: String| {
-        let read = |db: &mut Transaction| db.cell(&name, &key);
-        let (letter, text) = match evaluated(&ctx, &of, &gauge, &derive, read)? {
-            HostAction::Value(json) => match frozen(&ctx, &json) {
-                Some(value) => return Ok(value),
-                None => ('v', json),
-            },
-            HostAction::Throw(json) => ('t', json),
-            _ => ('u', String::new()),
-        };
-        format!("{letter}{text}").into_js(&ctx)
-    };
-    host.set("cell", Function::new(ctx.clone(), cell)?)?;
-    let (of, gauge) = (Rc::clone(slot), Rc::clone(meter));
-    let dirty = move |ctx: Ctx<'js>, derive: Function<'js>, last: bool| {
-        let next = |db: &mut Transaction| match db.building {
-            Some(_) => db.next_built(),
-            None => db.next_dirty(last),
-        };
-        evaluated(&ctx, &of, &gauge, &derive, next).map(drop)
-    };
-    host.set("dirty", Function::new(ctx.clone(), dirty)?)
-}
-
-/// Repeats `ask`, running each evaluation that it requests, until it returns another step. The loop
-/// is in Rust so that every started evaluation is finished, whichever resource the script exhausts.
-fn evaluated<'js>(
-    ctx: &Ctx<'js>,
-    slot: &Slot,
-    meter: &Meter,
-    derive: &Function<'js>,
-    mut ask: impl FnMut(&mut Transaction) -> DbResult<HostAction>,
-) -> Result<HostAction, Error> {
-    loop {
-        let (gas, low) = (meter.gas(), meter.stack.is_low());
-        let step = with(ctx, slot, |db| {
-            // A backfill batch needs the gas used to decide when to suspend a large cell.
-            db.cost.gas = gas;
-            db.low_on_stack(low);
-            ask(db)
-        })?;
-        let HostAction::Evaluate(name, key) = step else {
-            return Ok(step);
-        };
-        if evaluate(ctx, slot, meter, derive, (name, key))? {
-            return Ok(HostAction::Unwind);
-        }
-    }
-}
-
-/// Runs a derived function. Returns whether its caller must be unwound too.
-fn evaluate<'js>(
-    ctx: &Ctx<'js>,
-    slot: &Slot,
-    meter: &Meter,
-    derive: &Function<'js>,
-    (name, key): (String, String),
-) -> Result<bool, Error> {
-    meter.enter();
-    let run = || {
-        meter
-            .promises
-            .track(ctx, || derive.call::<_, String>((name, Row(key))))
-    };
-    let (result, unfinished) = meter.stack.with_fresh_allowance(ctx, run);
-    let outcome = if meter.clear_cell_stop() {
-        "g".to_owned()
-    } else if let Some(stop) = meter.stopped() {
-        // Fail the call with an error that names this cell, even if the script catches the
-        // exception.
-        if let Some(running) = slot.borrow_mut().as_mut() {
-            running.failure.get_or_insert_with(|| meter.refusal(stop));
-        }
-        // Propagate QuickJS's own interrupt exception, because scripts cannot catch it.
-        result?;
-        return Err(Exception::throw_internal(
-            ctx,
-            "the call has already failed",
-        ));
-    } else {
-        match (result.unwrap_or_default(), unfinished) {
-            (result, Some(error)) if result.starts_with(['v', 'u']) => format!("e{error}"),
-            (result, _) => result,
-        }
-    };
-    if ctx.has_exception() {
-        ctx.catch();
-    }
-    meter.leave();
-    with(ctx, slot, |db| db.leave(ended(&outcome)))
 }
 
 /// `charge(operations)`: throws once the call has used up its gas or its time.

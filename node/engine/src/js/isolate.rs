@@ -4,11 +4,11 @@
 mod actions;
 mod insertions;
 mod inspection;
-mod owner;
+mod loading;
 mod timers;
 mod waiting;
 
-use std::{cell::RefCell, rc::Rc, sync::Arc};
+use std::{rc::Rc, sync::Arc};
 
 use flower_api::{access::Caller, logs::Line, manifest::FunctionKind, wire::code};
 
@@ -38,14 +38,10 @@ use crate::{
 };
 
 pub(super) use inspection::Inspection;
-use owner::Owner;
-
-/// Calls after which the memory of an isolate is measured, even without a reset.
-const MEASURE_EVERY: u32 = 256;
+pub(crate) use loading::Loaded;
 
 /// A QuickJS runtime for one deployment. It is not `Send`, and its thread needs a stack of at least
-/// four times `Limits::stack_bytes`. Module state may persist between calls, but is reset whenever
-/// the partition or the caller changes.
+/// four times `Limits::stack_bytes`. Every call starts from the heap of the loaded bundle.
 pub struct Isolate {
     // Dropped in this order: the engine's closures hold the slot and the meter.
     engine: Engine,
@@ -54,12 +50,9 @@ pub struct Isolate {
     deployment: Arc<Deployment>,
     layout: deploy::Layout,
     limits: Limits,
-    calls: u32,
     wall_ms: Option<u64>,
     caller: Caller,
     write_memory: Option<Arc<dyn WriteMemory>>,
-    /// The owner of the module state; `None` until the first call.
-    owner: Option<Owner>,
     waiting: waiting::Actions,
     spent: bool,
     thrown: Option<String>,
@@ -93,14 +86,14 @@ impl Isolate {
         limits: &Limits,
         globals: Globals,
     ) -> Result<Self, BundleError> {
-        let meter = Rc::new(Meter::new(limits).with_allowance(globals.allowance_bytes()));
-        let slot: Slot = Rc::new(RefCell::new(None));
-        meter.begin(limits, &Deadline::never());
-        meter.source.set(&deployment.source);
-        let engine = Engine::new(&meter, &slot, globals)?;
-        engine.load(&deployment.source)?;
+        let Loaded {
+            engine,
+            slot,
+            meter,
+            ..
+        } = Loaded::new(&deployment.source, limits, &Deadline::never(), globals)?;
         engine.serve(&deployment.manifest)?;
-        engine.save();
+        engine.save(&deployment.manifest);
         Ok(Self {
             engine,
             slot,
@@ -108,11 +101,9 @@ impl Isolate {
             layout: deploy::Layout::of(&deployment),
             deployment,
             limits: *limits,
-            calls: 0,
             wall_ms: None,
             caller: Caller::Service,
             write_memory: None,
-            owner: None,
             waiting: waiting::Actions::default(),
             spent: false,
             thrown: None,
@@ -266,7 +257,7 @@ impl Isolate {
         self.meter.console.borrow_mut().clear();
     }
 
-    /// Starts a transaction. All application code runs in one, so this also isolates its owner.
+    /// Starts a transaction. All application code runs in one, and never on a heap that was used.
     fn begin(
         &mut self,
         view: Arc<dyn View>,
@@ -275,7 +266,10 @@ impl Isolate {
         deadline: &Deadline,
         writable: bool,
     ) -> Result<Transaction, CallError> {
-        self.switch_owner(&*view, &caller)?;
+        if !self.engine.reset() {
+            let why = "this isolate cannot be reset; replace it when `must_recycle` says so";
+            return Err(CallError::Refused(problem::internal(why)));
+        }
         let deployment = Arc::clone(&self.deployment);
         let deadline = deadline.clone();
         let mut tx = Transaction::new(view, deployment, self.limits, stamp, deadline, writable);
@@ -344,10 +338,6 @@ impl Isolate {
             bad_cursor: false,
         }));
         self.meter.begin(&limits, deadline);
-        self.calls = self.calls.wrapping_add(1);
-        if self.calls.is_multiple_of(MEASURE_EVERY) {
-            self.engine.measure_snapshot();
-        }
         let outcome = act(&self.engine);
         let running = self.slot.borrow_mut().take();
         self.rows_read = running
@@ -358,7 +348,8 @@ impl Isolate {
         self.spent |= self.meter.stopped().is_some()
             || matches!(outcome, JsOutcome::Broken(_))
             || self.engine.has_jobs();
-        self.free_retained();
+        // Now rather than before the next call, so that an idle isolate holds no garbage.
+        self.engine.reset();
         (outcome, running)
     }
 
@@ -444,15 +435,9 @@ impl Isolate {
 
     fn retains_too_much(&self) -> bool {
         let (limit, loaded) = (self.limits.heap_bytes, self.engine.loaded_bytes());
-        // A large bundle may still retain a quarter of what it leaves free.
+        // Only an unfinished action retains anything. A large bundle may still retain a quarter of
+        // what it leaves free.
         self.heap_bytes() > (limit / 2).max(loaded + limit.saturating_sub(loaded) / 4)
-    }
-
-    /// Resets a heap that has filled with garbage or module state, which spares it a reload.
-    fn free_retained(&mut self) {
-        if !self.spent && self.retains_too_much() && self.engine.reset() {
-            self.owner = None;
-        }
     }
 
     /// The exception of the last call, if it failed as `internal`. It has already been logged under

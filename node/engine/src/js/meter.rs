@@ -236,6 +236,13 @@ impl Meter {
         true
     }
 
+    /// Stops the script for lack of memory. Returns false if it has already been stopped.
+    pub fn exhaust_heap(&self) -> bool {
+        let was_running = self.stopped.get().is_none();
+        self.stop(Stop::Heap);
+        was_running
+    }
+
     /// Whether `more` bytes fit under the heap limit.
     pub fn fits(&self, more: usize) -> bool {
         self.heap.get().saturating_add(more as u64) <= self.heap_limit

@@ -13,8 +13,8 @@ use std::{
 use rquickjs::{Ctx, Error, Function, Persistent, Runtime, Value, promise::PromiseHookType, qjs};
 
 use super::{
-    engine::{script, why},
     meter::Meter,
+    scripts::{script, why},
 };
 
 /// The promises of the running handler or derived function.
@@ -29,13 +29,11 @@ pub(super) struct Promises {
 }
 
 impl Promises {
-    /// Makes `await` report to `meter.promises`. Returns the native function that it calls.
-    pub fn observe<'js>(ctx: &Ctx<'js>, meter: &Rc<Meter>) -> Result<Function<'js>, Error> {
+    /// Makes `await` report to `meter.promises`.
+    pub fn observe(ctx: &Ctx<'_>, meter: &Rc<Meter>) -> Result<(), Error> {
         let meter = Rc::clone(meter);
         let awaited = Function::new(ctx.clone(), move || meter.promises.is_awaited.set(true))?;
-        script(ctx, "promises.js", include_str!("promises.js"))?
-            .call::<_, ()>((awaited.clone(),))?;
-        Ok(awaited)
+        script(ctx, "promises.js", include_str!("promises.js"))?.call((awaited,))
     }
 
     /// Makes the runtime report its promises to `meter.promises`.
@@ -87,6 +85,14 @@ impl Promises {
             format!("{cause}; functions must be synchronous, so remove async, await and then()");
         let error = serde_json::json!({ "name": "TypeError", "message": message });
         (result, Some(error.to_string()))
+    }
+
+    /// Replaces the first rejection, which belongs to one state of the heap.
+    pub fn exchange_rejection(
+        &self,
+        rejection: Option<Persistent<Value<'static>>>,
+    ) -> Option<Persistent<Value<'static>>> {
+        self.rejection.replace(rejection)
     }
 
     /// Releases the JavaScript value held here. Must be called before the runtime is freed.

@@ -152,9 +152,10 @@
 
   // Runs the function of a derived value. Answers with a letter: v and the value's JSON,
   // u undefined, e and an error's JSON, s for a stack too small. The node calls it from `cell`
-  // and `dirty`, with as much stack as a call has.
+  // and `dirty`, on the heap of the loaded bundle and with as much stack as a call has.
   function derive(name, key) {
     const outer = input;
+    const wasPure = stamp.pure(true);
     try {
       input = fromRow(key);
       const value = values.get(name).handler(databases.derived, input, get);
@@ -163,19 +164,14 @@
       return failure(error);
     } finally {
       input = outer;
+      stamp.pure(wasPure);
     }
   }
 
   // The node returns a decoded value, or a string: v and JSON, t and an error to throw, or u if
   // this evaluation must be retried.
   function read(name, keyText) {
-    let answer;
-    const before = stamp.pure(true);
-    try {
-      answer = host.cell(derive, name, keyText);
-    } finally {
-      stamp.pure(before);
-    }
+    const answer = host.cell(derive, name, keyText);
     if (typeof answer !== "string") return answer;
     const text = answer.substring(1);
     switch (answer[0]) {
@@ -187,12 +183,7 @@
 
   // Brings all stored cells up to date.
   function settle(last) {
-    const before = stamp.pure(true);
-    try {
-      host.dirty(derive, last);
-    } finally {
-      stamp.pure(before);
-    }
+    host.dirty(derive, last);
   }
 
   function keyText(name, key) {

@@ -4,7 +4,7 @@ use std::{cell::OnceCell, collections::BTreeMap, fmt, sync::Arc};
 
 use sourcemap::{DecodedMap, SourceMapBuilder};
 
-use super::engine::BUNDLE_NAME;
+use super::scripts::BUNDLE_NAME;
 
 const COMMENT: &str = "\n//# sourceMappingURL=";
 /// Larger maps are ignored: a decoded map is several times as large, and outside the heap limit.

@@ -1,6 +1,6 @@
-//! Limits the native stack that scripts use. QuickJS has a single limit, measured from one base
-//! address. This module gives each derived function the same allowance as a call, measured from its
-//! own start, so that its result does not depend on its reader's depth.
+//! Limits the native stack that scripts use. QuickJS has a single limit. This module gives each
+//! derived function the same allowance as a call, measured from its own start, so that its result does
+//! not depend on its reader's depth.
 
 use std::{cell::Cell, hint::black_box, ptr};
 
@@ -12,10 +12,10 @@ use rquickjs::{Context, Ctx, qjs};
 pub(super) struct Stack {
     /// The allowance of a call or a derived function, in bytes.
     share: usize,
-    /// The base address from which QuickJS measures.
+    /// The address at which the call began.
     top: Cell<usize>,
-    /// The current limit, in bytes from `top`.
-    allowed: Cell<usize>,
+    /// The lowest address that the running script may use.
+    limit: Cell<usize>,
 }
 
 /// The approximate stack pointer. The stack grows downwards.
@@ -31,39 +31,39 @@ impl Stack {
         Self {
             share,
             top: Cell::new(0),
-            allowed: Cell::new(share),
+            limit: Cell::new(0),
         }
     }
 
-    /// Resets the base for a new call, which may start at a different depth than the last one.
+    /// Starts a call, which may be at a different depth than the last one.
     pub fn begin(&self, context: &Context) {
         self.top.set(here());
-        self.allowed.set(self.share);
-        let runtime = context.get_runtime_ptr();
-        // SAFETY: `context` keeps this runtime alive. No script is running, because only one thread
-        // uses an isolate and scripts cannot re-enter it.
-        unsafe {
-            qjs::JS_UpdateStackTop(runtime);
-            qjs::JS_SetMaxStackSize(runtime, self.share as _);
-        }
+        let limit = self.top.get().saturating_sub(self.share);
+        // SAFETY: `context` keeps this runtime alive.
+        unsafe { self.set_limit(context.get_runtime_ptr(), limit) };
     }
 
     /// Runs a script with a fresh allowance.
     pub fn with_fresh_allowance<T>(&self, ctx: &Ctx<'_>, act: impl FnOnce() -> T) -> T {
-        let before = self.allowed.get();
-        self.allow(ctx, self.used() + self.share);
+        let before = self.limit.get();
+        // SAFETY: `ctx` keeps its runtime alive.
+        let set_limit =
+            |limit| unsafe { self.set_limit(qjs::JS_GetRuntime(ctx.as_raw().as_ptr()), limit) };
+        set_limit(here().saturating_sub(self.share));
         let result = act();
-        self.allow(ctx, before);
+        set_limit(before);
         result
     }
 
-    fn allow(&self, ctx: &Ctx<'_>, bytes: usize) {
-        self.allowed.set(bytes);
-        // SAFETY: `ctx` keeps its runtime alive, and only this thread uses it. The call only sets
-        // two numbers that QuickJS checks on each function call.
+    /// # Safety
+    /// `runtime` is live.
+    unsafe fn set_limit(&self, runtime: *mut qjs::JSRuntime, limit: usize) {
+        self.limit.set(limit);
+        // SAFETY: by the contract. The calls only set numbers that QuickJS checks on each function
+        // call. A size of zero would mean no limit.
         unsafe {
-            let runtime = qjs::JS_GetRuntime(ctx.as_raw().as_ptr());
-            qjs::JS_SetMaxStackSize(runtime, bytes as _);
+            qjs::JS_UpdateStackTop(runtime);
+            qjs::JS_SetMaxStackSize(runtime, here().saturating_sub(limit).max(1) as _);
         }
     }
 

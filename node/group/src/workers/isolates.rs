@@ -72,8 +72,8 @@ impl WorkerState {
     }
 }
 
-/// A worker's isolates, at most two. Partitions that run the same bundle share one, which
-/// resets its module state between them.
+/// A worker's isolates, at most two. Partitions that run the same bundle share one, because
+/// every call starts from the loaded heap.
 pub struct Isolates {
     limits: Limits,
     pub(super) state: Arc<WorkerState>,

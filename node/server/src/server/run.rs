@@ -139,7 +139,7 @@ impl Running {
         if cfg!(target_os = "linux") && !tracks_heap_pages() {
             warn!(
                 "/proc/self/pagemap or memfd_create is unavailable, so the whole JavaScript heap \
-                 is copied whenever the caller changes, which makes calls several times slower; \
+                 is copied for every call, which makes calls several times slower; \
                  run the node outside gVisor, from a readable binary without setcap or setuid"
             );
         }

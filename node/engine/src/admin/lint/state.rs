@@ -1,4 +1,4 @@
-//! Finds module variables that handlers modify. Their values can be reset at any time.
+//! Finds module variables that handlers modify. Their values are reset after every call.
 
 use std::collections::BTreeSet;
 
@@ -30,8 +30,8 @@ pub(super) fn warnings<'a>(
                 let place =
                     source.location(code.find(text).map_or(0, |begin| begin + tokens[at].at));
                 warnings.push(format!(
-                    "{place}: {function} modifies the module variable {name}, which is not replicated and can \
-                     be reset at any time; store its value in a table"
+                    "{place}: {function} modifies the module variable {name}, which is reset after every \
+                     call; store its value in a table"
                 ));
             }
         }

@@ -19,7 +19,7 @@ const LOOK_EVERY: u64 = 256 << 10;
 pub(in crate::js) struct Suspended {
     difference: Difference,
     first: *mut Header,
-    /// The size of those blocks.
+    /// The size of those blocks, once the meter no longer counts them.
     allocated: usize,
     retired: usize,
 }
@@ -79,7 +79,12 @@ impl Blocks {
         // range is released after the snapshot, and this type stays on its thread.
         let pages = unsafe { SavedPages::new(range, used) };
         self.snapshot.replace(pages.ok());
-        self.yield_memory(0);
+        self.make_room(0);
+    }
+
+    /// Keeps the snapshot, if there is one, however large the heap grows.
+    pub fn keep_snapshot(&self) {
+        self.keeps_snapshot.set(true);
     }
 
     /// The memory that the snapshot adds to the metered heap, with `written` bytes of copied pages.
@@ -88,35 +93,33 @@ impl Blocks {
     }
 
     /// Discards the snapshot if the heap needs its memory to grow by `more` bytes. The two share
-    /// one limit.
-    pub(super) fn yield_memory(&self, more: usize) {
+    /// one limit. Returns false if the snapshot must stay, and the heap cannot grow.
+    pub(super) fn make_room(&self, more: usize) -> bool {
         let mut snapshot = self.snapshot.borrow_mut();
         let Some(pages) = snapshot.as_mut() else {
-            return;
+            return true;
         };
         let fits = |pages: &SavedPages, written| {
             self.meter
                 .fits(more.saturating_add(self.overhead(pages, written)))
         };
         if fits(pages, pages.saved_bytes()) {
-            return;
+            return true;
         }
         let heap = self.meter.heap() + more as u64;
         if heap >= self.look_at.get() {
             self.look_at.set(heap + LOOK_EVERY);
             pages.look();
         }
-        if !fits(pages, pages.written_bytes()) {
-            snapshot.take().into_iter().for_each(SavedPages::discard);
+        if fits(pages, pages.written_bytes()) {
+            return true;
         }
-    }
-
-    /// Brings [`Self::snapshot_bytes`] up to date.
-    pub fn measure_snapshot(&self) {
-        self.snapshot
-            .borrow_mut()
-            .iter_mut()
-            .for_each(SavedPages::look);
+        if self.keeps_snapshot.get() {
+            // A stopped script still gets the memory for its exception.
+            return !self.meter.exhaust_heap();
+        }
+        snapshot.take().into_iter().for_each(SavedPages::discard);
+        true
     }
 
     /// The memory that the snapshot adds to the heap, if there is one.
@@ -135,8 +138,8 @@ impl Blocks {
     /// No finalizer runs.
     ///
     /// # Safety
-    /// No script is running, and everything outside the heap that refers into it, or that it owns,
-    /// is as it was when the snapshot was taken.
+    /// No script goes on in the heap's present state. Everything outside the heap that is still used
+    /// and refers into it, or that it owns, is as it was when the snapshot was taken.
     pub unsafe fn restore_snapshot(&self) -> bool {
         let Some(pages) = &mut *self.snapshot.borrow_mut() else {
             return false;
@@ -154,42 +157,68 @@ impl Blocks {
         true
     }
 
-    /// Suspends the heap's state and restores the snapshot. Returns `None` without a snapshot.
+    /// Sets the heap's state aside and restores the snapshot. The state's memory still counts toward
+    /// the heap limit. Returns `None` without a snapshot.
     ///
     /// # Safety
     /// As for [`Self::restore_snapshot`].
-    pub unsafe fn suspend(&self) -> Option<Suspended> {
+    pub unsafe fn set_aside(&self) -> Option<Suspended> {
         let difference = self.snapshot.borrow_mut().as_mut()?.difference();
-        let retired = self.retired.get();
-        let suspended = Suspended {
+        self.meter.allocated(difference.bytes());
+        let state = Suspended {
             difference,
             first: self.first.replace(ptr::null_mut()),
-            allocated: self.meter.heap() as usize + retired - self.saved.get(),
-            retired,
+            allocated: 0,
+            retired: self.retired.get(),
         };
-        self.meter.freed(suspended.allocated);
         // SAFETY: by the contract.
-        unsafe { self.restore_snapshot() }.then_some(suspended)
+        unsafe { self.restore_snapshot() }.then_some(state)
     }
 
     /// Replaces the heap's state with one that was set aside; false if the snapshot is gone.
     ///
     /// # Safety
-    /// As for [`Self::restore_snapshot`], and `suspended` came from this heap.
-    pub unsafe fn resume(&self, mut suspended: Suspended) -> bool {
+    /// As for [`Self::restore_snapshot`], and `state` came from this heap.
+    pub unsafe fn put_back(&self, mut state: Suspended) -> bool {
+        self.meter.freed(state.difference.bytes());
         // SAFETY: by the contract.
         if !unsafe { self.restore_snapshot() } {
             return false;
         }
         for pages in self.snapshot.borrow().iter() {
             // SAFETY: by the contract, and the heap has just been restored.
-            unsafe { pages.apply(&suspended.difference) };
+            unsafe { pages.apply(&state.difference) };
         }
-        self.first.set(std::mem::take(&mut suspended.first));
-        self.retired.set(suspended.retired);
-        self.meter.allocated(suspended.allocated);
-        self.meter.freed(suspended.retired);
+        self.first.set(std::mem::take(&mut state.first));
+        self.retired.set(state.retired);
+        self.meter.freed(state.retired);
         true
+    }
+
+    /// Like [`Self::set_aside`], but the state's memory no longer counts toward the heap limit.
+    ///
+    /// # Safety
+    /// As for [`Self::restore_snapshot`], and no other state is set aside.
+    pub unsafe fn suspend(&self) -> Option<Suspended> {
+        let allocated = self.meter.heap() as usize + self.retired.get() - self.saved.get();
+        // SAFETY: by the contract.
+        let mut state = unsafe { self.set_aside() }?;
+        state.allocated = allocated;
+        self.meter.freed(state.bytes());
+        Some(state)
+    }
+
+    /// Like [`Self::put_back`], for a state from [`Self::suspend`].
+    ///
+    /// # Safety
+    /// As for [`Self::put_back`].
+    pub unsafe fn resume(&self, state: Suspended) -> bool {
+        if self.snapshot.borrow().is_none() {
+            return false;
+        }
+        self.meter.allocated(state.bytes());
+        // SAFETY: by the contract.
+        unsafe { self.put_back(state) }
     }
 
     /// Accounts for a saved block that QuickJS has freed. It stays for the next restore.

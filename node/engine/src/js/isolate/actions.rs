@@ -92,7 +92,8 @@ impl Isolate {
         if !run.is_replayable() {
             return Err(calls::broken(&run.name, "its state has been lost"));
         }
-        if self.meter.in_action.replace(true) && !self.engine.reset() {
+        self.meter.in_action.set(true);
+        if !self.engine.reset() {
             return Err(calls::broken(&run.name, "the isolate cannot be reset"));
         }
         let limits = Limits {

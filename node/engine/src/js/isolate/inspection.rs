@@ -1,17 +1,15 @@
 //! Loads a bundle in a throwaway engine, to check it before it is deployed.
 
-use std::{cell::RefCell, rc::Rc};
+use std::rc::Rc;
 
 use flower_api::{
     limits::{self, MIB},
     manifest::Manifest,
 };
 
+use super::Loaded;
 use crate::{
-    js::{
-        BundleError, Deadline, Limits, bundle, engine::Engine, globals::Globals, host::Slot,
-        meter::Meter,
-    },
+    js::{BundleError, Deadline, Limits, bundle, engine::Engine, globals::Globals, meter::Meter},
     limits::setting,
 };
 
@@ -63,11 +61,7 @@ impl Inspection {
             )));
         }
         let globals = Globals::of(source);
-        let meter = Rc::new(Meter::new(limits).with_allowance(globals.allowance_bytes()));
-        let slot: Slot = Rc::new(RefCell::new(None));
-        meter.begin(limits, deadline);
-        let engine = Engine::new(&meter, &slot, globals)?;
-        engine.load(source)?;
+        let Loaded { engine, meter, .. } = Loaded::new(&source.into(), limits, deadline, globals)?;
         let manifest = bundle::manifest(&engine.describe()?, origin)?;
         // Do everything that an isolate does, so that a bundle that passes inspection can be served.
         engine.serve(&manifest)?;
@@ -91,7 +85,7 @@ impl Inspection {
         if self.meter.heap() < limit / 4 {
             return None;
         }
-        self.engine.save();
+        self.engine.save(&self.manifest);
         let heap = self.meter.heap();
         // What a modest call allocates, and the pages of the bundle that it writes.
         let needed = MIB + heap / 8;

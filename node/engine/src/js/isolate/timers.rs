@@ -40,7 +40,6 @@ impl Isolate {
         deadline: &Deadline,
     ) -> Result<Executed, CallError> {
         self.forget_failure();
-        // Any user may have set it, so it must not share module state with the client token.
         let mut tx = self.begin(view, Caller::Action, stamp, deadline, true)?;
         if migration::name_of(due).is_some() {
             let Some(batch) = Batch::open(&mut tx, due).map_err(rejected)? else {

@@ -64,7 +64,7 @@ impl Isolate {
         let step = self.act(run, resumes, deadline);
         self.waiting.current = step.outcome.is_none().then(|| Position::of(run));
         if step.outcome.is_some() {
-            self.free_retained();
+            self.engine.reset();
         }
         step
     }

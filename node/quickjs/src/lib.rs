@@ -1,0 +1,42 @@
+//! The QuickJS that rquickjs calls. `build.rs` compiles it with the files in `patches`, and links it
+//! in place of the copy in rquickjs-sys. This file declares the functions that the patches add.
+
+use std::ffi::c_int;
+
+use rquickjs_sys::{JSContext, JSRuntime};
+
+unsafe extern "C" {
+    /// Makes the existing values immortal, and keeps later ones on other pages. Call it once, while
+    /// no script runs. The runtime's allocator must then free all blocks after the runtime.
+    pub fn JS_Seal(runtime: *mut JSRuntime);
+
+    /// Sets the number of calls and loop iterations until the interrupt handler is next polled.
+    /// Returns the number that was left.
+    pub fn JS_ExchangePollCounter(context: *mut JSContext, counter: c_int) -> c_int;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    #[test]
+    fn the_patched_sources_are_those_of_the_bindings() {
+        let lock = fs::read_to_string("../../Cargo.lock").unwrap();
+        let version = env!("RQUICKJS_SYS_VERSION");
+        assert!(
+            lock.contains(&format!("name = \"rquickjs-sys\"\nversion = \"{version}\"")),
+            "update VERSION in build.rs, and check which patches can go"
+        );
+    }
+
+    #[test]
+    fn each_patch_says_why_it_exists_and_when_it_can_go() {
+        for entry in fs::read_dir("patches").unwrap() {
+            let path = entry.unwrap().path();
+            let text = fs::read_to_string(&path).unwrap();
+            let (header, _) = text.split_once("\n--- a/").unwrap();
+            let explains = header.starts_with("Why: ") && header.contains("\nRemove when ");
+            assert!(explains, "{}", path.display());
+        }
+    }
+}
