@@ -535,7 +535,7 @@ export function migration<Name extends string, F extends Fields, Old = Row<F, Na
 ): { readonly name: string };
 type Removals<F extends Fields, Old> = Partial<RowInput<F>> & { [K in Exclude<keyof Old, keyof F | "id">]?: undefined };
 
-/** Gives the application `Intl.DateTimeFormat`, with IANA time zones. Call it once, at the top level of any module. */
+/** Does nothing, and is not needed: an application that names `Intl` has it. */
 export function enableIntl(): void;
 
 /** Arguments may be omitted if none is required. */

@@ -401,10 +401,8 @@ export function migration(name, table, handler) {
   return Object.freeze({ name });
 }
 
-/** Gives the bundle `Intl.DateTimeFormat`. The node finds the import before it loads any code. */
-export function enableIntl() {
-  if (!("Intl" in globalThis)) throw new TypeError('import enableIntl by name: import { enableIntl } from "@flower/sdk"');
-}
+/** Does nothing: a bundle that names `Intl` has it. */
+export function enableIntl() {}
 
 class Fault extends Error {
   constructor(code, { data, message } = {}) {

@@ -2,43 +2,26 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { pick, random, some } from "./seeded.mjs";
 import * as native from "./dates-cases.mjs";
+import "./locales.mjs";
 import { project, start } from "./project.mjs";
 
-const HEAD = 'import { derived, enableIntl, query, t } from "@flower/sdk";\n';
-const APP = `${HEAD}import { DateTime } from "luxon";
-import * as cases from "./cases.js";
-enableIntl();
-export const formats = query((_, args) => cases.formats(args));
-export const zones = query((_, { all }) => all.map(cases.zone));
-const day = derived("day", { at: t.time() }, t.text(), (_, { at }) => DateTime.fromMillis(at, { zone: "Asia/Tokyo" }).toISODate());
-const now = derived("today", { n: t.int() }, t.text(), () => new Intl.DateTimeFormat().format());
-export const derivedDay = query((db, { at }) => db.get(day, { at }));
-export const derivedNow = query((db) => db.get(now, { n: 0 }));`;
-
-let seed = Number(process.env.FLOWER_TEST_SEED ?? 1);
-function random() {
-  seed = (seed * 48_271) % 2_147_483_647;
-  return seed / 2_147_483_647;
-}
-const pick = (values) => values[Math.floor(random() * values.length)];
+const read = (file) => readFileSync(new URL(file, import.meta.url));
 const YEAR = 31_556_952_000;
-/** Some releases of Node.js put a narrow space before AM and PM. */
-const plain = (value) => JSON.parse(JSON.stringify(value).replaceAll("\u202f", " "));
 
 function randomCase() {
   const [names, numbers] = [["narrow", "short", "long"], ["numeric", "2-digit"]];
-  const some = (share, choices) => Object.entries(choices).filter(() => random() < share).map(([name, values]) => [name, pick(values)]);
   const styles = ["full", "long", "medium", "short"];
   const fields = { weekday: names, year: numbers, month: [...numbers, ...names], day: numbers, hour: numbers, minute: numbers, second: numbers };
-  const options = Object.fromEntries([
+  const options = {
     ...(random() < 0.2 ? some(0.6, { dateStyle: styles, timeStyle: styles }) : some(pick([0, 0.25, 0.6, 0.9]), fields)),
     ...some(0.15, { era: names, fractionalSecondDigits: [1, 2, 3], hour12: [true, false], timeZoneName: ["short", "shortOffset", "longOffset", "long"] }),
-    ...some(0.4, { hourCycle: ["h11", "h12", "h23", "h24"], timeZone: ["asia/kolkata", "America/Chicago", "Etc/GMT+5", "GMT", "Europe/London"] }),
-  ]);
+    ...some(0.4, { hourCycle: ["h11", "h12", "h23", "h24"], timeZone: ["asia/kolkata", "America/Chicago", "Etc/GMT+5", "GMT", "Europe/London", "-0330", "+00"] }),
+  };
   const ms = pick([0, 43_200_000, 8.64e15, -8.64e15, -1e14, Math.floor(random() * 54 * YEAR), Math.floor(random() * 54 * YEAR)]);
   const method = pick(["Intl", "Intl", "toLocaleString", "toLocaleDateString", "toLocaleTimeString"]);
-  return [method, pick([null, "en", "en-us", ["en-US", "de"], "en-u-hc-h23", "en-GB"]), options, ms];
+  return [method, pick([null, "en", "en-us", ["en-US", "de"], "en-u-hc-h23"]), options, ms];
 }
 
 /**
@@ -70,7 +53,7 @@ function instantsIn(timeZone) {
 }
 
 test("dates", async (t) => {
-  const { path } = project(t, { "app.js": APP, "cases.js": readFileSync(new URL("dates-cases.mjs", import.meta.url)) });
+  const { path } = project(t, { "app.js": read("dates-app.js"), "dates-cases.mjs": read("dates-cases.mjs") });
   const app = await start(path("app.js"));
   t.after(app.stop);
 
@@ -78,27 +61,27 @@ test("dates", async (t) => {
     let supported = 0;
     for (let round = 0; round < 10; round++) {
       const cases = Array.from({ length: 200 }, randomCase);
-      const expected = plain(native.formats({ cases: cases.map(withExplicitHour) }));
+      const expected = native.formats({ cases: cases.map(withExplicitHour) });
       for (const [at, actual] of (await app.client.query("formats", { cases })).entries()) {
-        if (/(the combination of .*|'en-GB'|'long'|'full') is not supported/.test(actual.RangeError)) continue;
+        if (/(the combination of .*|'long'|'full') is not supported/.test(actual.RangeError)) continue;
         supported++;
         if (expected[at].TypeError) assert.ok(actual.TypeError, JSON.stringify(cases[at]));
         else assert.deepEqual(actual, expected[at], `${JSON.stringify(cases[at])}: ${JSON.stringify([actual, expected[at]])}`);
       }
     }
     assert.ok(supported > 800, `${supported} are supported`);
-    const cases = [["Intl", "de", {}, 0], ["toLocaleString", "en", { timeZone: "Mars/Base" }, 0], ["Intl", "en", { calendar: "hebrew" }, 0]];
+    const cases = [["Intl", "fa", {}, 0], ["toLocaleString", "en", { timeZone: "Mars/Base" }, 0], ["Intl", "en", { calendar: "hebrew" }, 0]];
     const errors = (await app.client.query("formats", { cases })).map(({ RangeError: message }) => /\w+ '.*?'/.exec(message)[0]);
-    assert.deepEqual(errors, ["locale 'de'", "timeZone 'Mars/Base'", "calendar 'hebrew'"]);
+    assert.deepEqual(errors, ["locale 'fa'", "timeZone 'Mars/Base'", "calendar 'hebrew'"]);
   });
 
   await t.test("every zone has the offsets of Node.js", async () => {
     const zones = [...Intl.supportedValuesOf("timeZone"), "US/Eastern", "Asia/Kolkata", "Etc/GMT-14"];
     const otherRules = new Set();
     while (zones.length > 0) {
-      const all = zones.splice(0, 40).map((timeZone) => ({ timeZone, instants: instantsIn(timeZone) }));
+      const all = zones.splice(0, 40).map((timeZone) => ({ timeZone, instants: [...instantsIn(timeZone), Date.UTC(2026, 6), Date.UTC(2027, 0), Date.UTC(2027, 6)] }));
       for (const [at, actual] of (await app.client.query("zones", { all })).entries()) {
-        for (const [n, expected] of plain(native.zone(all[at])).entries()) {
+        for (const [n, expected] of native.zone(all[at]).entries()) {
           if (actual[n][0] === expected[0]) assert.deepEqual(actual[n], expected);
           else otherRules.add(all[at].timeZone);
         }
@@ -112,12 +95,19 @@ test("dates", async (t) => {
     assert.equal(await app.client.query("derivedDay", { at: Date.parse("2024-01-01T15:00Z") }), "2024-01-02");
     await assert.rejects(app.client.query("derivedNow"), /cannot use the clock/);
   });
+
+  await t.test("Day.js gives a derived value the same outcome whatever the mutation has done", async () => {
+    for (const [zone, isUsed, at] of [["Europe/Paris", false, "2027-03-01T08:00Z"], ["Asia/Tokyo", true, "2027-03-01T00:00Z"]]) {
+      const slot = await app.client.mutate("addSlot", { local: "2027-03-01 09:00", zone, isUsed });
+      await assert.rejects(app.client.query("slotParsed", { slot }), /cannot use the clock/);
+      assert.deepEqual(await app.client.query("slotConverted", { slot }), [Date.parse(at), "2027-03-01 09:00"]);
+    }
+  });
 });
 
-test("only a bundle that asks for Intl has it", async (t) => {
-  const code = 'export const run = query(() => [typeof globalThis.Intl, new Date(0).toLocaleTimeString("en", { timeZone: "Asia/Kathmandu" })]);';
-  const { path } = project(t, { "app.js": `import { query } from "@flower/sdk";\nconst enableIntl = 1;\n${code}` }, { packages: false });
-  const app = await start(path("app.js"));
-  t.after(app.stop);
-  assert.deepEqual(await app.client.query("run"), ["undefined", "5:30:00 AM"]);
+test("enableIntl changes nothing", async (t) => {
+  const app = 'import { enableIntl, query } from "@flower/sdk";\nenableIntl();\nexport const run = query(() => new Intl.DateTimeFormat("en", { timeZone: "Asia/Tokyo" }).format(-1));';
+  const { client, stop } = await start(project(t, { "app.js": app }, { packages: false }).path("app.js"));
+  t.after(stop);
+  assert.equal(await client.query("run"), "1/1/1970");
 });

@@ -16,6 +16,8 @@ use source::Source;
 pub use source::location;
 
 mod globals;
+mod intl;
+mod locales;
 pub mod missing;
 mod source;
 mod state;
@@ -133,6 +135,7 @@ pub fn run(source: &str, manifest: &Manifest, limits: &Limits) -> Result<LintRep
             advice(manifest),
             Vec::from_iter(asynchronous(source, code).filter(|_| manifest.actions.is_empty())),
             globals::warnings(source, |name| isolate.has_global(name)),
+            intl::warnings(source, limits)?,
             state::warnings(source, code, texts.derived.iter().chain(&texts.handlers)),
         ]
         .concat(),
@@ -201,6 +204,11 @@ fn is(tokens: &[Token], at: usize, texts: &[&str]) -> bool {
             .zip(texts)
             .all(|(token, text)| token.text == *text)
     })
+}
+
+/// The text of the token before the one at `n`.
+fn before<'a>(tokens: &[Token<'a>], n: usize) -> &'a str {
+    tokens[..n].last().map_or("", |token| token.text)
 }
 
 /// A call on a table rather than one of its indexes, such as `.orders.all(`.

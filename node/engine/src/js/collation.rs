@@ -1,106 +1,215 @@
 //! `String.prototype.localeCompare`, backed by ICU4X. The collation data is compiled in, so the
 //! order does not depend on the host's locale.
+//!
+//! A sort calls it for every comparison, so it uses QuickJS's C interface, and reads strings in place.
 
-use std::cell::RefCell;
+mod collators;
 
-use icu_collator::{
-    CollatorBorrowed, CollatorPreferences,
-    options::{AlternateHandling, CaseLevel, CollatorOptions, Strength},
-    preferences::{CollationCaseFirst, CollationNumericOrdering, CollationType},
+use std::{
+    borrow::Cow,
+    ffi::{CString, c_int},
+    rc::Rc,
+    slice,
 };
-use icu_locale_core::{Locale, extensions::unicode::Value};
-use rquickjs::{Ctx, Error, Exception, Function};
-use serde::Deserialize;
 
-/// The locale and the options of `Intl.Collator`, as `locale.js` passes them.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Settings {
-    locale: Option<String>,
-    usage: Option<String>,
-    collation: Option<String>,
-    sensitivity: Option<String>,
-    case_first: Option<String>,
-    numeric: Option<bool>,
-    ignore_punctuation: Option<bool>,
+use rquickjs::{Ctx, Error, Function, Value, qjs};
+
+use super::{meter::Meter, scripts::script};
+
+/// Ordering a run of combining marks takes quadratic time.
+const LONGEST_STRING: usize = 20_000;
+const OPERATIONS_PER_BYTE: usize = 4;
+/// The first byte of a lone surrogate as QuickJS encodes it, and of some valid characters.
+const SURROGATE_LEAD: u8 = 0xed;
+
+/// The function that turns a locale and options into a key; see `collation.js`.
+pub(super) fn key_function<'js>(ctx: &Ctx<'js>) -> Result<Function<'js>, Error> {
+    script(ctx, "collation.js", include_str!("collation.js"))
 }
 
-fn unsupported(option: &str, value: &str) -> String {
-    format!("{option} '{value}' is not supported")
-}
-
-impl Settings {
-    fn preferences(&self) -> Result<CollatorPreferences, String> {
-        let tag = self.locale.as_deref().filter(|tag| *tag != "default");
-        let tag = tag.unwrap_or("en-US");
-        let locale = Locale::try_from_str(tag)
-            .map_err(|_| format!("invalid locale '{tag}'; use a language tag such as 'en-US'"))?;
-        let mut preferences = CollatorPreferences::from(&locale);
-        if let Some(name) = self.collation.as_deref().filter(|name| *name != "default") {
-            let value = Value::try_from_str(name).ok();
-            let known = value.and_then(|value| CollationType::try_from(&value).ok());
-            preferences.collation_type = Some(known.ok_or_else(|| unsupported("collation", name))?);
-        }
-        preferences.case_first = match self.case_first.as_deref() {
-            None => preferences.case_first,
-            Some("upper") => Some(CollationCaseFirst::Upper),
-            Some("lower") => Some(CollationCaseFirst::Lower),
-            Some("false") => Some(CollationCaseFirst::False),
-            Some(other) => return Err(unsupported("caseFirst", other)),
-        };
-        preferences.numeric_ordering = match self.numeric {
-            None => preferences.numeric_ordering,
-            Some(true) => Some(CollationNumericOrdering::True),
-            Some(false) => Some(CollationNumericOrdering::False),
-        };
-        Ok(preferences)
-    }
-
-    fn options(&self) -> Result<CollatorOptions, String> {
-        // ICU4X's compiled data leaves out the search collations.
-        if let Some(usage) = self.usage.as_deref().filter(|usage| *usage != "sort") {
-            return Err(unsupported("usage", usage));
-        }
-        let (strength, case_level) = match self.sensitivity.as_deref() {
-            Some("base") => (Strength::Primary, CaseLevel::Off),
-            Some("accent") => (Strength::Secondary, CaseLevel::Off),
-            Some("case") => (Strength::Primary, CaseLevel::On),
-            Some("variant") | None => (Strength::Tertiary, CaseLevel::Off),
-            Some(other) => return Err(unsupported("sensitivity", other)),
-        };
-        let mut options = CollatorOptions::default();
-        options.strength = Some(strength);
-        options.case_level = Some(case_level);
-        options.alternate_handling = self.ignore_punctuation.map(|ignore| match ignore {
-            true => AlternateHandling::Shifted,
-            false => AlternateHandling::NonIgnorable,
-        });
-        Ok(options)
-    }
-}
-
-fn collator(settings: &str) -> Result<CollatorBorrowed<'static>, String> {
-    let settings: Settings =
-        serde_json::from_str(settings).map_err(|e| format!("invalid options: {e}"))?;
-    CollatorBorrowed::try_new(settings.preferences()?, settings.options()?)
-        .map_err(|e| e.to_string())
-}
-
-/// The host function `collate(left, right, settings)`, which returns -1, 0 or 1.
-pub(super) fn function<'js>(ctx: &Ctx<'js>) -> Result<Function<'js>, Error> {
-    // A sort passes the same settings for every comparison.
-    let cached = RefCell::new(None::<(String, CollatorBorrowed<'static>)>);
-    let collate = move |ctx: Ctx<'_>, left: String, right: String, settings: String| {
-        if let Some((key, collator)) = &*cached.borrow()
-            && *key == settings
-        {
-            return Ok(collator.compare(&left, &right) as i32);
-        }
-        let collator = collator(&settings)
-            .map_err(|why| Exception::throw_range(&ctx, &format!("localeCompare: {why}")))?;
-        let order = collator.compare(&left, &right);
-        cached.replace(Some((settings, collator)));
-        Ok::<_, Error>(order as i32)
+/// The method `localeCompare`. In place of a locale, it also accepts a key.
+///
+/// # Safety
+/// `meter` must stay alive as long as scripts run in `ctx`.
+pub(super) unsafe fn method<'js>(ctx: &Ctx<'js>, meter: &Rc<Meter>) -> Result<Value<'js>, Error> {
+    let key_function = key_function(ctx)?;
+    // QuickJS ignores the contents of a value with this tag.
+    let meter = qjs::JS_MKPTR(qjs::JS_TAG_UNDEFINED, Rc::as_ptr(meter).cast_mut().cast());
+    let mut data = [key_function.as_raw(), meter];
+    let raw = ctx.as_raw().as_ptr();
+    let name = c"localeCompare".as_ptr();
+    // SAFETY: the context is live, and the new function takes its own reference to `data`.
+    let method = unsafe {
+        let made = qjs::JS_NewCFunctionData2(raw, Some(call), name, 1, 0, 2, data.as_mut_ptr());
+        Value::from_raw(ctx.clone(), made)
     };
-    Function::new(ctx.clone(), collate)
+    match method.is_exception() {
+        true => Err(Error::Exception),
+        false => Ok(method),
+    }
+}
+
+/// The reasons that a comparison fails.
+enum Failure {
+    /// QuickJS has an exception already.
+    Thrown,
+    NoString,
+    Range(String),
+    Stopped,
+}
+
+/// A value's string as UTF-8. QuickJS copies it only if it is not ASCII.
+struct Text {
+    context: *mut qjs::JSContext,
+    start: *const u8,
+    len: usize,
+}
+
+impl Text {
+    /// # Safety
+    /// `value` is live, and `context` outlives the result.
+    unsafe fn of(context: *mut qjs::JSContext, value: qjs::JSValue) -> Result<Self, Failure> {
+        let mut len = 0;
+        // SAFETY: by the contract.
+        let start = unsafe { qjs::JS_ToCStringLen2(context, &raw mut len, value, false) };
+        if start.is_null() {
+            return Err(Failure::Thrown);
+        }
+        Ok(Self {
+            context,
+            start: start.cast(),
+            len: len as usize,
+        })
+    }
+
+    fn bytes(&self) -> &[u8] {
+        // SAFETY: QuickJS keeps these bytes until `drop`.
+        unsafe { slice::from_raw_parts(self.start, self.len) }
+    }
+}
+
+impl Drop for Text {
+    fn drop(&mut self) {
+        // SAFETY: the context is live by the contract of `of`, and the bytes are freed once.
+        unsafe { qjs::JS_FreeCString(self.context, self.start.cast()) }
+    }
+}
+
+/// The callback of [`method`].
+///
+/// # Safety
+/// Only QuickJS calls it, for that function.
+unsafe extern "C" fn call(
+    context: *mut qjs::JSContext,
+    this: qjs::JSValue,
+    count: c_int,
+    arguments: *mut qjs::JSValue,
+    _: c_int,
+    data: *mut qjs::JSValue,
+) -> qjs::JSValue {
+    // SAFETY: QuickJS passes a live context, `count` live arguments and the data that `method` gave
+    // it, whose meter is alive by the contract of `method`.
+    unsafe {
+        let argument = |at: c_int| match at < count {
+            true => *arguments.add(at as usize),
+            false => qjs::JS_UNDEFINED,
+        };
+        let order = || {
+            if qjs::JS_IsUndefined(this) || qjs::JS_IsNull(this) {
+                return Err(Failure::NoString);
+            }
+            let left = Text::of(context, this)?;
+            let right = Text::of(context, argument(0))?;
+            let key = key(context, *data, [argument(1), argument(2)])?;
+            let meter = &*qjs::JS_VALUE_GET_PTR(*data.add(1)).cast::<Meter>();
+            let key = key.as_ref().map_or(collators::DEFAULT, Text::bytes);
+            compare(meter, left.bytes(), right.bytes(), key)
+        };
+        match order() {
+            Ok(order) => qjs::JS_MKVAL(qjs::JS_TAG_INT, order),
+            Err(Failure::Thrown) => qjs::JS_EXCEPTION,
+            Err(Failure::Stopped) => qjs::JS_ThrowInternalError(context, c"interrupted".as_ptr()),
+            Err(Failure::NoString) => qjs::JS_ThrowTypeError(
+                context,
+                c"localeCompare must be called on a string".as_ptr(),
+            ),
+            Err(Failure::Range(why)) => {
+                let why = CString::new(why.replace('\0', " ")).unwrap_or_default();
+                qjs::JS_ThrowRangeError(context, c"localeCompare: %s".as_ptr(), why.as_ptr())
+            }
+        }
+    }
+}
+
+/// The key for a locale and options; `None` if both are absent.
+///
+/// # Safety
+/// As [`Text::of`], for all values.
+unsafe fn key(
+    context: *mut qjs::JSContext,
+    key_function: qjs::JSValue,
+    mut settings: [qjs::JSValue; 2],
+) -> Result<Option<Text>, Failure> {
+    let [locales, options] = settings;
+    // SAFETY: by the contract. The result of the call is freed once.
+    unsafe {
+        if qjs::JS_IsUndefined(options) && qjs::JS_IsUndefined(locales) {
+            return Ok(None);
+        }
+        if qjs::JS_IsUndefined(options) && qjs::JS_IsString(locales) {
+            return Text::of(context, locales).map(Some);
+        }
+        let this = qjs::JS_UNDEFINED;
+        let made = qjs::JS_Call(context, key_function, this, 2, settings.as_mut_ptr());
+        if qjs::JS_IsException(made) {
+            return Err(Failure::Thrown);
+        }
+        let key = Text::of(context, made);
+        qjs::JS_FreeValue(context, made);
+        key.map(Some)
+    }
+}
+
+fn compare(meter: &Meter, left: &[u8], right: &[u8], key: &[u8]) -> Result<i32, Failure> {
+    let bytes = left.len().max(right.len());
+    if bytes > LONGEST_STRING {
+        let characters = length(left).max(length(right));
+        if characters > LONGEST_STRING {
+            meter.spend(bytes as u64 / 8);
+            return Err(Failure::Range(format!(
+                "the string has {characters} characters; the limit is {LONGEST_STRING}"
+            )));
+        }
+    }
+    if meter.spend((OPERATIONS_PER_BYTE * bytes + key.len()) as u64) {
+        return Err(Failure::Stopped);
+    }
+    let order = collators::compare(key, &well_formed(left), &well_formed(right));
+    Ok(order.map_err(Failure::Range)? as i32)
+}
+
+/// The `length` of a string in JavaScript.
+fn length(text: &[u8]) -> usize {
+    let units = text.iter().map(|byte| match byte {
+        0x80..0xc0 => 0,
+        0xf0.. => 2,
+        _ => 1,
+    });
+    units.sum()
+}
+
+/// Moves lone surrogates to the unassigned plane 4. Node.js orders them like unassigned characters,
+/// and ICU4X would take them all for the same one.
+fn well_formed(text: &[u8]) -> Cow<'_, [u8]> {
+    if text.is_ascii() || !text.contains(&SURROGATE_LEAD) {
+        return Cow::Borrowed(text);
+    }
+    let mut moved = Vec::with_capacity(text.len());
+    for (at, &byte) in text.iter().enumerate() {
+        match (byte, text.get(at + 1)) {
+            (SURROGATE_LEAD, Some(0xa0..)) => moved.extend([0xf1, 0x8d]),
+            _ => moved.push(byte),
+        }
+    }
+    Cow::Owned(moved)
 }

@@ -1,10 +1,8 @@
 import { TZDate } from "@date-fns/tz";
 import { UTCDate } from "@date-fns/utc";
-import { enableIntl, mutation } from "@flower/sdk";
+import { mutation } from "@flower/sdk";
 import { addDays, startOfDay } from "date-fns";
 import { formatInTimeZone, fromZonedTime } from "date-fns-tz";
-
-enableIntl();
 
 export const run = mutation({ args: {} }, () => [
   addDays(startOfDay(new TZDate(1_710_054_000_000, "America/New_York")), 1).toISOString(),

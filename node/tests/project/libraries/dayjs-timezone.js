@@ -1,9 +1,8 @@
-import { enableIntl, mutation } from "@flower/sdk";
+import { mutation } from "@flower/sdk";
 import dayjs from "dayjs";
 import timezone from "dayjs/plugin/timezone.js";
 import utc from "dayjs/plugin/utc.js";
 
-enableIntl();
 dayjs.extend(utc);
 dayjs.extend(timezone);
 

@@ -1,7 +1,5 @@
-import { enableIntl, mutation } from "@flower/sdk";
+import { mutation } from "@flower/sdk";
 import { Temporal } from "temporal-polyfill";
-
-enableIntl();
 
 export const run = mutation({ args: {} }, () => {
   const time = Temporal.ZonedDateTime.from("2024-03-30T02:30[Europe/Kyiv]").add({ days: 1, hours: 1 });

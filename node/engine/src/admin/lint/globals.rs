@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{is, source::Source};
+use super::{before, is, source::Source};
 use crate::js::tokens::{Token, tokens};
 
 fn remedy(global: &str) -> Option<&'static str> {
@@ -20,9 +20,6 @@ fn remedy(global: &str) -> Option<&'static str> {
         "process" => "declare a variable() or a secret(), and read it in an action",
         "localStorage" | "sessionStorage" => "keep state in a table",
         "XMLHttpRequest" | "WebSocket" | "EventSource" => "use fetch in an action",
-        "Intl" => {
-            "for time zones, call enableIntl() from @flower/sdk; format other values in the client"
-        }
         "performance" | "Temporal" => "use Date",
         "require" => "use import",
         "window" | "global" => "use globalThis",
@@ -47,15 +44,11 @@ fn remedy(global: &str) -> Option<&'static str> {
 /// runtime has. `exists` says whether the loaded bundle has defined a global.
 pub(super) fn warnings(source: &Source, exists: impl Fn(&str) -> bool) -> Vec<String> {
     let tokens = tokens(source.text);
-    let (mut lines, mut end, mut file) = (source.lines(), 0, None);
+    let files = source.files(&tokens);
     let mut mentions = BTreeMap::<_, Vec<usize>>::new();
     let mut detect_runtime = BTreeSet::new();
     for (n, token) in tokens.iter().enumerate() {
-        while end <= token.at
-            && let Some((line, of)) = lines.next()
-        {
-            (end, file) = (end + line.len(), of);
-        }
+        let file = files[n];
         if token.text == "Deno" || is(&tokens, n, &["typeof", "globalThis", "["]) {
             detect_runtime.extend(file);
         }
@@ -69,14 +62,9 @@ pub(super) fn warnings(source: &Source, exists: impl Fn(&str) -> bool) -> Vec<St
         }
     }
     mentions.retain(|(file, name, _), all| {
-        // A date library that finds no zones returns an invalid date.
-        let needs_zones = |n: &usize| {
-            is(&tokens, *n, &["Intl", ".", "DateTimeFormat", "("])
-                && (tokens[*n..].iter().take(16)).any(|token| token.text == "timeZone")
-        };
         let is_guarded =
             detect_runtime.contains(file) || all.iter().any(|n| is_bound_or_tested(&tokens, *n));
-        !exists(name) && (!is_guarded || all.iter().any(needs_zones))
+        !exists(name) && !is_guarded
     });
     let warnings = mentions.iter().filter_map(|((_, name, remedy), all)| {
         let first = all.iter().find(|n| is_use(&tokens, **n))?;
@@ -86,10 +74,6 @@ pub(super) fn warnings(source: &Source, exists: impl Fn(&str) -> bool) -> Vec<St
         ))
     });
     warnings.collect()
-}
-
-fn before<'a>(tokens: &[Token<'a>], n: usize) -> &'a str {
-    tokens[..n].last().map_or("", |token| token.text)
 }
 
 fn is_bound_or_tested(tokens: &[Token], n: usize) -> bool {
@@ -122,9 +106,8 @@ mod tests {
         for code in [
             "fetch(a); fetch(b)",
             "if (process.env.X) {}",
-            "new Intl.Collator()",
+            "new WeakRef(x)",
             "window?.x",
-            "typeof Intl === 'object' && new Intl.DateTimeFormat('en', { timeZone })",
         ] {
             assert_eq!(count(code), 1, "{code}");
         }

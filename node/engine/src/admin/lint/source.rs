@@ -1,6 +1,9 @@
 //! Tells an application's own code from its libraries, and names places in its source files.
 
-use crate::js::source_map::{SourceMap, is_library};
+use crate::js::{
+    source_map::{SourceMap, is_library},
+    tokens::Token,
+};
 
 /// A bundle and its source map.
 pub(super) struct Source<'a> {
@@ -36,6 +39,21 @@ impl<'a> Source<'a> {
                 ),
                 false => (line, Some("")),
             })
+    }
+
+    /// The source file of each of the bundle's tokens, as in [`Self::lines`].
+    pub fn files(&self, tokens: &[Token]) -> Vec<Option<&str>> {
+        let mut lines = self.lines();
+        let (mut end, mut file) = (0, None);
+        let file_of = |token: &Token| {
+            while end <= token.at
+                && let Some((line, of)) = lines.next()
+            {
+                (end, file) = (end + line.len(), of);
+            }
+            file
+        };
+        tokens.iter().map(file_of).collect()
     }
 
     /// The bundle with all but the application's own lines blanked, so that offsets still apply.

@@ -1,13 +1,14 @@
 // Formats dates in IANA time zones, for the toLocale… methods and for intl.js. The text is that of
-// Node.js for en-US. Every other locale, and every option whose text is not known here, throws.
+// Node.js. Every locale and option whose text is not known here throws.
 
 /**
  * @typedef {Record<string, string | number | boolean | undefined>} Settings
- * @typedef {{ type: string, value: string }} Part
- * @typedef {"date" | "time" | "all"} Defaults The fields that are shown if the options name none.
+ * @typedef {{ letter: string, style?: unknown, names?: string[] }} Field
+ * @typedef {{ pieces: (string | Field)[], hourCycle?: unknown }} Format Its literal texts and fields.
  */
 
-(/** @type {import("./tools").Tools} */ { cost, hide, native, shared }) => {
+(/** @type {import("./tools").Tools} */ { cost, hide, native, shared: { locales: common } }) => {
+  const { unsupported } = common;
   const { getTime } = Date.prototype;
   const DAY_MS = 86_400_000;
   /** The length of the Gregorian cycle. */
@@ -36,8 +37,9 @@
   };
   /** The letter of each field in a pattern. */
   const FIELDS = { E: "weekday", G: "era", y: "year", M: "month", d: "day", h: "hour", m: "minute", s: "second" };
+  /** @type {Record<string, string>} */
   const TYPES = { ...FIELDS, S: "fractionalSecond", a: "dayPeriod", z: "timeZoneName" };
-  /** @type {Record<string, string | undefined>} Patterns by their fields. N is the name of a month. */
+  /** @type {Record<string, string | undefined>} The patterns of en-US, by their fields. N is the name of a month. */
   const PATTERNS = {
     ...{ "": "", E: "E", y: "y", M: "M", N: "M", d: "d", Ed: "d E", Gy: "y G" },
     ...{ yM: "M/y", Md: "M/d", yMd: "M/d/y", EMd: "E, M/d", EyMd: "E, M/d/y", GyMd: "M/d/y G" },
@@ -47,7 +49,7 @@
   const MONTHS = "January February March April May June July August September October November December".split(" ");
   const WEEKDAYS = "Sunday Monday Tuesday Wednesday Thursday Friday Saturday".split(" ");
   const ERAS = { narrow: ["B", "A"], short: ["BC", "AD"], long: ["Before Christ", "Anno Domini"] };
-  /** The abbreviations that en-US uses since 1970, with their offsets in hours. */
+  /** The abbreviations that en-US uses from 1970 to 9999, with their offsets in hours. */
   const ABBREVIATIONS = "GMT0 AST-4 ADT-3 EST-5 EDT-4 CST-6 CDT-5 MST-7 MDT-6 PST-8 PDT-7 AKST-9 AKDT-8 HST-10 HDT-9".split(" ");
   /** @type {Record<string, number>} By zone and first letter of such an abbreviation, until when Node.js shows an offset instead. */
   const UNABBREVIATED = {
@@ -55,11 +57,13 @@
     "America/Ciudad_Juarez M": Date.UTC(2022, 10),
     "America/Santo_Domingo E": Date.UTC(1975, 0),
   };
-  const LOCALE = /^(?:(en)(-us)?|default)(-u(?=-)(?:-ca-gregory)?(?:-hc-(h11|h12|h23|h24))?(?:-nu-latn)?)?$/i;
-
-  /** @type {(method: string, what: string) => RangeError} */
-  const unsupported = (method, what) =>
-    new RangeError(`${method}: ${what} is not supported; build the text from formatToParts() in en-US, or in the client`);
+  /** @type {Record<string, string | undefined>} Zones that keep summer time since 2026. Node.js keeps its name too. */
+  const ALWAYS_SUMMER = { "America/Vancouver": "PDT", "America/Edmonton": "MDT", "America/Inuvik": "MDT", "America/Winnipeg": "CDT" };
+  /** @type {Record<string, string>} The letter of each style in locales.txt. */
+  const TABLE_STYLES = { n: "numeric", 2: "2-digit", w: "narrow", s: "short", l: "long" };
+  const OFFSET = /^([+-])([01]\d|2[0-3])(?::?([0-5]\d))?$/;
+  const DATE = { year: "numeric", month: "numeric", day: "numeric" };
+  const TIME = { hour: "numeric", minute: "numeric", second: "numeric" };
 
   /** @type {(method: string, options: Record<string, unknown>) => Settings} */
   function read(method, options) {
@@ -74,25 +78,34 @@
     return settings;
   }
 
-  /** @type {(method: string, settings: Settings, defaults: Defaults, isIntl: boolean) => Settings} */
-  function shownFields(method, settings, defaults, isIntl) {
-    const { dateStyle, timeStyle } = settings;
-    const any = (/** @type {string[]} */ ...names) => names.some((name) => settings[name] !== undefined);
+  /**
+   * Adds the fields that a method shows if the options name none.
+   * @type {(method: string, options: Settings) => Settings}
+   */
+  function withDefaults(method, options) {
+    const any = (/** @type {string[]} */ ...names) => names.some((name) => options[name] !== undefined);
     const hasDate = any("weekday", "year", "month", "day");
-    const hasTime = any("hour", "minute", "second", "fractionalSecondDigits");
-    const [date, time] = [{ year: "numeric", month: "numeric", day: "numeric" }, { hour: "numeric", minute: "numeric" }];
-    if (!dateStyle && !timeStyle) {
-      const isEmpty = isIntl || defaults === "all" ? !hasDate && !hasTime : defaults === "date" ? !hasDate : !hasTime;
-      return { ...settings, ...(isEmpty && defaults !== "time" && date), ...(isEmpty && defaults !== "date" && { ...time, second: "numeric" }) };
+    const hasTime = any("dayPeriod", "hour", "minute", "second", "fractionalSecondDigits");
+    const [isForDate, isForTime] = [method === "toLocaleDateString", method === "toLocaleTimeString"];
+    if (any("dateStyle", "timeStyle")) {
+      if (hasDate || hasTime || any("era", "timeZoneName") || (isForDate && any("timeStyle")) || (isForTime && any("dateStyle"))) {
+        throw new TypeError(`${method}: dateStyle or timeStyle cannot be used with these options`);
+      }
+      return options;
     }
-    if (hasDate || hasTime || any("era", "timeZoneName") || (!isIntl && (defaults === "date" ? timeStyle : defaults === "time" && dateStyle))) {
-      throw new TypeError(`${method}: dateStyle or timeStyle cannot be used with these options`);
-    }
+    if ((hasDate && !isForTime) || (hasTime && !isForDate)) return options;
+    return { ...options, ...(!isForTime && DATE), ...((isForTime || method === "toLocaleString") && TIME) };
+  }
+
+  /** @type {(settings: Settings) => Settings} */
+  function shownFields(settings) {
+    const { dateStyle, timeStyle } = settings;
+    if (!dateStyle && !timeStyle) return { ...settings };
     const month = dateStyle === "medium" ? "short" : "long";
     return {
-      ...(dateStyle && { ...date, ...(dateStyle === "short" ? { year: "2-digit" } : { month }) }),
+      ...(dateStyle && { ...DATE, ...(dateStyle === "short" ? { year: "2-digit" } : { month }) }),
       ...(dateStyle === "full" && { weekday: "long" }),
-      ...(timeStyle && { ...time, ...(timeStyle !== "short" && { second: "numeric" }) }),
+      ...(timeStyle && { ...TIME, ...(timeStyle === "short" && { second: undefined }) }),
       ...(timeStyle === "long" && { timeZoneName: "short" }),
     };
   }
@@ -117,6 +130,51 @@
     return date + time;
   }
 
+  /** @type {(settings: Settings, calendar: unknown, cycle: unknown) => Format | undefined} */
+  function americanFormat(settings, calendar, cycle = "h12") {
+    const is12 = cycle === "h11" || cycle === "h12";
+    const fields = shownFields(settings);
+    if (fields.hour && !is12) fields.hour = "2-digit";
+    const isClock = fields.minute && (fields.hour || fields.second);
+    for (const unit of ["minute", "second"]) fields[unit] &&= isClock ? "2-digit" : "numeric";
+    let pattern = patternOf(fields, is12);
+    if (calendar === "iso8601") {
+      // Only the form that Temporal polyfills use to find an offset.
+      if (pattern !== "M/d/y G, h:m:s" || fields.year !== "numeric") return undefined;
+      pattern = " y-M-d, h:m:s";
+      fields.month = fields.day = "2-digit";
+    }
+    const pieces = pattern?.match(/[a-zA-Z]|[^a-zA-Z]+/g)?.map((piece) => {
+      const type = TYPES[piece];
+      return type ? { letter: piece, style: piece === "S" ? fields.fractionalSecondDigits : fields[type] } : piece.replace("@", "at");
+    });
+    return pieces && { pieces, hourCycle: fields.hour && cycle };
+  }
+
+  /** @type {(formats: import("./tools").DateFormats, settings: Settings, cycle: unknown) => Format | undefined} */
+  function tableFormat({ names, patterns, ...lists }, settings, cycle) {
+    const { dateStyle, timeStyle, weekday, year, month, day, hour, minute, second, ...others } = settings;
+    const keys = common.read("keys");
+    /** @type {(list: keyof typeof lists, values: unknown[]) => string | undefined} */
+    const find = (list, values) => patterns[lists[list][keys[list === "joins" ? "dates" : list].indexOf(values.join())] ?? -1];
+    const [dateFields, timeFields] = [[weekday, year, month, day], [hour, minute, second]];
+    const [date, time] = [find("dates", dateFields), find("times", [...timeFields, cycle])];
+    let pattern;
+    if (dateStyle || timeStyle) pattern = find("styles", [dateStyle, timeStyle, timeStyle && cycle]);
+    else if (!timeFields.some(Boolean)) pattern = date;
+    else if (!dateFields.some(Boolean)) pattern = time;
+    else pattern = date && time && find("joins", dateFields)?.replace("{D}", date).replace("{T}", time);
+    if (!pattern || Object.keys(others).length > 0) return undefined;
+    /** @type {Format} */
+    const format = { pieces: [] };
+    for (const [literal, letter, style, number] of pattern.matchAll(/\{(.)(.)(\d*)\}|[^{]+/g)) {
+      if (letter === "h") format.hourCycle = `h${number}`;
+      const list = number && letter !== "h" ? names[Number(number)].split("|") : undefined;
+      format.pieces.push(letter ? { letter, style: TABLE_STYLES[style], names: list } : literal);
+    }
+    return format;
+  }
+
   /** @type {(seconds: number, isLong: boolean) => string} */
   function offsetText(seconds, isLong) {
     const size = Math.abs(seconds);
@@ -128,16 +186,29 @@
   /** @type {(zone: string, ms: number, offset: number, abbreviation: string) => string} */
   function shortName(zone, ms, offset, abbreviation) {
     if (zone === "UTC") return zone;
-    if (zone === "Antarctica/Troll" && offset === 0) abbreviation = "GMT";
+    if (ms < 0 || ms >= Date.UTC(9999, 11, 31, 23, 59)) return offsetText(offset, false);
+    if (ms >= Date.UTC(2026, 3) && ALWAYS_SUMMER[zone]) return ALWAYS_SUMMER[zone];
+    if (offset === 0 && (zone === "Antarctica/Troll" || zone === "+00:00")) return "GMT";
     const since = UNABBREVIATED[`${zone} ${abbreviation[0]}`] ?? 0;
     if (ms < since || !ABBREVIATIONS.includes(abbreviation + offset / 3600)) return offsetText(offset, false);
     return zone === "America/Adak" ? abbreviation.replace("H", "HA") : abbreviation;
   }
 
+  /**
+   * A zone's canonical name, and its offset in seconds if the name is one.
+   * @type {(name: string) => [string | undefined, number?]}
+   */
+  function zoneOf(name) {
+    const [, sign, hours, minutes = "00"] = OFFSET.exec(name) ?? [];
+    if (!sign) return [native.zoneName(name.toWellFormed())];
+    const seconds = Number(`${sign}1`) * (Number(hours) * 3600 + Number(minutes) * 60);
+    return [offsetText(seconds, true).slice(3), seconds];
+  }
+
   class Formatter {
     #method;
-    #fields;
-    #pattern;
+    #pieces;
+    #fixedOffset;
     /** @type {Settings} What `resolvedOptions` returns. */
     resolved;
 
@@ -145,61 +216,51 @@
      * @param {string} method
      * @param {unknown} locales
      * @param {Record<string, unknown>} options
-     * @param {Defaults} defaults
      */
-    constructor(method, locales, options, defaults) {
+    constructor(method, locales, options) {
       cost(2_000);
-      const tag = String((Array.isArray(locales) ? locales[0] : locales) ?? "en-US");
-      const [isKnown, language, region, extension = "", cycle] = LOCALE.exec(tag) ?? [];
-      const isBritish = tag.toLowerCase() === "en-gb";
-      if (!isKnown && !isBritish) throw unsupported(method, `locale '${tag}'`);
-      const { calendar = "gregory", numberingSystem = "latn", hourCycle: asked, ...settings } = read(method, options);
+      const locale = common.require(method, locales);
+      const { calendar = "gregory", numberingSystem = "latn", hourCycle: asked, ...settings } = withDefaults(method, read(method, options));
       const { hour12, timeZone: name = "UTC" } = options;
-      const timeZone = native.zoneName(String(name).toWellFormed());
+      const [timeZone, fixedOffset] = zoneOf(String(name));
       if (!timeZone) throw new RangeError(`${method}: unknown timeZone '${name}'; use an IANA name such as 'Europe/Paris'`);
-      if (cycle && (asked ?? hour12) !== undefined) throw unsupported(method, `the combination of '${tag}' and hour12 or hourCycle`);
-      const hourCycle = hour12 === undefined ? (asked ?? cycle?.toLowerCase() ?? (isBritish ? "h23" : "h12")) : hour12 ? "h12" : "h23";
-      const is12 = hourCycle === "h11" || hourCycle === "h12";
-      const fields = shownFields(method, settings, defaults, method === "Intl.DateTimeFormat");
-      if (fields.hour && !is12) fields.hour = "2-digit";
-      const isClock = fields.minute && (fields.hour || fields.second);
-      for (const unit of ["minute", "second"]) fields[unit] &&= isClock ? "2-digit" : "numeric";
-      let pattern = patternOf(fields, is12);
-      if (calendar === "iso8601") {
-        // Only the form that Temporal polyfills use to find an offset.
-        if (pattern !== "M/d/y G, h:m:s" || fields.year !== "numeric") throw unsupported(method, "calendar 'iso8601'");
-        pattern = " y-M-d, h:m:s";
-        fields.month = fields.day = "2-digit";
+      const tag = locale.tag + locale.extension;
+      if (locale.cycle && (asked ?? hour12) !== undefined) throw unsupported(method, `the combination of '${tag}' and hour12 or hourCycle`);
+      const cycle = hour12 === undefined ? (asked ?? locale.cycle) : hour12 ? "h12" : "h23";
+      const format = locale.dates ? calendar === "gregory" && tableFormat(common.read(locale.dates), settings, cycle) : americanFormat(settings, calendar, cycle);
+      if (!format) {
+        const given = Object.entries({ ...read(method, options), ...settings, hour12 }).filter(([, value]) => value !== undefined);
+        throw unsupported(method, `the combination of locale '${tag}', ${given.map(([option, value]) => `${option} '${value}'`).join(", ")}`);
       }
-      // Libraries use this locale for a time of day with 24 hours.
-      if (isBritish && (pattern !== "h:m:s" || hourCycle !== "h23")) throw unsupported(method, `locale '${tag}'`);
-      if (pattern === undefined) throw unsupported(method, `the combination of ${Object.keys(settings).join(", ")}`);
+      const { pieces, hourCycle } = format;
       this.#method = method;
-      this.#fields = fields;
-      this.#pattern = pattern.match(/[a-zA-Z]|[^a-zA-Z]+/g) ?? [];
-      const isStyled = settings.dateStyle || settings.timeStyle;
-      const shown = Object.keys(OPTIONS).map((option) => [option, (isStyled ? settings : fields)[option]]);
+      this.#pieces = pieces;
+      this.#fixedOffset = fixedOffset;
+      if (!settings.dateStyle && !settings.timeStyle) {
+        for (const piece of pieces) if (typeof piece !== "string" && piece.letter in FIELDS) settings[TYPES[piece.letter]] = String(piece.style);
+      }
+      const shown = Object.keys(OPTIONS).map((option) => [option, settings[option]]);
       this.resolved = {
-        ...{ locale: (isBritish ? "en-GB" : language && !region ? "en" : "en-US") + extension.toLowerCase(), calendar, numberingSystem, timeZone },
-        ...(fields.hour && { hourCycle, hour12: is12 }),
+        ...{ locale: locale.resolved + locale.extension, calendar, numberingSystem, timeZone },
+        ...(hourCycle ? { hourCycle, hour12: hourCycle === "h11" || hourCycle === "h12" } : {}),
         ...Object.fromEntries(shown.filter(([, value]) => value !== undefined)),
       };
     }
 
-    /** @type {(time: number) => Part[]} */
-    parts(time) {
-      const ms = new Date(time).getTime();
+    /** @type {(time: unknown) => import("./tools").Part[]} */
+    parts(time = Date.now()) {
+      const ms = new Date(Number(time)).getTime();
       if (Number.isNaN(ms)) throw new RangeError(`${this.#method}: Invalid time value`);
       cost(500);
       const { timeZone, hourCycle, calendar } = this.resolved;
-      const [seconds, abbreviation] = native.zoneAt(String(timeZone), Math.floor(ms / 1000));
+      const fixed = this.#fixedOffset;
+      const [seconds, abbreviation] = fixed === undefined ? native.zoneAt(String(timeZone), Math.floor(ms / 1000)) : [fixed, ""];
       const offset = Number(seconds);
       // The local time of the first and last instants lies outside the range of a Date.
       const cycles = Math.trunc(ms / CYCLE_MS);
       const local = new Date(ms - cycles * CYCLE_MS + offset * 1000);
       const [year, hour] = [local.getUTCFullYear() + cycles * 400, local.getUTCHours()];
       if (calendar === "iso8601" && year < 1583) throw unsupported(this.#method, "calendar 'iso8601' before 1583");
-      const fields = this.#fields;
       /** @type {(n: number, style: unknown) => string} */
       const number = (n, style) => (style === "2-digit" ? String(n % 100).padStart(2, "0") : String(n));
       /** @type {(name: string, style: unknown) => string} */
@@ -214,31 +275,27 @@
         h: (style) => number({ h11: hour % 12, h12: hour % 12 || 12, h24: hour || 24 }[String(hourCycle)] ?? hour, style),
         m: (style) => number(local.getUTCMinutes(), style),
         s: (style) => number(local.getUTCSeconds(), style),
-        S: () => String(1000 + local.getUTCMilliseconds()).slice(1, 1 + Number(fields.fractionalSecondDigits)),
+        S: (digits) => String(1000 + local.getUTCMilliseconds()).slice(1, 1 + Number(digits)),
         a: () => (hour < 12 ? "AM" : "PM"),
         z: (style) => (style === "short" ? shortName(String(timeZone), ms, offset, abbreviation) : offsetText(offset, style === "longOffset")),
       };
-      return this.#pattern.map((piece) => {
-        const type = TYPES[/** @type {keyof typeof TYPES} */ (piece)];
-        return type ? { type, value: values[piece](fields[type]) } : { type: "literal", value: piece.replace("@", "at") };
+      /** @type {(letter: string, names: string[]) => string} */
+      const named = (letter, names) => names[{ E: local.getUTCDay(), M: local.getUTCMonth() }[letter] ?? Math.floor((hour * names.length) / 24)];
+      return this.#pieces.map((piece) => {
+        if (typeof piece === "string") return { type: "literal", value: piece };
+        const { letter, style, names } = piece;
+        return { type: TYPES[letter], value: names ? named(letter, names) : values[letter](style) };
       });
     }
-
-    /** @param {number} time */
-    text(time) {
-      return this.parts(time).map(({ value }) => value).join("");
-    }
   }
-  shared.dates = { Formatter, isSupported: (tag) => LOCALE.test(tag) };
+  common.formatters.DateTimeFormat = Formatter;
 
-  /** @type {[string, Defaults][]} */
-  const METHODS = [["toLocaleString", "all"], ["toLocaleDateString", "date"], ["toLocaleTimeString", "time"]];
-  for (const [method, defaults] of METHODS) {
+  for (const method of ["toLocaleString", "toLocaleDateString", "toLocaleTimeString"]) {
     const named = {
       /** @type {(this: Date, locales: unknown, options?: Record<string, unknown>) => string} */
       [method](locales, options = {}) {
         const ms = getTime.call(this);
-        return Number.isNaN(ms) ? "Invalid Date" : new Formatter(method, locales, options, defaults).text(ms);
+        return Number.isNaN(ms) ? "Invalid Date" : common.text(new Formatter(method, locales, options).parts(ms));
       },
     };
     hide(Date.prototype, method, named[method]);

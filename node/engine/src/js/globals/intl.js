@@ -1,24 +1,83 @@
-// `Intl` with `DateTimeFormat`, for a bundle that calls `enableIntl()`.
+// `Intl`, with `Collator`, `DateTimeFormat`, `NumberFormat` and a part of `Locale`. Its other parts
+// stay undefined, so that tests for them work.
 
-(/** @type {import("./tools").Tools} */ { hide, shared: { dates } }) => {
-  /** @type {WeakMap<object, { formatter: import("./tools").DateFormatter, format?: (date?: unknown) => unknown }>} */
-  const states = new WeakMap();
+/** @typedef {import("./tools").Formatter} Formatter */
 
-  /** @param {object} format */
-  function stateOf(format) {
-    const state = states.get(format);
-    if (state === undefined) throw new TypeError("this method must be called on an Intl.DateTimeFormat");
-    return state;
+(/** @type {import("./tools").Tools} */ { hide, native, shared: { locales: common } }) => {
+  const intl = {};
+  hide(intl, Symbol.toStringTag, "Intl");
+  hide(globalThis, "Intl", intl);
+
+  /**
+   * Adds a constructor, which also works without `new`.
+   * @template State
+   * @param {string} name
+   * @param {(locales: unknown, options: Record<string, unknown>) => State} create
+   * @param {(stateOf: (instance: object) => State) => object} membersWith
+   */
+  function define(name, create, membersWith) {
+    /** @type {WeakMap<object, State>} */
+    const states = new WeakMap();
+    /** @this {unknown} */
+    function Type(locales = undefined, options = {}) {
+      const made = new.target ? this : Object.create(Type.prototype);
+      states.set(made, create(locales, options));
+      return made;
+    }
+    const members = membersWith((instance) => {
+      const state = states.get(instance);
+      if (state === undefined) throw new TypeError(`this method must be called on an Intl.${name}`);
+      return state;
+    });
+    for (const key of Object.keys(members)) {
+      Object.defineProperty(Type.prototype, key, { ...Object.getOwnPropertyDescriptor(members, key), enumerable: false });
+    }
+    hide(Type.prototype, Symbol.toStringTag, `Intl.${name}`);
+    hide(intl, name, Object.defineProperty(Type, "name", { value: name }));
+    return Type;
   }
+
+  /** @param {string} tag */
+  function supported(tag) {
+    const locale = common.find(tag);
+    return locale ? [locale.tag + locale.extension] : [];
+  }
+
+  /**
+   * @param {"DateTimeFormat" | "NumberFormat"} name
+   * @param {(formatter: Formatter, value: unknown) => unknown} format
+   */
+  function defineFormat(name, format) {
+    /** @type {(locales: unknown, options: Record<string, unknown>) => { formatter: Formatter, format?: (value: unknown) => unknown }} */
+    const create = (locales, options) => ({ formatter: new common.formatters[name](`Intl.${name}`, locales, options) });
+    const type = define(name, create, (stateOf) => ({
+      get format() {
+        const state = stateOf(this);
+        state.format ??= (value) => format(state.formatter, value);
+        return state.format;
+      },
+      /** @param {unknown} value */
+      formatToParts(value) {
+        return stateOf(this).formatter.parts(value);
+      },
+      resolvedOptions() {
+        return { ...stateOf(this).formatter.resolved };
+      },
+    }));
+    hide(type, "supportedLocalesOf", (/** @type {unknown} */ locales = []) => [locales].flat().map(String).flatMap(supported));
+  }
+
+  /** @type {(formatter: Formatter, value: unknown) => string} */
+  const text = (formatter, value) => common.text(formatter.parts(value));
 
   /**
    * Luxon checks a zone by formatting the current time, and takes any exception for an unknown zone.
    * Where there is no clock, the exception therefore waits until the text is used.
-   * @param {import("./tools").DateFormatter} formatter
+   * @param {Formatter} formatter
    */
   function formatNow(formatter) {
     try {
-      return formatter.text(Date.now());
+      return text(formatter, Date.now());
     } catch (error) {
       const fail = () => {
         throw error;
@@ -27,55 +86,54 @@
     }
   }
 
-  /**
-   * @this {unknown}
-   * @param {unknown} [locales]
-   * @param {Record<string, unknown>} [options]
-   */
-  function DateTimeFormat(locales = undefined, options = {}) {
-    const made = new.target ? this : Object.create(DateTimeFormat.prototype);
-    states.set(made, { formatter: new dates.Formatter("Intl.DateTimeFormat", locales, options, "date") });
-    return made;
+  defineFormat("DateTimeFormat", (formatter, date) => (date === undefined ? formatNow(formatter) : text(formatter, date)));
+  defineFormat("NumberFormat", text);
+
+  /** @type {(left: string, right: unknown, key: string) => number} */
+  const compare = Function.prototype.call.bind(String.prototype.localeCompare);
+
+  /** @type {(locales: unknown, options: object) => (left: unknown, right: unknown) => number} */
+  function comparison(locales, options) {
+    const key = native.collationKey(locales, options);
+    try {
+      compare("", "", key);
+    } catch (error) {
+      throw error instanceof RangeError ? new RangeError(error.message.replace("localeCompare", "Intl.Collator")) : error;
+    }
+    return (left, right) => compare(typeof left === "string" ? left : `${left}`, right, key);
   }
 
-  const members = {
-    get format() {
-      const state = stateOf(this);
-      state.format ??= (date) => (date === undefined ? formatNow(state.formatter) : state.formatter.text(Number(date)));
-      return state.format;
+  define("Collator", comparison, (stateOf) => ({
+    get compare() {
+      return stateOf(this);
     },
-    /** @param {unknown} date */
-    formatToParts(date = Date.now()) {
-      return stateOf(this).formatter.parts(Number(date));
-    },
-    resolvedOptions() {
-      return { ...stateOf(this).formatter.resolved };
-    },
-    [Symbol.toStringTag]: "Intl.DateTimeFormat",
-  };
-  for (const key of Reflect.ownKeys(members)) {
-    Object.defineProperty(DateTimeFormat.prototype, key, { ...Object.getOwnPropertyDescriptor(members, key), enumerable: false });
-  }
-  hide(DateTimeFormat, "supportedLocalesOf", (/** @type {string | string[]} */ locales = []) => [locales].flat().filter(dates.isSupported));
+  }));
 
-  /** Without this, Luxon would start the weeks of en-US on Monday. */
+  /** Without this, Luxon would start the weeks of every locale on Monday. */
   class Locale {
+    #locale;
+
     /** @param {unknown} tag */
-    constructor(tag) {
-      this.baseName = String(tag);
-      if (!dates.isSupported(this.baseName)) throw new RangeError(`Intl.Locale: locale '${tag}' is not supported`);
+    constructor(tag, options = {}) {
+      this.#locale = common.require("Intl.Locale", String(tag));
+      for (const [name, value] of Object.entries(options)) if (value !== undefined) throw common.unsupported("Intl.Locale", `option '${name}'`);
+    }
+    get baseName() {
+      return this.#locale.tag;
+    }
+    get language() {
+      return this.baseName.split("-")[0];
+    }
+    get region() {
+      return this.baseName.split("-")[1];
     }
     getWeekInfo() {
-      return { firstDay: 7, weekend: [6, 7], minimalDays: 1 };
+      const { firstDay, weekend } = this.#locale.week;
+      return { firstDay, weekend: [...weekend] };
     }
     toString() {
-      return this.baseName;
+      return this.baseName + this.#locale.extension;
     }
   }
-
-  const intl = {};
   hide(intl, "Locale", Locale);
-  hide(intl, "DateTimeFormat", DateTimeFormat);
-  hide(intl, Symbol.toStringTag, "Intl");
-  hide(globalThis, "Intl", intl);
 };

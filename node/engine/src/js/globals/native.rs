@@ -11,8 +11,8 @@ use rand_chacha::{
 use rquickjs::{ArrayBuffer, Ctx, Error, Exception, Function, Object};
 use url::{Url, form_urlencoded, quirks};
 
-use super::{Globals, multipart, zones};
-use crate::js::{host::Slot, meter::Meter};
+use super::{Globals, INTL, LATE_INTL, locales, multipart, zones};
+use crate::js::{collation, host::Slot, meter::Meter};
 
 /// The generator behind `crypto`. It is independent of the 64-bit seed of a call.
 #[derive(Clone, Default)]
@@ -82,9 +82,14 @@ pub(super) fn functions<'js>(
             Function::new(ctx.clone(), zones::canonical_name),
         ),
         ("zoneAt", Function::new(ctx.clone(), zones::lookup())),
+        ("localeLine", Function::new(ctx.clone(), locales::line)),
         ("overridden", Function::new(ctx.clone(), overridden)),
     ] {
         native.set(name, function?)?;
+    }
+    if globals.groups & INTL != 0 {
+        native.set("collationKey", collation::key_function(ctx)?)?;
+        native.set("withholdsAllIntl", globals.groups & LATE_INTL != 0)?;
     }
     Ok(native)
 }

@@ -20,13 +20,7 @@ export interface Tools {
   arrayLikes: Set<object>;
   /** Shared by the scripts that implement actions, each of which adds its part. */
   actions: Actions;
-  /** What dates.js provides to intl.js. */
-  shared: {
-    dates: {
-      Formatter: new (method: string, locales: unknown, options: Record<string, unknown>, defaults: "date") => DateFormatter;
-      isSupported(locale: string): boolean;
-    };
-  };
+  shared: { locales: Locales };
   /** See native.rs. `undefined` means invalid input. */
   native: {
     random(length: number): ArrayBuffer;
@@ -40,14 +34,83 @@ export interface Tools {
     parseForm(body: ArrayBuffer, contentType: string): { name: string; fileName?: string; type?: string; bytes: ArrayBuffer }[];
     zoneName(name: string): string | undefined;
     zoneAt(name: string, seconds: number): [offsetSeconds: string, abbreviation: string];
+    localeLine(name: string): string | undefined;
+    /** See collation.js. */
+    collationKey(locales: unknown, options: object): string;
+    withholdsAllIntl: boolean;
     overridden(): [classes: string[], methods: string[]];
   };
 }
 
-export interface DateFormatter {
+export interface Part {
+  type: string;
+  value: string;
+}
+
+export interface Formatter {
   readonly resolved: object;
-  parts(ms: number): { type: string; value: string }[];
-  text(ms: number): string;
+  parts(value: unknown): Part[];
+}
+
+/** See locales.js. */
+export interface Locales {
+  /** The classes of numbers.js and dates.js, by the name of their constructor in `Intl`. */
+  formatters: Record<string, new (method: string, locales: unknown, options: Record<string, unknown>) => Formatter>;
+  /** The value of a line of locales.txt. */
+  read(name: string): Unchecked;
+  find(tag: string): Locale | undefined;
+  /** Finds the first of the locales, or throws. */
+  require(method: string, locales: unknown): Locale;
+  unsupported(method: string, what: string): RangeError;
+  text(parts: Part[]): string;
+}
+
+export interface Locale {
+  tag: string;
+  /** The tag in `resolvedOptions`. */
+  resolved: string;
+  /** The names of its lines with `NumberFormats` and `DateFormats`. The dates of en-US need none. */
+  numbers: string;
+  dates?: string;
+  week: { firstDay: number; weekend: number[] };
+  /** The requested tag's Unicode extension, and the hour cycle in it. */
+  extension: string;
+  cycle?: string;
+}
+
+export interface NumberLayout {
+  /** For 1, -1, ∞ and -∞. `#` is the number, and `-`, `%` and `¤` are symbols. */
+  patterns: string[];
+  decimal: string;
+  group: string;
+  /** The digits in each group but the last. */
+  groupSize: number;
+  /** The digits of the smallest number that has groups. */
+  fewestGrouped: number;
+}
+
+export interface NumberFormats {
+  minus: string;
+  percent: string;
+  nan: string;
+  /** Positions in `layouts`. */
+  styles: { decimal: number; percent: number; currency: number };
+  layouts: NumberLayout[];
+  /** The currencies that have their own symbol or layout. */
+  currencies: Record<string, [symbol: string, layout: number] | undefined>;
+}
+
+export interface DateFormats {
+  /** Lists of the names of months, weekdays or equal parts of a day, joined by `|`. */
+  names: string[];
+  /** In `{Ml2}`, M is a field, l its style, and 2 a position in `names`. An hour has its cycle instead. */
+  patterns: string[];
+  /** Positions in `patterns`, in the order of the line `keys`. Null means that the format is not supported. */
+  styles: (number | null)[];
+  dates: (number | null)[];
+  times: (number | null)[];
+  /** For each date, the pattern that joins it, as `{D}`, to a time, `{T}`. */
+  joins: (number | null)[];
 }
 
 /** A body as the node sends and receives it: whole, as a source that the node holds, or as a pipe that a script writes. */

@@ -15,11 +15,7 @@ fn assert_matches_node(body: &str) {
         .output()
         .expect("node is on the PATH");
     assert!(output.status.success(), "{output:?}");
-    // Some versions of Node put a narrow no-break space before AM and PM.
-    let text = String::from_utf8(output.stdout)
-        .unwrap()
-        .replace('\u{202f}', " ");
-    let expected: Vec<Value> = serde_json::from_str(&text).unwrap();
+    let expected: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
     let actual = function(body).f();
     assert_eq!(actual.as_array().unwrap().len(), expected.len());
     for (at, expected) in expected.iter().enumerate() {
@@ -38,6 +34,29 @@ fn collation_matches_node() {
          return [...locales.flatMap((l) => options.map((o) => [l, o])), ['de', { collation: 'phonebk' }]]
            .map(([l, o]) => [l, o, words.toSorted((a, b) => a.localeCompare(b, l, o)).join()])",
     );
+}
+
+#[test]
+fn comparisons_convert_their_arguments_as_node_does() {
+    assert_matches_node(
+        r"const values = ['\ud83d', '\ud83e', '\udc00', '😀', '한', 'z', 'é'.repeat(20000), 10, null, undefined, ['a']];
+         const { compare } = new Intl.Collator();
+         return values.flatMap((a) => values.map((b) => [compare(a, b), String(a).localeCompare(b)]))",
+    );
+}
+
+#[test]
+fn the_gas_of_a_comparison_does_not_depend_on_earlier_ones() {
+    let mut db = function(
+        "const text = 'x'.repeat(1000);
+         for (let i = 0; i < 1000; i++) text.localeCompare('y', `de-x-${i % args.locales}`);",
+    );
+    let gas = [1, 1, 10].map(|locales| {
+        let args = json!({ "locales": locales }).to_string();
+        db.mutate_raw("f", &args).unwrap().cost.gas
+    });
+    assert_eq!(gas, [gas[0]; 3]);
+    assert!((400..420).contains(&gas[0]), "{gas:?}");
 }
 
 #[test]
@@ -73,11 +92,24 @@ fn unsupported_locales_and_options_are_named() {
             "new Date(0).toLocaleDateString('en', { timeZoneName: 'long' })",
             "timeZoneName 'long'",
         ),
-        ("[1.5].toLocaleString('de-DE')", "locale 'de-DE'"),
+        ("[1.5].toLocaleString('ar-EG')", "locale 'ar-EG'"),
         (
-            "(1).toLocaleString('en', { style: 'currency', currency: 'CHF' })",
-            "currency 'CHF'",
+            "(1).toLocaleString('de', { notation: 'compact' })",
+            "notation 'compact'",
         ),
+        (
+            "new Date(0).toLocaleString('de', { timeZoneName: 'short' })",
+            "timeZoneName 'short'",
+        ),
+        (
+            "new Intl.Collator('de', { usage: 'search' })",
+            "Intl.Collator: usage 'search'",
+        ),
+        (
+            "''.localeCompare('é'.repeat(20001))",
+            "20001 characters; the limit is 20000",
+        ),
+        ("''.localeCompare('', 'a'.repeat(300))", "256 bytes"),
         ("'ά'.toLocaleUpperCase('el')", "locale 'el'"),
         ("'a'.localeCompare('b', 'en_US')", "locale 'en_US'"),
         (
