@@ -7,8 +7,8 @@
 // after it ends the call; the node waits that long before it gives a worker up.
 // `ambient()` notes that the call read its clock or a random number.
 // `extensions` are the scripts in globals/ that the bundle needs, and `native` their host functions.
-// `format` comes from format.js.
-(function (charge, log, ambient, extensions, native, format) {
+// `format` comes from format.js, and `parseDate` from date-text.js.
+(function (charge, log, ambient, extensions, native, format, parseDate) {
   "use strict";
   const { apply, construct, ownKeys } = Reflect;
   const { defineProperty, freeze, getOwnPropertyDescriptor, getPrototypeOf } = Object;
@@ -17,7 +17,6 @@
   const { floor, max, min, imul } = Math;
   const LONGEST_ARRAY = 1_000_000;
   const LONGEST_NORMALIZED = 20_000;
-  const LONGEST_PATTERN = 10_000;
   const SMALL = 1_000;
   const WORK = 4_000_000;
 
@@ -63,18 +62,20 @@
     defineProperty(Error, name, { get() {}, set() {} });
   }
 
-  function noCode() {
-    throw new EvalError("code generation from strings is disabled; include the code in the bundle");
-  }
   const kinds = [
     function () {}, async function () {}, function* () {}, async function* () {},
   ].map(getPrototypeOf);
   for (const prototype of kinds) {
+    function noCode() {
+      throw new EvalError("code generation from strings is disabled; include the code in the bundle");
+    }
+    defineProperty(noCode, "name", { value: prototype.constructor.name });
+    defineProperty(noCode, "length", { value: 1 });
+    defineProperty(noCode, "prototype", { value: prototype, writable: false });
+    if (prototype !== kinds[0]) Object.setPrototypeOf(noCode, kinds[0].constructor);
     hide(prototype, "constructor", noCode);
   }
-  hide(globalThis, "Function", noCode);
-  defineProperty(noCode, "name", { value: "Function" });
-  defineProperty(noCode, "prototype", { value: kinds[0], writable: false });
+  hide(globalThis, "Function", kinds[0].constructor);
 
   // --- random numbers and clock: from the stamp of the call --------------------------------
 
@@ -124,28 +125,21 @@
     return clock;
   }
   const Real = Date;
-  const realParse = Date.parse;
-  const realUTC = Date.UTC;
   const prototype = Date.prototype;
-  // A text without a zone is local time; here the local zone is UTC everywhere. A second zone
-  // would take the place of the first.
-  const zone = /:\d\d(?:[:.,]\d+)*\s*(?:[AP]M)?\s*(?:[+-]\d|Z|UTC?|GMT|[ECMP][SD]T)/i;
-  // Behind the name of a month a zone needs a space, or is taken for a part of it.
-  const word = /[a-z]$/i;
-  const nativeTest = RegExp.prototype.test;
-  function parseDate(value) {
-    const text = String(value);
-    const space = apply(nativeTest, word, [text]) ? " " : "";
-    const zoned = apply(nativeTest, zone, [text]) ? NaN : realParse(`${text}${space}Z`);
-    return zoned === zoned ? zoned : realParse(text);
+  const { getTime, [Symbol.toPrimitive]: ordinaryPrimitive } = prototype;
+  function primitive(object) {
+    const convert = object[Symbol.toPrimitive] ?? undefined;
+    const value = convert === undefined ? apply(ordinaryPrimitive, object, ["number"]) : apply(convert, object, ["default"]);
+    if (Object(value) === value) throw new TypeError("Symbol.toPrimitive must not return an object");
+    return value;
   }
   function FlowerDate(...args) {
     if (new.target === undefined) return new FlowerDate().toString();
     if (args.length === 0) return construct(Real, [now()], new.target);
-    if (args.length > 1) return construct(Real, [apply(realUTC, Real, args)], new.target);
+    if (args.length > 1) return construct(Real, args, new.target);
     let value = args[0];
-    if (typeof value === "object" && value !== null) {
-      value = value instanceof Real ? value.getTime() : value[Symbol.toPrimitive]?.("default") ?? `${value}`;
+    if ((typeof value === "object" && value !== null) || typeof value === "function") {
+      value = value instanceof Real ? apply(getTime, value, []) : primitive(value);
     }
     return construct(Real, [typeof value === "string" ? parseDate(value) : value], new.target);
   }
@@ -153,34 +147,10 @@
   defineProperty(FlowerDate, "length", { value: 7 });
   defineProperty(FlowerDate, "prototype", { value: prototype, writable: false });
   hide(FlowerDate, "now", now);
-  hide(FlowerDate, "parse", function parse(text) { return parseDate(text); });
-  hide(FlowerDate, "UTC", realUTC);
+  hide(FlowerDate, "parse", function parse(text) { return parseDate(`${text}`); });
+  hide(FlowerDate, "UTC", Real.UTC);
   hide(prototype, "constructor", FlowerDate);
   hide(globalThis, "Date", FlowerDate);
-  for (const part of ["FullYear", "Month", "Date", "Hours", "Minutes", "Seconds", "Milliseconds"]) {
-    hide(prototype, `get${part}`, prototype[`getUTC${part}`]);
-    hide(prototype, `set${part}`, prototype[`setUTC${part}`]);
-  }
-  hide(prototype, "getDay", prototype.getUTCDay);
-  delete prototype.getYear;
-  delete prototype.setYear;
-  const utcText = prototype.toUTCString;
-  function parts(date) {
-    const text = apply(utcText, date, []);
-    const [day, number, month, year, time] = text.replace(",", "").split(" ");
-    if (time === undefined) return { day: text, time: text };
-    return { day: `${day} ${month} ${number} ${year}`, time: `${time} GMT+0000 (UTC)` };
-  }
-  const texts = {
-    getTimezoneOffset() { return 0; },
-    toString() {
-      const { day, time } = parts(this);
-      return day === time ? day : `${day} ${time}`;
-    },
-    toDateString() { return parts(this).day; },
-    toTimeString() { return parts(this).time; },
-  };
-  for (const name of ownKeys(texts)) hide(prototype, name, texts[name]);
 
   // --- arrays: builtins whose loops are not interrupted -----------------------------------
 
@@ -245,7 +215,7 @@
     });
   }
   function textOrder(x, y) {
-    const left = String(x), right = String(y);
+    const left = `${x}`, right = `${y}`;
     const n = min(left.length, right.length);
     if (n > SMALL) cost(n / 8);
     return left < right ? -1 : left > right ? 1 : 0;
@@ -255,117 +225,6 @@
       const n = lengthOf(this);
       if (n > SMALL) cost(n * 8);
       return apply(original, this, [compare === undefined ? textOrder : synchronous(compare, name)]);
-    });
-  }
-  function flatten(into, list, depth) {
-    const n = lengthOf(list);
-    for (let i = 0; i < n; i++) {
-      if (!(i in list)) continue;
-      const item = list[i];
-      if (depth > 0 && isArray(item)) flatten(into, item, depth - 1);
-      else into.push(item);
-    }
-    return into;
-  }
-  replace(List, "flat", () => function (depth = 1) {
-    return flatten([], this, +depth);
-  });
-  replace(List, "flatMap", () => function (callback, self) {
-    const out = [];
-    const n = lengthOf(this);
-    for (let i = 0; i < n; i++) {
-      if (!(i in this)) continue;
-      const item = apply(callback, self, [this[i], i, this]);
-      if (isArray(item)) flatten(out, item, 0);
-      else out.push(item);
-    }
-    return out;
-  });
-  const RealArray = Array;
-  function FlowerArray(...args) {
-    if (args.length === 1 && typeof args[0] === "number" && args[0] > LONGEST_ARRAY) tooLong(args[0]);
-    return construct(RealArray, args, new.target ?? FlowerArray);
-  }
-  for (const key of ownKeys(RealArray)) {
-    if (key !== "name" && key !== "length" && key !== "prototype") {
-      defineProperty(FlowerArray, key, getOwnPropertyDescriptor(RealArray, key));
-    }
-  }
-  defineProperty(FlowerArray, "name", { value: "Array" });
-  defineProperty(FlowerArray, "length", { value: 1 });
-  defineProperty(FlowerArray, "prototype", { value: List, writable: false });
-  hide(List, "constructor", FlowerArray);
-  hide(globalThis, "Array", FlowerArray);
-
-  // --- sets and iterators: an iterator over a long empty array costs no memory --------------
-
-  // A long text that was put together is found there only when it was made of the same pieces: as a
-  // key it is made whole.
-  const LONG_TEXT = 512;
-  const { substring } = String.prototype;
-  const whole = (key) =>
-    typeof key === "string" && key.length > LONG_TEXT ? apply(substring, key, [0]) : key;
-  for (const [kind, names] of [
-    [Map, ["get", "set", "has", "delete", "getOrInsert", "getOrInsertComputed"]],
-    [Set, ["add", "has", "delete"]],
-  ]) {
-    for (const name of names) {
-      replace(kind.prototype, name, (original) => function (key, value) {
-        return apply(original, this, [whole(key), value]);
-      });
-    }
-  }
-  replace(Map, "groupBy", (original) => function (items, of) {
-    return apply(original, this, [items, (item, at) => whole(of(item, at))]);
-  });
-
-  const RealSet = Set;
-  const { add } = Set.prototype;
-  function fill(set, values) {
-    for (const value of values) apply(add, set, [value]);
-    return set;
-  }
-  function FlowerSet(values) {
-    const set = construct(RealSet, [], new.target);
-    if (values !== undefined && values !== null) for (const value of values) set.add(value);
-    return set;
-  }
-  for (const key of ownKeys(RealSet)) {
-    if (key !== "name" && key !== "length" && key !== "prototype") {
-      defineProperty(FlowerSet, key, getOwnPropertyDescriptor(RealSet, key));
-    }
-  }
-  defineProperty(FlowerSet, "name", { value: "Set" });
-  defineProperty(FlowerSet, "length", { value: 0 });
-  defineProperty(FlowerSet, "prototype", { value: Set.prototype, writable: false });
-  hide(Set.prototype, "constructor", FlowerSet);
-  hide(globalThis, "Set", FlowerSet);
-  for (const name of [
-    "union", "intersection", "difference", "symmetricDifference",
-    "isSubsetOf", "isSupersetOf", "isDisjointFrom",
-  ]) {
-    replace(RealSet.prototype, name, (original) => function (other) {
-      // An array has `keys` too, which are its positions: it is refused, as by the language.
-      if (!(Number(other.size) >= 0)) throw new TypeError(`${name} requires a Set or a Map`);
-      const copy = construct(RealSet, []);
-      fill(copy, { [Symbol.iterator]: () => other.keys() });
-      cost(copy.size + 1);
-      return apply(original, this, [copy]);
-    });
-  }
-  const Iterators = globalThis.Iterator?.prototype;
-  if (Iterators !== undefined) {
-    replace(Iterators, "drop", () => function drop(limit) {
-      const count = Number(limit);
-      if (!(count >= 0)) throw new RangeError("drop requires a non-negative number");
-      const source = this;
-      return (function* () {
-        let left = floor(count);
-        for (const value of { [Symbol.iterator]: () => source }) {
-          if (left > 0) left -= 1;
-          else yield value;
-        }
-      })();
     });
   }
 
@@ -380,7 +239,7 @@
   function textOf(value) {
     if (typeof value === "string") return value;
     if (value === null || value === undefined) throw new TypeError(`${value} is not a string`);
-    return String(value);
+    return `${value}`;
   }
 
   function find(text, part, from) {
@@ -419,11 +278,11 @@
   }
 
   replace(Text, "indexOf", () => function (part, from = 0) {
-    const text = textOf(this), wanted = String(part);
+    const text = textOf(this), wanted = `${part}`;
     return find(text, wanted, min(max(position(from, 0), 0), text.length));
   });
   replace(Text, "lastIndexOf", () => function (part, from) {
-    const text = textOf(this), wanted = String(part);
+    const text = textOf(this), wanted = `${part}`;
     return findLast(text, wanted, min(max(position(from, Infinity), 0), text.length));
   });
   replace(Text, "includes", (original) => function (part, from = 0) {
@@ -431,7 +290,7 @@
     if (typeof part !== "string") {
       apply(original, "", [part]); // refuses a regular expression
     }
-    return find(text, String(part), min(max(position(from, 0), 0), text.length)) >= 0;
+    return find(text, `${part}`, min(max(position(from, 0), 0), text.length)) >= 0;
   });
   for (const name of ["startsWith", "endsWith"]) {
     replace(Text, name, (original) => function (part, ...rest) {
@@ -448,6 +307,8 @@
       return apply(original, text, args);
     });
   }
+  hide(Text, "trimLeft", Text.trimStart);
+  hide(Text, "trimRight", Text.trimEnd);
   replace(Text, "repeat", (original) => function (count) {
     const text = textOf(this), times = +count;
     if (times > 0) cost(min(times * text.length, 1e9) / 4);
@@ -460,33 +321,30 @@
       return apply(original, text, [n, ...rest]);
     });
   }
-  for (const name of ["normalize", "localeCompare"]) {
-    replace(Text, name, (original) => function (...args) {
-      const text = textOf(this);
-      const other = name === "localeCompare" ? [String(args[0]), args[1], args[2]] : args;
-      const n = max(text.length, name === "localeCompare" ? other[0].length : 0);
-      // Sorting a run of combining marks takes quadratic time.
-      if (n > LONGEST_NORMALIZED) {
-        throw new RangeError(`${name}: the string has ${n} characters; the limit is ${LONGEST_NORMALIZED}`);
-      }
-      cost(n * 4);
-      return apply(original, text, other);
-    });
-  }
+  replace(Text, "normalize", (original) => function (form) {
+    const text = textOf(this);
+    // Sorting a run of combining marks takes quadratic time.
+    if (text.length > LONGEST_NORMALIZED) {
+      throw new RangeError(`normalize: the string has ${text.length} characters; the limit is ${LONGEST_NORMALIZED}`);
+    }
+    cost(text.length * 4);
+    return apply(original, text, [form]);
+  });
   // Regular expressions and the like, which QuickJS interrupts; anything else is a text.
   function isPattern(value, symbol) {
-    return typeof value === "object" && value !== null && value[symbol] !== undefined;
+    return typeof value !== "string" && (value?.[symbol] ?? undefined) !== undefined;
   }
   replace(Text, "split", (original) => function (given, limit) {
     if (given === undefined || isPattern(given, Symbol.split)) {
       return apply(original, this, [given, limit]);
     }
-    const text = textOf(this), separator = String(given);
+    const text = textOf(this);
+    const most = limit === undefined ? 4_294_967_295 : limit >>> 0;
+    const separator = `${given}`;
     if (text.length * separator.length <= WORK) {
       if (text.length > SMALL) cost(text.length);
-      return apply(original, text, [separator, limit]);
+      return apply(original, text, [separator, most]);
     }
-    const most = limit === undefined ? 4_294_967_295 : limit >>> 0;
     const out = [];
     for (let from = 0; out.length < most;) {
       const at = find(text, separator, from);
@@ -504,7 +362,7 @@
       if (at < 0) break;
       const dollar = apply(nativeIndexOf, typeof by === "string" ? by : "", ["$"]);
       let put;
-      if (typeof by === "function") put = String(by(part, at, text));
+      if (typeof by === "function") put = `${by(part, at, text)}`;
       else if (dollar < 0) put = by;
       else throw new RangeError("$ patterns are not supported in a string this long; pass a function");
       out.push(cut(text, from, at), put);
@@ -516,8 +374,8 @@
   for (const name of ["replace", "replaceAll"]) {
     replace(Text, name, (original) => function (given, by) {
       if (isPattern(given, Symbol.replace)) return apply(original, this, [given, by]);
-      const text = textOf(this), part = String(given);
-      const to = typeof by === "function" ? by : String(by);
+      const text = textOf(this), part = `${given}`;
+      const to = typeof by === "function" ? by : `${by}`;
       if (text.length * part.length <= WORK) {
         if (text.length > SMALL) cost(text.length);
         return apply(original, text, [part, to]);
@@ -525,54 +383,14 @@
       return replaceTexts(text, part, to, name === "replaceAll");
     });
   }
-  // Compiling a pattern takes quadratic time and is not interrupted.
-  const RealRegExp = RegExp;
-  function checkPattern(pattern) {
-    const text = isPattern(pattern, Symbol.match) ? pattern.source : pattern;
-    const n = text === undefined ? 0 : String(text).length;
-    if (n > LONGEST_PATTERN) {
-      throw new RangeError(`the regular expression has ${n} characters; the limit is ${LONGEST_PATTERN}`);
-    }
-    cost(n * 8);
-  }
-  function FlowerRegExp(pattern, flags) {
-    if (new.target === undefined) {
-      if (flags === undefined && pattern instanceof RealRegExp) return pattern;
-      return new FlowerRegExp(pattern, flags);
-    }
-    if (typeof pattern === "object" && pattern !== null && !(pattern instanceof RealRegExp)) {
-      pattern = String(pattern);
-    }
-    checkPattern(pattern);
-    return construct(RealRegExp, [pattern, flags], new.target);
-  }
-  for (const key of ownKeys(RealRegExp)) {
-    if (key !== "name" && key !== "length" && key !== "prototype") {
-      defineProperty(FlowerRegExp, key, getOwnPropertyDescriptor(RealRegExp, key));
-    }
-  }
-  defineProperty(FlowerRegExp, "name", { value: "RegExp" });
-  defineProperty(FlowerRegExp, "length", { value: 2 });
-  defineProperty(FlowerRegExp, "prototype", { value: RealRegExp.prototype, writable: false });
-  hide(RealRegExp.prototype, "constructor", FlowerRegExp);
-  delete RealRegExp.prototype.compile;
-  hide(globalThis, "RegExp", FlowerRegExp);
-  for (const name of ["match", "matchAll", "search"]) {
-    replace(Text, name, (original) => function (pattern) {
-      const text = textOf(this);
-      if (isPattern(pattern, Symbol[name])) return apply(original, text, [pattern]);
-      const given = pattern === undefined ? undefined : String(pattern);
-      checkPattern(given);
-      return apply(original, text, [given]);
-    });
-  }
+  delete RegExp.prototype.compile;
   replace(String, "raw", () => function (strings, ...values) {
     const pieces = strings.raw;
-    const n = lengthOf(pieces);
+    const n = floor(lengthOf(pieces));
     const out = [];
     for (let i = 0; i < n; i++) {
-      out.push(String(pieces[i]));
-      if (i < values.length && i + 1 < n) out.push(String(values[i]));
+      out.push(`${pieces[i]}`);
+      if (i < values.length && i + 1 < n) out.push(`${values[i]}`);
     }
     return out.join("");
   });
@@ -584,7 +402,7 @@
   });
   const nativeParse = JSON.parse;
   replace(JSON, "parse", (original) => function (text, reviver) {
-    const source = String(text);
+    const source = `${text}`;
     if (source.length > SMALL) cost(source.length);
     return apply(original, JSON, [source, reviver]);
   });
@@ -637,7 +455,7 @@
   for (const key of ["toString", "constructor"]) heritable(List, key);
   for (const key of ["toString", "bind", "call", "apply"]) heritable(kinds[0], key);
 
-  const seen = new RealSet();
+  const seen = new Set();
   const waiting = [...kinds];
   function visit(value) {
     const known = (typeof value !== "object" && typeof value !== "function") || value === null;
@@ -646,14 +464,12 @@
     waiting.push(value);
   }
   for (const made of [
-    [][Symbol.iterator](), ""[Symbol.iterator](), new Map().entries(), new RealSet().values(),
-    "".matchAll(/x/g), (function* () {})(), [].values().map?.((x) => x), Iterators,
-    Object.getOwnPropertyDescriptor(Map, Symbol.species)?.get, Real, RealArray, RealSet, RealRegExp,
+    [][Symbol.iterator](), ""[Symbol.iterator](), new Map().entries(), new Set().values(),
+    "".matchAll(/x/g), (function* () {})(), [].values().map((x) => x),
+    Object.getOwnPropertyDescriptor(Map, Symbol.species)?.get, Real, Iterator.concat(),
     ...inherited,
   ]) visit(made);
-  if (Iterators !== undefined && globalThis.Iterator.from) {
-    visit(globalThis.Iterator.from({ next() { return { done: true }; } }));
-  }
+  visit(Iterator.from({ next() { return { done: true }; } }));
   for (const key of ownKeys(globalThis)) {
     const own = getOwnPropertyDescriptor(globalThis, key);
     visit(own.value);
@@ -662,8 +478,9 @@
   while (waiting.length > 0) {
     const object = waiting.pop();
     // reflect-metadata adds functions to Reflect, which is frozen once the bundle has loaded.
-    if (object !== Reflect) freeze(object);
-    else for (const key of ownKeys(object)) defineProperty(object, key, { writable: false, configurable: false });
+    // Polyfills add to Intl, and replace its parts.
+    if (object !== Reflect && object !== globalThis.Intl) freeze(object);
+    else if (object === Reflect) for (const key of ownKeys(object)) defineProperty(object, key, { writable: false, configurable: false });
     visit(getPrototypeOf(object));
     for (const key of ownKeys(object)) {
       const own = getOwnPropertyDescriptor(object, key);

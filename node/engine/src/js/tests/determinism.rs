@@ -18,7 +18,10 @@ fn clock_and_random_numbers_come_from_the_stamp() {
         [&first[0], &first[1], &first[2], &first[3]],
         [&json!(now); 4]
     );
-    assert_eq!(first[4], "Tue Nov 14 2023 22:13:20 GMT+0000 (UTC)");
+    assert_eq!(
+        first[4],
+        "Tue Nov 14 2023 22:13:20 GMT+0000 (Coordinated Universal Time)"
+    );
     let (x, y) = (first[5].as_f64().unwrap(), first[6].as_f64().unwrap());
     assert!(x != y && (0.0..1.0).contains(&x) && (0.0..1.0).contains(&y));
     let uuid: uuid::Uuid = first[7].as_str().unwrap().parse().unwrap();
