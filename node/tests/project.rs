@@ -43,6 +43,11 @@ fn libraries_give_the_same_results_as_in_node() {
 }
 
 #[test]
+fn javascript_gives_the_same_results_as_in_node() {
+    node_test("language.mjs");
+}
+
+#[test]
 fn what_compiles_also_runs() {
     node_test("forms.mjs");
 }

@@ -242,6 +242,12 @@ pub const ALL: &[Part] = &[
                 "FLOWER_POWER_CUTS_FIRST_SEED={seed} FLOWER_POWER_CUTS=1000 \
                  cargo test --quiet {packages} --test it power_cut::",
             ),
+            Check::search(
+                "language",
+                3,
+                "LANGUAGE_FIRST_SEED={seed} LANGUAGE_SECONDS=60 \
+                 cargo test --quiet {packages} --test it project::javascript_gives",
+            ),
             // Unlike that of `ci`, this seed has watched lists, writes of 15 MB and a replay.
             Check::function("memory-replay", |run| {
                 Box::pin(checks::as_root(run, "e2e/suites/memory/run --seed 22"))
