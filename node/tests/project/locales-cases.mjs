@@ -21,6 +21,8 @@ export const numbers = ({ cases }) =>
 
 export const amounts = ({ locale, currencies }) => currencies.map((currency) => (-1234.567).toLocaleString(locale, { style: "currency", currency }));
 
+export const lists = ({ locale }) => [[1234.5, null, 10n ** 4n], new Float64Array([1234.5, 0])].map((list) => list.toLocaleString(locale, { style: "percent" }));
+
 export const facts = ({ tags }) =>
   tags.map((tag) => {
     const locale = new Intl.Locale(tag.toUpperCase());

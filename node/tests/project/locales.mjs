@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { pick, random, some } from "./seeded.mjs";
 import { formats } from "./dates-cases.mjs";
-import { amounts, facts, numbers, orders } from "./locales-cases.mjs";
+import { amounts, facts, lists, numbers, orders } from "./locales-cases.mjs";
 import { project, start, TSC } from "./project.mjs";
 
 const read = (path) => readFileSync(new URL(path, import.meta.url), "utf8");
@@ -17,6 +17,8 @@ const APP = `import { query } from "@flower/sdk";
 import { formats } from "./dates.js";
 import * as cases from "./locales.js";
 export const run = query((_, { name, args }) => ({ formats, ...cases })[name](args));`;
+
+const extended = (tag) => (random() < 0.1 ? tag + pick(["-u-ca-gregory", "-u-nu-latn", "-u-ca-gregory-nu-latn"]) : tag);
 
 function numberCase(locale) {
   const style = pick(["decimal", "percent", "currency", "currency"]);
@@ -46,6 +48,11 @@ function dateCase(locale) {
   return [pick(["Intl", "Intl", "Intl", "toLocaleString", "toLocaleDateString", "toLocaleTimeString"]), locale, options, ms];
 }
 
+function isExcluded([method, locale, { weekday, month, day, hour12, hourCycle }]) {
+  const isTimeAfterPartialDate = method === "toLocaleTimeString" && (weekday || month) && !day;
+  return isTimeAfterPartialDate || (locale.startsWith("ja-JP") && (hour12 ?? hourCycle === "h12"));
+}
+
 /** V8 takes the letters of a word in a pattern, such as the German "um", for fields, and lists those in `resolvedOptions`. */
 function withShownFields(result) {
   if (!Array.isArray(result)) return result;
@@ -68,26 +75,25 @@ test("locales", async (t) => {
 
   await t.test("numbers have the text of Node.js", async () => {
     for (const tag of TAGS) {
-      const cases = Array.from({ length: 15 }, () => numberCase(tag));
+      const cases = Array.from({ length: 15 }, () => numberCase(extended(tag)));
       const expected = numbers({ cases });
       for (const [at, actual] of (await run("numbers", { cases })).entries()) {
         assert.deepEqual({ case: cases[at], result: comparable(actual) }, { case: cases[at], result: comparable(expected[at]) });
       }
     }
     for (const locale of ["en-US", "de-DE", pick(TAGS), pick(TAGS)]) await compare(amounts, { locale, currencies: CURRENCIES });
+    await compare(lists, { locale: "de" });
   });
 
-  await t.test("dates have the text of Node.js, and few formats are missing", async () => {
-    let missing = 0;
+  await t.test("dates have the text of Node.js, but for the formats that the guide excludes", async () => {
     for (const tag of TAGS) {
-      const cases = Array.from({ length: 25 }, () => dateCase(tag));
+      const cases = Array.from({ length: 25 }, () => dateCase(extended(tag)));
       const expected = formats({ cases });
       for (const [at, actual] of (await run("formats", { cases })).entries()) {
-        if (/the combination of .* is not supported/.test(actual.RangeError)) missing++;
-        else assert.deepEqual({ case: cases[at], result: comparable(actual) }, { case: cases[at], result: comparable(withShownFields(expected[at])) });
+        if (isExcluded(cases[at]) && /the combination of .* is not supported/.test(actual.RangeError)) continue;
+        assert.deepEqual({ case: cases[at], result: comparable(actual) }, { case: cases[at], result: comparable(withShownFields(expected[at])) });
       }
     }
-    assert.ok(missing < 0.15 * 25 * TAGS.length, `${missing} are missing`);
   });
 
   await t.test("every locale has the default formats and the styles", async () => {
@@ -101,10 +107,13 @@ test("locales", async (t) => {
 
   await t.test("Intl.Locale and supportedLocalesOf agree with Node.js", () => compare(facts, { tags: TAGS }));
 
-  await t.test("a collator has the order of Node.js", () => {
-    const words = ["Zoe", "adam", "Adam", "Ärger", "af", "åsa", "émile", "Emile", "a10", "a2", "a-c", "ab", "ñu", "nz", "chata", "hora", "张", "한", "", "😀"];
-    const options = [{}, { numeric: true }, { sensitivity: "base" }, { caseFirst: "upper", ignorePunctuation: true }];
-    return compare(orders, { words, cases: ["de", "de-u-co-phonebk", ["sv", "en"], "cs", "zh"].flatMap((locale) => options.map((one) => [locale, one])) });
+  await t.test("a collator has the order of Node.js", async () => {
+    const letters = [..."aaAbcChHdzZeéEoöøåäæsßijyıİlLñnüvw 129-'.·\u0301\u0308\u030aяά张한😀"];
+    const word = () => Array.from({ length: pick([0, 1, 2, 2, 3, 3, 4]) }, () => pick(letters)).join("");
+    const locales = ["de", "de-AT", "en", "fr", "fr-CA", "it", "nl", "pt", "de-u-co-phonebk", ["sv", "en"], "cs", "da", "es", "lt", "tr", "zh"];
+    for (const options of [{}, { numeric: true, sensitivity: "base" }, { caseFirst: "upper", ignorePunctuation: true }]) {
+      await compare(orders, { words: Array.from({ length: 200 }, word), cases: locales.map((locale) => [locale, options]) });
+    }
   });
 });
 

@@ -6,7 +6,6 @@
 mod collators;
 
 use std::{
-    borrow::Cow,
     ffi::{CString, c_int},
     rc::Rc,
     slice,
@@ -19,8 +18,6 @@ use super::{meter::Meter, scripts::script};
 /// Ordering a run of combining marks takes quadratic time.
 const LONGEST_STRING: usize = 20_000;
 const OPERATIONS_PER_BYTE: usize = 4;
-/// The first byte of a lone surrogate as QuickJS encodes it, and of some valid characters.
-const SURROGATE_LEAD: u8 = 0xed;
 
 /// The function that turns a locale and options into a key; see `collation.js`.
 pub(super) fn key_function<'js>(ctx: &Ctx<'js>) -> Result<Function<'js>, Error> {
@@ -184,7 +181,7 @@ fn compare(meter: &Meter, left: &[u8], right: &[u8], key: &[u8]) -> Result<i32, 
     if meter.spend((OPERATIONS_PER_BYTE * bytes + key.len()) as u64) {
         return Err(Failure::Stopped);
     }
-    let order = collators::compare(key, &well_formed(left), &well_formed(right));
+    let order = collators::compare(key, left, right);
     Ok(order.map_err(Failure::Range)? as i32)
 }
 
@@ -196,20 +193,4 @@ fn length(text: &[u8]) -> usize {
         _ => 1,
     });
     units.sum()
-}
-
-/// Moves lone surrogates to the unassigned plane 4. Node.js orders them like unassigned characters,
-/// and ICU4X would take them all for the same one.
-fn well_formed(text: &[u8]) -> Cow<'_, [u8]> {
-    if text.is_ascii() || !text.contains(&SURROGATE_LEAD) {
-        return Cow::Borrowed(text);
-    }
-    let mut moved = Vec::with_capacity(text.len());
-    for (at, &byte) in text.iter().enumerate() {
-        match (byte, text.get(at + 1)) {
-            (SURROGATE_LEAD, Some(0xa0..)) => moved.extend([0xf1, 0x8d]),
-            _ => moved.push(byte),
-        }
-    }
-    Cow::Owned(moved)
 }

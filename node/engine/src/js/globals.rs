@@ -57,6 +57,9 @@ const STREAMS_PACKAGE: &str = concat!(
 );
 
 const SCRIPTS: &[(u16, &str, &str)] = &[
+    // Before binary.js, which meters a method of numbers.js.
+    (FORMATS, "locales.js", include_str!("globals/locales.js")),
+    (FORMATS, "numbers.js", include_str!("globals/numbers.js")),
     (BINARY, "binary.js", include_str!("globals/binary.js")),
     (PROXY, "proxy.js", include_str!("globals/proxy.js")),
     (URL, "url.js", include_str!("globals/url.js")),
@@ -89,8 +92,6 @@ const SCRIPTS: &[(u16, &str, &str)] = &[
         include_str!("globals/passwords.js"),
     ),
     (ACTIONS, "files.js", include_str!("globals/files.js")),
-    (FORMATS, "locales.js", include_str!("globals/locales.js")),
-    (FORMATS, "numbers.js", include_str!("globals/numbers.js")),
     (FORMATS, "dates.js", include_str!("globals/dates.js")),
     (INTL, "intl.js", include_str!("globals/intl.js")),
     (

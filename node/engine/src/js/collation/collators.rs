@@ -1,6 +1,6 @@
 //! Makes ICU4X's collators from the keys of `collation.js`, and keeps the latest ones.
 
-use std::{cell::RefCell, cmp::Ordering};
+use std::{borrow::Cow, cell::RefCell, cmp::Ordering};
 
 use icu_collator::{
     CollatorBorrowed, CollatorPreferences,
@@ -14,36 +14,93 @@ pub(super) const DEFAULT: &[u8] = b"en-US";
 /// A sort by several fields may alternate between collators.
 const KEPT: usize = 8;
 const LONGEST_KEY: usize = 256;
+/// The first byte of a lone surrogate as QuickJS encodes it, and of some valid characters.
+const SURROGATE_LEAD: u8 = 0xed;
+/// Languages in which no digraph or accent moves a letter from its place between A and Z.
+const ALPHABETIC: [&str; 6] = ["de", "en", "fr", "it", "nl", "pt"];
 
 thread_local! {
-    /// The latest collators and their keys. Neither results nor gas depend on them.
-    static LATEST: RefCell<Vec<(Box<[u8]>, CollatorBorrowed<'static>)>> = RefCell::default();
+    /// The latest collators. Neither results nor gas depend on them.
+    static LATEST: RefCell<Vec<Collator>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Compares two strings of UTF-8, or says why the key is not supported.
 pub(super) fn compare(key: &[u8], left: &[u8], right: &[u8]) -> Result<Ordering, String> {
     LATEST.with_borrow_mut(|latest| {
-        if let Some((_, collator)) = latest.iter().find(|(kept, _)| **kept == *key) {
-            return Ok(collator.compare_utf8(left, right));
+        if let Some(collator) = latest.iter().find(|kept| *kept.key == *key) {
+            return Ok(collator.compare(left, right));
         }
-        let collator = collator(key)?;
-        let order = collator.compare_utf8(left, right);
+        let collator = Collator::new(key)?;
+        let order = collator.compare(left, right);
         latest.truncate(KEPT - 1);
-        latest.insert(0, (key.into(), collator));
+        latest.insert(0, collator);
         Ok(order)
     })
 }
 
-fn collator(key: &[u8]) -> Result<CollatorBorrowed<'static>, String> {
-    if key.len() > LONGEST_KEY {
-        return Err(format!(
-            "the locale and the options exceed {LONGEST_KEY} bytes"
-        ));
+struct Collator {
+    key: Box<[u8]>,
+    icu: CollatorBorrowed<'static>,
+    /// Whether [`alphabetic_order`] agrees with it.
+    is_alphabetic: bool,
+}
+
+impl Collator {
+    fn new(key: &[u8]) -> Result<Self, String> {
+        if key.len() > LONGEST_KEY {
+            return Err(format!(
+                "the locale and the options exceed {LONGEST_KEY} bytes"
+            ));
+        }
+        let text = String::from_utf8_lossy(key);
+        let settings = Settings::parse(&text);
+        let locale = settings.locale()?;
+        let preferences = settings.preferences(&locale)?;
+        let icu = CollatorBorrowed::try_new(preferences, settings.options()?);
+        Ok(Self {
+            key: key.into(),
+            icu: icu.map_err(|e| e.to_string())?,
+            is_alphabetic: ALPHABETIC.contains(&locale.id.language.as_str())
+                && locale.id.variants.is_empty()
+                && locale.extensions.is_empty()
+                && settings.collation.is_none(),
+        })
     }
-    let key = String::from_utf8_lossy(key);
-    let settings = Settings::parse(&key);
-    CollatorBorrowed::try_new(settings.preferences()?, settings.options()?)
-        .map_err(|e| e.to_string())
+
+    fn compare(&self, left: &[u8], right: &[u8]) -> Ordering {
+        if self.is_alphabetic
+            && let Some(order) = alphabetic_order(left, right)
+        {
+            return order;
+        }
+        let icu = &self.icu;
+        icu.compare_utf8(&well_formed(left), &well_formed(right))
+    }
+}
+
+/// The order of strings that first differ in letters between A and Z, which decides whatever the
+/// options are. Most comparisons of a sort end here, much sooner than in ICU4X.
+fn alphabetic_order(left: &[u8], right: &[u8]) -> Option<Ordering> {
+    let mut pairs = left.iter().zip(right);
+    let (one, other) = pairs.find(|(one, other)| !one.eq_ignore_ascii_case(other))?;
+    let are_letters = one.is_ascii_alphabetic() && other.is_ascii_alphabetic();
+    are_letters.then(|| one.to_ascii_lowercase().cmp(&other.to_ascii_lowercase()))
+}
+
+/// Moves lone surrogates to the unassigned plane 4. Node.js orders them like unassigned characters,
+/// and ICU4X would take them all for the same one.
+fn well_formed(text: &[u8]) -> Cow<'_, [u8]> {
+    if text.is_ascii() || !text.contains(&SURROGATE_LEAD) {
+        return Cow::Borrowed(text);
+    }
+    let mut moved = Vec::with_capacity(text.len());
+    for (at, &byte) in text.iter().enumerate() {
+        match (byte, text.get(at + 1)) {
+            (SURROGATE_LEAD, Some(0xa0..)) => moved.extend([0xf1, 0x8d]),
+            _ => moved.push(byte),
+        }
+    }
+    Cow::Owned(moved)
 }
 
 /// The locale and the options of `Intl.Collator`.
@@ -77,12 +134,15 @@ impl<'a> Settings<'a> {
         }
     }
 
-    fn preferences(&self) -> Result<CollatorPreferences, String> {
+    fn locale(&self) -> Result<Locale, String> {
         let tag = self.locale.filter(|tag| *tag != "default");
         let tag = tag.unwrap_or("en-US");
-        let locale = Locale::try_from_str(tag)
-            .map_err(|_| format!("invalid locale '{tag}'; use a language tag such as 'en-US'"))?;
-        let mut preferences = CollatorPreferences::from(&locale);
+        Locale::try_from_str(tag)
+            .map_err(|_| format!("invalid locale '{tag}'; use a language tag such as 'en-US'"))
+    }
+
+    fn preferences(&self, locale: &Locale) -> Result<CollatorPreferences, String> {
+        let mut preferences = CollatorPreferences::from(locale);
         if let Some(name) = self.collation.filter(|name| *name != "default") {
             let value = Value::try_from_str(name).ok();
             let known = value.and_then(|value| CollationType::try_from(&value).ok());

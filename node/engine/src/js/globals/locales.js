@@ -1,8 +1,8 @@
 // What numbers.js, dates.js and intl.js share: the table of locales in locales.txt.
 
 (/** @type {import("./tools").Tools} */ { cost, native, shared }) => {
-  /** Libraries add these extensions to the default locale. */
-  const ENGLISH = /^(en|en-us|default)(-u(?=-)(?:-ca-gregory)?(?:-hc-(h11|h12|h23|h24))?(?:-nu-latn)?)?$/;
+  /** A tag with the extensions that libraries add. */
+  const EXTENDED = /^(.*)(-u(?=-)(?:-ca-gregory)?(?:-hc-(h11|h12|h23|h24))?(?:-nu-latn)?)$/;
   const LONGEST_TAG = 100;
   /** @type {Map<string, import("./tools").Unchecked>} The lines that this call has read. */
   const lines = new Map();
@@ -22,9 +22,9 @@
   function find(tag) {
     if (tag.length > LONGEST_TAG) return undefined;
     const lower = tag.toLowerCase();
-    const [, name = lower, extension = "", cycle] = ENGLISH.exec(lower) ?? [];
+    const [, name = lower, extension = "", cycle] = EXTENDED.exec(lower) ?? [];
     const locale = read(`locale/${name === "default" ? "en-us" : name.toWellFormed()}`);
-    return locale && { ...locale, extension, cycle };
+    return locale && !(cycle && locale.dates) ? { ...locale, extension, cycle } : undefined;
   }
 
   /** @type {(method: string, what: string) => RangeError} */

@@ -168,4 +168,12 @@
     };
     hide(prototype, "toLocaleString", named.toLocaleString);
   }
+
+  const typed = {
+    /** @type {(this: Iterable<number>, locales: string, options?: object) => string} */
+    toLocaleString(locales, options) {
+      return [...this].toLocaleString(locales, options);
+    },
+  };
+  if (globalThis.Uint8Array) hide(Object.getPrototypeOf(Uint8Array.prototype), "toLocaleString", typed.toLocaleString);
 };
