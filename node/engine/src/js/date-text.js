@@ -6,8 +6,25 @@
   const MINUTE = 60_000;
   const LAST_INSTANT = 8.64e15;
 
-  /** The usual ISO 8601 text, which QuickJS parses correctly and fastest. */
-  const USUAL = /^\d{4}-\d\d-(?!00)\d\d(?:T\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?(?:Z|[+-]\d\d:\d\d)?)?$/;
+  /** The most frequent forms. QuickJS parses them correctly and much faster, if every field is in range. */
+  const USUAL = (() => {
+    const year = "[1-9]\\d{3}";
+    const month = "(?:0[1-9]|1[0-2])";
+    const day = "(?:0[1-9]|[12]\\d|3[01])";
+    const name = "(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)";
+    const hour = "(?:[01]\\d|2[0-3])";
+    const time = `${hour}:[0-5]\\d:[0-5]\\d(?:\\.\\d{1,9})?`;
+    const iso = `${year}-${month}-${day}(?:T(?:${time}|${hour}:[0-5]\\d)(?:Z|[+-]${hour}:[0-5]\\d)?)?`;
+    const shortDay = `(?:${day}|[1-9])`;
+    const dates = [
+      `${year}(?:-${month}-|/${month}/)${day}`,
+      `(?:${month}|[1-9])/${shortDay}/${year}`,
+      `(?:(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? )?(?:${shortDay} ${name}|${name} ${shortDay},?) ${year}`,
+    ];
+    const offset = `[+-]${hour}(?::?[0-5]\\d)?`;
+    const zone = `Z| GMT| UTC| ${offset}|(${offset})`;
+    return new RegExp(`^(?:${iso}|(?:${dates.join("|")})(?: ${time}(?:${zone})?)?)$`);
+  })();
   const ISO = /^(\d{4}|[+-]\d{6})(?:-(\d\d)(?:-(\d\d))?)?(?:t(\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?(z|[+-]\d\d:?\d\d)?)?$/;
 
   // The parts of the other forms, in lower case with single spaces.
@@ -117,7 +134,9 @@
   }
 
   return (text) => {
-    if (USUAL.test(text)) return parse(text);
+    const usual = USUAL.exec(text);
+    // Outside the ISO form, QuickJS needs a space to see the sign of an offset.
+    if (usual !== null) return parse(usual[1] === undefined ? text : `${text.slice(0, -usual[1].length)} ${usual[1]}`);
     if (text.length > LONGEST) return NaN;
     // Not `toLowerCase` alone, which turns some other letters into English ones.
     const lower = text.replace(/[A-Z]+/g, (word) => word.toLowerCase());

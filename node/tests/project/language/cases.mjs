@@ -117,8 +117,8 @@ export const CASES = {
     [null, "NaN", "TypeError"],
   ],
   "impossible date text is invalid": [
-    () => ["2027-02-32 10:30", "2027-01-00", "02/32/2027", "2027-13-01", "Sat, 09 Jan 2027 10:30:00 CET"].map(instant),
-    Array(5).fill(null),
+    () => ["2027-02-32 10:30", "2027-01-00", "2027-00-05", "02/32/2027", "2027-13-01", "Sat, 09 Jan 2027 10:30:00 CET"].map(instant),
+    Array(6).fill(null),
   ],
   "date text keeps its zone": [
     () => ["Jan 9 2027 GMT+0200", "9 January 2027 EST", "2027-01-09 10:30:00.123456+05:30", "Jan 9, 2027 10:30 PM"].map(instant),

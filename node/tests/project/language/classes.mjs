@@ -22,7 +22,7 @@ function expression({ hasPrivate }) {
   return oneOf(
     primitive,
     () => `log(${primitive()}, "evaluated")`,
-    () => `this.${word("a b c #own")}`.replace("#own", hasPrivate ? "#own" : "a"),
+    () => `this.${hasPrivate && chance(0.3) ? "#own" : key()}`,
     () => `super.${key()}`,
     () => `typeof super.${key()}`,
     () => `(() => this.${key()})()`,
@@ -31,20 +31,21 @@ function expression({ hasPrivate }) {
 }
 
 function member(owner) {
-  const name = `${maybe("static ", 0.25)}${chance(0.2) ? `[log("${key()}", "key")]` : key()}`;
-  const accessor = (kind) => name.replace(/^(static )?/, `$1${kind} `);
+  const head = (name, kind = "") => `${maybe("static ", 0.25)}${kind}${chance(0.2) ? `[log("${name}", "key")]` : name}`;
+  // V8 keeps an old setter if a class has a method and accessors of one name.
+  const [accessor, ...methods] = owner.keys;
   return oneOf(
-    () => `${name} = ${expression(owner)};`,
-    () => `${name};`,
-    () => `${name}() { return [${expression(owner)}, super.${key()}?.()]; }`,
-    () => `${accessor("get")}() { return [${primitive()}, super.${key()}]; }`,
-    () => `${accessor("set")}(given) { log(given, "set"); ${maybe(`super.${key()} = given;`)} }`,
+    () => `${head(key())} = ${expression(owner)};`,
+    () => `${head(key())};`,
+    () => `${head(pick(methods))}() { return [${expression(owner)}, super.${key()}?.()]; }`,
+    () => `${head(accessor, "get ")}() { return [${primitive()}, super.${key()}]; }`,
+    () => `${head(accessor, "set ")}(given) { log(given, "set"); ${maybe(`super.${key()} = given;`)} }`,
     () => `static { log(this.name, attempt(() => ${expression(owner)})); }`,
   );
 }
 
 function definition(at, base) {
-  const owner = { hasPrivate: chance(0.5) };
+  const owner = { hasPrivate: chance(0.5), keys: word("abc bca cab") };
   const members = many(0, 4, () => member(owner));
   if (owner.hasPrivate) members.splice(pick([0, members.length]), 0, `#own = ${primitive()}; #method() { return this.#own; }`);
   const body = `${maybe("log(attempt(() => this));", 0.2)} ${pick(["super(...given);", "(() => super(...given))();"])} log(new.target.name, ${expression(owner)}); ${maybe(`this.${key()} = 1;`, 0.3)}`;

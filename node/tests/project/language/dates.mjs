@@ -10,7 +10,7 @@ const loose = (n) => (chance(0.5) ? padded(n) : n);
 const offset = (separator) => `${word("+ -")}${padded(between(0, 14))}${separator}${word("00 00 30 45")}`;
 const fraction = () => maybe(`.${many(1, 9, () => between(0, 9)).join("")}`);
 
-/** Text that the guide calls valid. */
+/** Text in a form that the guide lists. */
 export function validText() {
   const year = chance(0.8) ? between(1950, 2049) : between(1000, 9999);
   const month = between(1, 12);
@@ -61,8 +61,10 @@ function mutated(text) {
   return tokens.join("");
 }
 
+const withOddField = (text) => text.replace(/(?<!\d)\d\d(?!\d)/g, (digits) => (chance(0.25) ? word("00 00 13 24 31 32 60") : digits));
+
 /** Text that may be invalid. */
-export const doubtfulText = () => many(1, 3, () => mutated).reduce((text, change) => change(text), validText());
+export const doubtfulText = () => many(1, 3, () => pick([mutated, mutated, withOddField])).reduce((text, change) => change(text), validText());
 
 const field = () => oneOf(() => between(-40, 70), () => between(0, 12), () => between(1900, 2100), number, primitive);
 const instant = () => oneOf(() => between(-4e12, 4e12), () => between(-8.64e15, 8.64e15), () => word("8.64e15 -8.64e15 8640000000000001 -1 1.9 NaN"));
@@ -72,7 +74,7 @@ export function statement() {
   return oneOf(
     () => `log(${many(1, 5, () => `Date.parse(${JSON.stringify(validText())})`)});`,
     () => `log(date = new Date(${JSON.stringify(validText())}));`,
-    () => `logOptional(Date.parse(${JSON.stringify(doubtfulText())}));`,
+    () => `for (const text of ${JSON.stringify(many(1, 12, doubtfulText))}) logOptional(Date.parse(text));`,
     () => `logOptional(new Date(${JSON.stringify(doubtfulText())}).getTime());`,
     () => `log(date = new Date(${oneOf(instant, instant, () => word("date null undefined true [2027] 1n"))}));`,
     () => `logOptional(new Date(${converted()}).getTime());`,

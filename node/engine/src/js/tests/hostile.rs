@@ -230,7 +230,7 @@ fn allocation_ends_at_the_heap() {
         &[
             (
                 "let s = 'x'; for (;;) s += s; ",
-                Throws("InternalError: string too long"),
+                Throws("RangeError: string too long"),
             ),
             ("return 'x'.repeat(1e9)", Gas),
             ("return 'x'.padStart(1e9)", Gas),
@@ -337,7 +337,7 @@ const CHARGED: &[&str] = &[
 const CHARGED_AND_SLOW: &[&str] = &[
     "const s = new Set(Array(1e5).keys()); for (;;) s.union(s)",
     "const s = '\\u03a3.'.repeat(5e5); for (;;) s.toLowerCase()",
-    "const a = []; a.length = 4e9; return new Set([1]).isSupersetOf({ size: 1, has: () => true, keys: () => a.keys() })",
+    "const a = []; a.length = 4e9; return new Set([undefined]).isSupersetOf({ size: 1, has: () => true, keys: () => a.values() })",
     "const s = 'a' + '\\u0316\\u0301'.repeat(9000); for (;;) s.normalize('NFD')",
 ];
 
