@@ -6,7 +6,8 @@
 
 use std::rc::Rc;
 
-use rquickjs::{Ctx, Error, Function, IntoJs, Object, Persistent, Value};
+use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, Persistent, Value};
+use serde_json::json;
 
 use super::{
     heap::{Blocks, Suspended},
@@ -113,9 +114,7 @@ impl Evaluator {
         let call = || derive.call::<_, String>((name, Row(key)));
         let track = || meter.promises.track(ctx, call);
         let (result, unfinished) = meter.stack.with_fresh_allowance(ctx, track);
-        if ctx.has_exception() {
-            ctx.catch();
-        }
+        let result = result.unwrap_or_else(|_| uncaught(ctx));
         let counter = PollCounter::FULL.set(ctx);
         if meter.stopped().is_none() {
             meter.spend(counter.elapsed());
@@ -126,7 +125,7 @@ impl Evaluator {
             // The cell stays on the stack of evaluations, so that the error names it.
             return Err(DbError::Stop(Box::new(meter.refusal(stop))));
         } else {
-            match (result.unwrap_or_default(), unfinished) {
+            match (result, unfinished) {
                 (result, Some(error)) if result.starts_with(['v', 'u']) => format!("e{error}"),
                 (result, _) => result,
             }
@@ -182,6 +181,13 @@ impl Drop for Reader<'_, '_> {
             None => self.counter.set(self.ctx),
         };
     }
+}
+
+/// Takes an exception that `derive` could not catch, and describes it as `derive` would.
+fn uncaught(ctx: &Ctx<'_>) -> String {
+    let message = ctx.catch().as_exception().and_then(Exception::message);
+    let error = json!({ "name": "InternalError", "message": message.unwrap_or_default() });
+    format!("e{error}")
 }
 
 fn function_result(outcome: &str) -> FunctionResult<'_> {

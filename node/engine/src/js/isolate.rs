@@ -345,9 +345,7 @@ impl Isolate {
             .map_or(0, |call| call.transaction.cost.rows_read);
         self.has_read_caller =
             (running.as_ref()).is_some_and(|call| call.transaction.has_read_caller);
-        self.spent |= self.meter.stopped().is_some()
-            || matches!(outcome, JsOutcome::Broken(_))
-            || self.engine.has_jobs();
+        self.spent |= self.meter.stopped().is_some();
         // Now rather than before the next call, so that an idle isolate holds no garbage.
         self.engine.reset();
         (outcome, running)
@@ -427,8 +425,8 @@ impl Isolate {
         self.failed_cost
     }
 
-    /// Whether this isolate must be replaced: it ran out of memory, was interrupted, has pending
-    /// promise jobs, or has given up its snapshot for lack of memory.
+    /// Whether this isolate must be replaced: it ran out of memory, was interrupted, holds a broken
+    /// or very large action, or has given up its snapshot for lack of memory.
     pub fn must_recycle(&self) -> bool {
         self.spent || self.retains_too_much() || self.engine.snapshot_bytes().is_none()
     }

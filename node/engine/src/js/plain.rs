@@ -215,7 +215,7 @@ mod tests {
             new (class {})(), () => {}, { get a() { return calls++; } }, Object.assign([], { toJSON: () => calls++ }),
             Object.defineProperty({}, "a", { value: 1 }), Object.setPrototypeOf(new Number(1), Object.prototype),
             new Proxy({}, { getPrototypeOf: () => (calls++, null) }), new Proxy([], {}),
-            ((a) => (a.a = a))({}), Array(2 ** 32 - 1), "x".repeat(9000)"#;
+            ((a) => (a.a = a))({}), Object.assign([], { length: 2 ** 32 - 1 }), "x".repeat(9000)"#;
         check(values, "encode(v) === undefined && calls === 0");
     }
 }

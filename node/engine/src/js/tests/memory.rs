@@ -146,16 +146,24 @@ fn each_single_allocation_may_fail() {
     assert!(failing > 100, "only {failing} allocations could fail");
 }
 
+/// Allocates `args.n` small objects.
+const FILL: &str = "let l; for (let i = 0; i < args.n; i++) l = { l };";
+
 /// After the deadline, large allocations are denied, and small ones are carved from large blocks.
-/// Varies the number of earlier small allocations, so that some call runs out at the critical
-/// point.
+/// Varies the number of earlier small allocations up to the first that is denied, so that some call
+/// runs out at the critical point of `body`.
 fn when_the_time_is_up(body: &str) {
-    let app = function(body).deployment;
-    let mut ended = 0;
-    for n in 0..200 {
+    let app = function(&format!("{FILL} if (args.probes) return; {body}")).deployment;
+    let call = |n: usize, probes: bool| {
         let mut db = database_of(&app, &Limits::default());
         db.deadline = Deadline::new(Arc::new(AtomicBool::new(true)));
-        let result = db.mutate_raw("f", &json!({ "n": n }).to_string());
+        let result = db.mutate_raw("f", &json!({ "n": n, "probes": probes }).to_string());
+        (db, result)
+    };
+    let denied = Vec::from_iter(0..10_000).partition_point(|n| call(*n, true).1.is_ok());
+    let mut ended = 0;
+    for n in denied.saturating_sub(199)..=denied {
+        let (db, result) = call(n, false);
         if result.is_err() {
             let setting = problem(result).setting;
             assert_eq!(setting.as_deref(), Some("FLOWER_LIMIT_WALL_MS"), "{n}");
@@ -170,18 +178,12 @@ fn when_the_time_is_up(body: &str) {
 
 #[test]
 fn denied_allocations_after_the_deadline_do_not_abort() {
-    when_the_time_is_up(
-        "const all = []; for (let i = 0; i < args.n; i++) all.push(`k${i}`);
-         return JSON.stringify([{}, {}, {}])",
-    );
+    when_the_time_is_up("return JSON.stringify([{}, {}, {}])");
 }
 
 /// QuickJS stops a script by throwing an error. Without memory for it, QuickJS throws a catchable
 /// value instead, and aborts the process where it expects the error.
 #[test]
 fn memory_is_reserved_for_the_deadline_interrupt() {
-    when_the_time_is_up(
-        "let l; for (let i = 0; i < args.n; i++) l = { l };
-         async function f() { for (;;) {} } f(); for (;;) {}",
-    );
+    when_the_time_is_up("async function f() { for (;;) {} } f(); for (;;) {}");
 }

@@ -76,13 +76,15 @@ fn the_snapshot_yields_its_memory_to_a_call_and_the_isolate_is_then_replaced() {
         heap_bytes,
         ..Limits::default()
     };
-    let mut db = database_with(APP, limits);
-    db.mutate("allocate", json!({ "kib": 1024 }));
+    let rewrite = "export const rewrite = mutation({}, (_, { kib }) =>
+        library.map((bytes) => bytes.fill(2)).length + new Uint8Array(kib << 10).length);";
+    let mut db = database_with(&(with_library(1) + rewrite), limits);
+    db.mutate("rewrite", json!({ "kib": 1024 }));
     assert!(!db.isolate.must_recycle());
     assert!(db.isolate.memory_bytes() > db.isolate.heap_bytes());
 
     let free = heap_bytes - db.isolate.heap_bytes() - (128 << 10);
-    db.mutate("allocate", json!({ "kib": free >> 10 }));
+    db.mutate("rewrite", json!({ "kib": free >> 10 }));
     assert!(db.isolate.must_recycle());
     let problem = db.fails("allocate", json!({ "kib": 1 }));
     assert!(problem.detail.contains("cannot be reset"), "{problem}");

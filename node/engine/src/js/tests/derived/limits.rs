@@ -1,6 +1,7 @@
 //! Tests of the restrictions on derived functions.
 
 use super::*;
+use crate::js::heap::UNTRACKED;
 
 fn app(body: &str, options: &str) -> String {
     format!(
@@ -32,7 +33,7 @@ fn app(body: &str, options: &str) -> String {
 
 const KEY: &str = "d({\"owner\":\"ann\"})";
 
-const MISTAKES: [(&str, &str); 25] = [
+const MISTAKES: [(&str, &str); 22] = [
     (
         "return db.pets.count()",
         "pets.range: a derived value cannot scan a whole table",
@@ -45,12 +46,8 @@ const MISTAKES: [(&str, &str); 25] = [
         "return db.pets.range().count()",
         "a derived value cannot scan a whole table",
     ),
-    (
-        "return leaked.pets.count()",
-        "a derived value cannot scan a whole table",
-    ),
+    ("return leaked.pets.count()", "'pets' of undefined"),
     ("return db.now", "a derived value cannot use the clock"),
-    ("return leaked.now", "a derived value cannot use the clock"),
     ("return Date.now()", "a derived value cannot use the clock"),
     (
         "return new Date().getTime()",
@@ -60,15 +57,7 @@ const MISTAKES: [(&str, &str); 25] = [
         "return Math.random()",
         "a derived value cannot use random numbers",
     ),
-    (
-        "return leaked.uuid()",
-        "a derived value cannot use random numbers",
-    ),
     ("db.pets.insert({})", "a derived value cannot write"),
-    (
-        "leaked.pets.insert({ owner: 'x', n: 1 })",
-        "a derived value cannot write",
-    ),
     ("return db.d.nope.range()", "undefined"),
     (
         "return 'text'",
@@ -198,12 +187,39 @@ fn a_function_that_fails_and_recovers() {
     assert_eq!(db.query("see", json!({"owner": "ann"})), 5);
 }
 
+/// Only a bundle that is too large for a snapshot lets a derived function see its reader's state.
+#[test]
+fn a_leaked_transaction_gives_a_derived_function_no_rights() {
+    let limits = Limits {
+        heap_bytes: 8 << 20,
+        ..Limits::default()
+    };
+    UNTRACKED.set(true);
+    for (body, expected) in [
+        ("leaked.pets.count()", "cannot scan a whole table"),
+        ("leaked.now", "cannot use the clock"),
+        ("leaked.uuid()", "cannot use random numbers"),
+        ("leaked.pets.insert({ owner: 'x', n: 1 })", "cannot write"),
+    ] {
+        let source = app(body, "") + "const large = new Uint8Array(4 << 20);";
+        let kept = database_with(&source, limits).mutate("keep", json!({"owner": "ann"}));
+        assert!(kept.as_str().unwrap().contains(expected), "{body}: {kept}");
+    }
+    UNTRACKED.set(false);
+}
+
 #[test]
 fn an_error_of_quickjs_itself_is_stored_like_another() {
-    let mut db = database(&app("for (let s = 'x'; ; ) s += s", ""));
-    let stored = db.mutate("keep", json!({"owner": "ann"}));
-    assert_eq!(stored, format!("DerivedError: {KEY}: string too long"));
-    assert_eq!(db.query("see", json!({"owner": "ann"})), stored);
+    // No script can catch the second one.
+    for body in [
+        "for (let s = 'x'; ; ) s += s",
+        "throw new InternalError('string too long')",
+    ] {
+        let mut db = database(&app(body, ""));
+        let stored = db.mutate("keep", json!({"owner": "ann"}));
+        assert_eq!(stored, format!("DerivedError: {KEY}: string too long"));
+        assert_eq!(db.query("see", json!({"owner": "ann"})), stored);
+    }
 }
 
 #[test]
