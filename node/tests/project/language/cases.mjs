@@ -163,6 +163,14 @@ export const CASES = {
     ["closed", "caught"],
   ],
   "a sealed array keeps its length": [(list = Object.seal([1])) => [Reflect.defineProperty(list, 3, { value: 1 }), list.length], [false, 1]],
+  "a shortened array with holes loses its elements": [
+    (byId = []) => {
+      for (let id = 10; id < 60; id++) byId[id] = id;
+      byId.length = 0;
+      return Object.keys(byId);
+    },
+    [],
+  ],
   "a symbol is not a string": [() => [() => "a".includes(Symbol()), () => [Symbol(), Symbol()].sort()].map(errorOf), ["TypeError", "TypeError"]],
 };
 

@@ -6,7 +6,7 @@ export const declarations = `const parent = { a: 0, inherited: 1 };
 let object = Object.create(parent), list = [0, 1, 2], map = new Map([[0, 0]]), set = new Set([0, 1]), fuel;`;
 
 const key = () => word('0 1 2 3 7 -1 1.5 -0 "1" "01" "a" "b" "c" 2147483648 4294967295');
-const index = () => word("0 1 2 3 7 -1 list.length list.length-1");
+const index = () => word("0 1 2 3 7 30 -1 list.length list.length-1");
 
 function change() {
   return pick([
@@ -36,12 +36,15 @@ function iteration() {
   ])}`;
 }
 
+/** V8 does not freeze an empty array that is already sealed. */
+const lock = (name) => `if (Object.isExtensible(${name})) Object.${word("freeze seal preventExtensions")}(${name});`;
+
 export function statement() {
   return oneOf(
     () => `${change()};`,
     () => `${change()}; log(object, list, map, set);`,
     iteration,
     () => `log(${word("Reflect.ownKeys JSON.stringify Object.values Object.isExtensible")}(${word("object list")}), [...list], { ...object });`,
-    () => pick(["list = [...list];", "object = { ...object };", "map = new Map(map);", `Object.${word("freeze seal preventExtensions")}(${word("object list")});`]),
+    () => pick(["list = [...list];", "object = { ...object };", "map = new Map(map);", lock(word("object list"))]),
   );
 }
