@@ -33,9 +33,14 @@ function holdState() {
   numbers.next();
   const changes = [
     (n) => (variable = `secret ${n}`),
-    (n) => (text += `${n}`.repeat(n)).length,
+    (n) => {
+      text += `${n}`.repeat(n);
+    },
     (n) => (object[short] = short += n % 10),
-    (n) => String((big *= BigInt(n + 2) ** 9n)).length,
+    (n) => {
+      big *= BigInt(n + 2) ** 9n;
+      return String(big);
+    },
     (n) => list.push(...Array(n).fill(n)),
     (n) => {
       for (let i = 0; i < n; i++) map.set(`key ${n} ${i}`, i);
@@ -54,7 +59,9 @@ function holdState() {
     (n) => Object.setPrototypeOf(registry, { inherited: n }).inherited,
     (n) => Object.defineProperty(rows[0] ?? {}, "name", { value: n, enumerable: n % 2 === 0 }),
     (n) => (bytes[n] = 1),
-    (n) => (rows = rows.slice(n)).length,
+    (n) => {
+      rows = rows.slice(n);
+    },
     (n) => (first ??= n),
     (n) => Registry.swap(n),
     () => numbers.next().value(),
