@@ -22,8 +22,9 @@
       `(?:(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? )?(?:${shortDay} ${name}|${name} ${shortDay},?) ${year}`,
     ];
     const offset = `[+-]${hour}(?::?[0-5]\\d)?`;
-    const zone = `Z| GMT| UTC| ${offset}|(${offset})`;
-    return new RegExp(`^(?:${iso}|(?:${dates.join("|")})(?: ${time}(?:${zone})?)?)$`);
+    const zone = `Z| GMT(?:${offset}(?: \\([A-Za-z ]{1,50}\\))?)?| UTC| ${offset}|(${offset})`;
+    const clock = `${time}(?:${zone})?|${hour}:[0-5]\\d|(?:${month}|[1-9])(?::[0-5]\\d){1,2} [AP]M`;
+    return new RegExp(`^(?:${iso}|(?:${dates.join("|")})(?:,? (?:${clock}))?)$`);
   })();
   const ISO = /^(\d{4}|[+-]\d{6})(?:-(\d\d)(?:-(\d\d))?)?(?:t(\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?(z|[+-]\d\d:?\d\d)?)?$/;
 
