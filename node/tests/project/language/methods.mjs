@@ -10,7 +10,7 @@ const argument = () => oneOf(primitive, primitive, primitive, () => value(1), ()
 const callback = () => pick(["(item) => item", "(item, at) => at % 2", "(item, at) => [at, [item]]", "(item) => typeof item", "(...given) => log(given.length)", "undefined"]);
 const position = () => (chance(0.8) ? number() : argument());
 /** Most of these never return 0, so the standard leaves the order of ties open. */
-const comparison = () => pick(["x.key - y.key", `x.key ${word("< <= > >=")} y.key ? ${pick(["-1 : 1", "1 : -1"])}`, "x.key > y.key", "-1"]);
+const comparison = () => pick(["x.key - y.key", `x.key ${word("< <= > >=")} y.key ? ${pick(["-1 : 1", "1 : -1"])}`, "-1"]);
 const set = () => `new Set([${many(0, 5, () => word("1 2 3 4 -0 NaN"))}])`;
 
 function regularSource(depth) {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{TestDb, database, problem};
+use super::{TestDb, database, function, problem};
 use crate::js::{Deadline, Limits, inspect, inspect_stored};
 
 const HEAD: &str = "import { derived, fault, mutation, query, t, table } from '@flower/sdk';
@@ -269,4 +269,15 @@ fn not_a_function_names_the_callee() {
         error.to_string().contains("t.string is not a function"),
         "{error}"
     );
+}
+
+/// Node.js leaves such an array as it is, which the standard allows too.
+#[test]
+fn a_comparator_that_returns_a_boolean_sorts() {
+    for length in [3, 500] {
+        let body = format!(
+            "return Array.from({{ length: {length} }}, (_, n) => n * 7 % {length}).sort((a, b) => a > b)"
+        );
+        assert_eq!(function(&body).f(), json!(Vec::from_iter(0..length)));
+    }
 }
