@@ -1,5 +1,6 @@
 import { derived, mutation, query, t, table } from "@flower/sdk";
 import dayjs from "dayjs";
+import customParseFormat from "dayjs/plugin/customParseFormat.js";
 import timezone from "dayjs/plugin/timezone.js";
 import utc from "dayjs/plugin/utc.js";
 import { DateTime } from "luxon";
@@ -7,6 +8,7 @@ import * as cases from "./dates-cases.mjs";
 
 dayjs.extend(utc);
 dayjs.extend(timezone);
+dayjs.extend(customParseFormat);
 
 export const formats = query((_, args) => cases.formats(args));
 export const zones = query((_, { all }) => all.map(cases.zone));
@@ -14,6 +16,8 @@ export const zones = query((_, { all }) => all.map(cases.zone));
 const day = derived("day", { at: t.time() }, t.text(), (_, { at }) => DateTime.fromMillis(at, { zone: "Asia/Tokyo" }).toISODate());
 const now = derived("today", { n: t.int() }, t.text(), () => new Intl.DateTimeFormat().format());
 export const derivedDay = query((db, { at }) => db.get(day, { at }));
+const valid = derived("valid", { text: t.text() }, t.bool(), (_, { text }) => dayjs(text, "DD.MM.YYYY").isValid());
+export const derivedValid = query((db, key) => db.get(valid, key));
 export const derivedNow = query((db) => db.get(now, { n: 0 }));
 
 const slots = table("slots", { local: t.text(), zone: t.text() });

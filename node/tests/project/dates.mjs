@@ -96,6 +96,10 @@ test("dates", async (t) => {
     await assert.rejects(app.client.query("derivedNow"), /cannot use the clock/);
   });
 
+  await t.test("a derived value fails although a library catches the error for the clock", async () => {
+    await assert.rejects(app.client.query("derivedValid", { text: "01.03.2027" }), /cannot use the clock/);
+  });
+
   await t.test("Day.js gives a derived value the same outcome whatever the mutation has done", async () => {
     for (const [zone, isUsed, at] of [["Europe/Paris", false, "2027-03-01T08:00Z"], ["Asia/Tokyo", true, "2027-03-01T00:00Z"]]) {
       const slot = await app.client.mutate("addSlot", { local: "2027-03-01 09:00", zone, isUsed });

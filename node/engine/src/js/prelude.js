@@ -80,10 +80,13 @@
   // --- random numbers and clock: from the stamp of the call --------------------------------
 
   let noted = false;
-  // Set while a derived value's function runs.
+  // Set while a derived value's function runs. It becomes the error once the function has been refused.
   let pure = false;
   function note(what) {
-    if (pure) throw new TypeError(`a derived value cannot use ${what}`);
+    if (pure) {
+      pure = new TypeError(`a derived value cannot use ${what}`);
+      throw pure;
+    }
     if (noted) return;
     noted = true;
     ambient();
@@ -421,7 +424,7 @@
   const actions = {};
   const shared = {};
   for (const install of extensions) {
-    install({ charge, cost, hide, replace, heritable, note, arrayLikes, native, actions, shared });
+    install({ charge, cost, hide, replace, heritable, note, isPure: () => pure !== false, arrayLikes, native, actions, shared });
   }
 
   // --- freeze ---------------------------------------------------------------------------------

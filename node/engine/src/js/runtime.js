@@ -155,23 +155,31 @@
   // and `dirty`, on the heap of the loaded bundle and with as much stack as a call has.
   function derive(name, key) {
     const outer = input;
-    const wasPure = stamp.pure(true);
+    stamp.pure(true);
+    let answer;
     try {
       input = fromRow(key);
       const value = values.get(name).handler(databases.derived, input, get);
-      return value === undefined ? "u" : `v${encode(value, "invalid result")}`;
+      answer = value === undefined ? "u" : `v${encode(value, "invalid result")}`;
     } catch (error) {
-      return failure(error);
-    } finally {
-      input = outer;
-      stamp.pure(wasPure);
+      answer = failure(error);
     }
+    input = outer;
+    // A library may catch the error for reading the clock, and go on with an invalid date.
+    const refusal = stamp.pure(true);
+    return refusal === true ? answer : failure(refusal);
   }
 
   // The node returns a decoded value, or a string: v and JSON, t and an error to throw, or u if
   // this evaluation must be retried.
   function read(name, keyText) {
-    const answer = host.cell(derive, name, keyText);
+    let answer;
+    const before = stamp.pure(true);
+    try {
+      answer = host.cell(derive, name, keyText);
+    } finally {
+      stamp.pure(before);
+    }
     if (typeof answer !== "string") return answer;
     const text = answer.substring(1);
     switch (answer[0]) {
@@ -183,7 +191,12 @@
 
   // Brings all stored cells up to date.
   function settle(last) {
-    host.dirty(derive, last);
+    const before = stamp.pure(true);
+    try {
+      host.dirty(derive, last);
+    } finally {
+      stamp.pure(before);
+    }
   }
 
   function keyText(name, key) {

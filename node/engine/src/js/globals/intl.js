@@ -3,7 +3,7 @@
 
 /** @typedef {import("./tools").Formatter} Formatter */
 
-(/** @type {import("./tools").Tools} */ { hide, native, shared: { locales: common } }) => {
+(/** @type {import("./tools").Tools} */ { hide, isPure, native, shared: { locales: common } }) => {
   const intl = {};
   hide(intl, Symbol.toStringTag, "Intl");
   hide(globalThis, "Intl", intl);
@@ -76,14 +76,8 @@
    * @param {Formatter} formatter
    */
   function formatNow(formatter) {
-    try {
-      return text(formatter, Date.now());
-    } catch (error) {
-      const fail = () => {
-        throw error;
-      };
-      return Object.defineProperties({}, Object.fromEntries(["toJSON", Symbol.toPrimitive, "length"].map((key) => [key, { get: fail }])));
-    }
+    if (!isPure()) return text(formatter, Date.now());
+    return Object.defineProperties({}, Object.fromEntries(["toJSON", Symbol.toPrimitive, "length"].map((key) => [key, { get: Date.now }])));
   }
 
   defineFormat("DateTimeFormat", (formatter, date) => (date === undefined ? formatNow(formatter) : text(formatter, date)));

@@ -16,6 +16,8 @@ export interface Tools {
   heritable(object: object, key: PropertyKey): void;
   /** Records a nondeterministic read; throws in a derived value. */
   note(what: string): void;
+  /** Whether a derived function is running. `note` would then throw, and fail its cell. */
+  isPure(): boolean;
   /** Prototypes whose `length` getter the generic array methods can trust. */
   arrayLikes: Set<object>;
   /** Shared by the scripts that implement actions, each of which adds its part. */

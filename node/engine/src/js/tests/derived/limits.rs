@@ -33,7 +33,7 @@ fn app(body: &str, options: &str) -> String {
 
 const KEY: &str = "d({\"owner\":\"ann\"})";
 
-const MISTAKES: [(&str, &str); 22] = [
+const MISTAKES: [(&str, &str); 24] = [
     (
         "return db.pets.count()",
         "pets.range: a derived value cannot scan a whole table",
@@ -49,6 +49,14 @@ const MISTAKES: [(&str, &str); 22] = [
     ("return leaked.pets.count()", "'pets' of undefined"),
     ("return db.now", "a derived value cannot use the clock"),
     ("return Date.now()", "a derived value cannot use the clock"),
+    (
+        "try { return Date.now() } catch { return 0 }",
+        "a derived value cannot use the clock",
+    ),
+    (
+        "try { Math.random() } catch { throw fault('sold') }",
+        "a derived value cannot use random numbers",
+    ),
     (
         "return new Date().getTime()",
         "a derived value cannot use the clock",
