@@ -1,7 +1,7 @@
 //! The QuickJS that rquickjs calls. `build.rs` compiles it with the files in `patches`, and links it
 //! in place of the copy in rquickjs-sys. This file declares the functions that the patches add.
 
-use std::ffi::c_int;
+use std::ffi::{c_char, c_int};
 
 use rquickjs_sys::{JSContext, JSRuntime};
 
@@ -13,6 +13,14 @@ unsafe extern "C" {
     /// Sets the number of calls and loop iterations until the interrupt handler is next polled.
     /// Returns the number that was left.
     pub fn JS_ExchangePollCounter(context: *mut JSContext, counter: c_int) -> c_int;
+
+    /// Adds `RegExp.$1` and its siblings. They show the last match that the file `script` asked for,
+    /// directly or through the file `wrappers`. Returns a negative number after an exception.
+    pub fn JS_AddIntrinsicLastMatch(
+        context: *mut JSContext,
+        script: *const c_char,
+        wrappers: *const c_char,
+    ) -> c_int;
 }
 
 #[cfg(test)]

@@ -1,14 +1,12 @@
 //! Prepares a fresh context: hardens it, and loads the runtime's scripts and the SDK.
 
-use std::{
-    ffi::{CString, c_char, c_int},
-    rc::Rc,
-};
+use std::{ffi::CString, rc::Rc};
 
-use rquickjs::{Ctx, Error, Exception, Function, Object, Persistent, qjs};
+use flower_quickjs::JS_AddIntrinsicLastMatch;
+use rquickjs::{Ctx, Error, Exception, Function, Object, Persistent};
 
 use super::{
-    console,
+    console, derived,
     globals::Globals,
     heap::Blocks,
     host::{self, Slot},
@@ -80,7 +78,7 @@ pub(super) fn prepare(
     let begin: Function = stamp.get("begin")?;
 
     let host = host::functions(ctx, slot, meter)?;
-    super::derived::add_functions(&host, slot, meter, blocks)?;
+    derived::add_functions(&host, slot, meter, blocks)?;
     let builtins = script(ctx, "builtin.js", BUILTIN)?;
     let ranges = script(ctx, "ranges.js", RANGES)?;
     let runtime = script(ctx, "runtime.js", RUNTIME)?;
@@ -103,14 +101,6 @@ pub(super) fn prepare(
 
 /// Adds `RegExp.$1` and its siblings. They ignore the matches of the engine's scripts and the SDK.
 fn add_last_match(ctx: &Ctx<'_>) -> Result<(), Error> {
-    unsafe extern "C" {
-        /// From `last-match.patch`.
-        fn JS_AddIntrinsicLastMatch(
-            context: *mut qjs::JSContext,
-            script: *const c_char,
-            wrappers: *const c_char,
-        ) -> c_int;
-    }
     let script = CString::new(BUNDLE_NAME)?;
     let wrappers = CString::new(PRELUDE_NAME)?;
     // SAFETY: the context is live and has `RegExp`, and the function copies both names.

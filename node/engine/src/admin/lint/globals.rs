@@ -20,7 +20,8 @@ fn remedy(global: &str) -> Option<&'static str> {
         "process" => "declare a variable() or a secret(), and read it in an action",
         "localStorage" | "sessionStorage" => "keep state in a table",
         "XMLHttpRequest" | "WebSocket" | "EventSource" => "use fetch in an action",
-        "performance" | "Temporal" => "use Date",
+        "performance" => "use Date",
+        "Temporal" => "use Date, or import it from temporal-polyfill",
         "require" => "use import",
         "window" | "global" => "use globalThis",
         "document"

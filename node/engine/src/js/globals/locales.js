@@ -39,8 +39,10 @@
     require(method, locales) {
       const tag = String((Array.isArray(locales) ? locales[0] : locales) ?? "en-US");
       const locale = find(tag);
-      if (!locale) throw unsupported(method, `locale '${tag.slice(0, LONGEST_TAG)}'`);
-      return locale;
+      if (locale) return locale;
+      const shown = tag.slice(0, LONGEST_TAG);
+      if (/^[a-z]+(-[a-z\d]+)*$/i.test(shown)) throw unsupported(method, `locale '${shown}'`);
+      throw new RangeError(`${method}: invalid locale '${shown}'; use a language tag such as 'en-US'`);
     },
     text: (parts) => parts.map(({ value }) => value).join(""),
   };
