@@ -282,9 +282,11 @@ fn code_from_text_is_not_run() {
 fn promises_are_refused_and_their_jobs_never_run() {
     let mut db = function("return Promise.resolve(1)");
     assert!(db.fails("f", json!({})).detail.contains("synchronous"));
-    let mut db = function("Promise.resolve().then(() => tx.now); return 1");
-    assert!(db.fails("f", json!({})).detail.contains("pending"));
-    assert!(db.isolate.must_recycle(), "a promise job is pending");
+    let mut db = function("if (args.waits) Promise.resolve().then(() => tx.now); return 1");
+    let error = db.fails("f", json!({ "waits": true }));
+    assert!(error.detail.contains("pending"));
+    assert!(!db.isolate.must_recycle(), "the reset drops the job");
+    assert_eq!(db.f(), 1);
     let mut db = function("import('x').catch(() => 0); return 2");
     assert!(db.fails("f", json!({})).detail.contains("pending"));
 }

@@ -164,7 +164,7 @@ fn allowed_operations_succeed() {
             json!(1),
         ),
         ("return [...db.pets.byOwner.range(key)].length", json!(0)),
-        ("try { db.now } catch (e) { return 3 }", json!(3)),
+        ("try { db.pets.count() } catch (e) { return 3 }", json!(3)),
     ] {
         let mut db = database(&app(body, ""));
         let kept = db.mutate("keep", json!({"owner": "ann"}));
