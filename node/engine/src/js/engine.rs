@@ -333,8 +333,8 @@ impl Engine {
         self.is_used.set(false);
     }
 
-    /// Returns the runtime to its state at [`Self::save`]; false if that needs a snapshot, and there
-    /// is none.
+    /// Returns the runtime to its state at [`Self::save`]. Returns false if a script has run and
+    /// the snapshot is missing.
     pub fn reset(&mut self) -> bool {
         if self.is_used.get() {
             self.meter.promises.release();

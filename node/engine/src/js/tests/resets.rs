@@ -216,7 +216,7 @@ fn plans() -> impl Strategy<Value = Value> {
     prop::collection::vec((0..1_000_u32, 0..400_u32), 1..12).prop_map(|plan| json!(plan))
 }
 
-/// What the changes report if they are made while the bundle loads, before its heap is sealed.
+/// The reports of a plan that runs while the bundle loads, before its heap is sealed.
 fn unsealed(plan: &Value) -> Value {
     let source = format!(
         "{APP} const reports = change({plan}); export const f = mutation({{}}, () => reports);"
