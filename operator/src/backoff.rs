@@ -4,7 +4,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 
 const FIRST: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(120);

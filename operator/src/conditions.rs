@@ -3,7 +3,7 @@
 
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{Condition, Time},
-    jiff::Timestamp,
+    k8s_openapi::jiff::Timestamp,
 };
 
 pub(crate) mod hold;

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use flower_api::tls::{Mode, TlsStatus, file};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use sha2::{Digest, Sha256};
 

@@ -66,7 +66,7 @@ pub async fn run(paths: &Paths) -> Result<()> {
 async fn repeat(what: &str, pause: Duration, mut reconcile: impl AsyncFnMut() -> Result<()>) {
     loop {
         if let Err(error) = reconcile().await {
-            eprintln!("{} {what}: {error:#}", jiff::Timestamp::now());
+            eprintln!("{} {what}: {error:#}", k8s_openapi::jiff::Timestamp::now());
         }
         tokio::time::sleep(pause).await;
     }

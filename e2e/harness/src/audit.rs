@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 use crate::cluster::Cluster;

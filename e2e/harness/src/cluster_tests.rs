@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
 use futures::{StreamExt as _, stream};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use tokio::sync::OnceCell;
 
 use crate::checks::Context;

@@ -51,7 +51,7 @@ use flower_group::{
 use flower_runtime::{env::Fut, net::turns::Turns};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 use driver::Driver;
 use endpoint::{Link, Reply, Transport};

@@ -29,6 +29,7 @@ pub mod partitions;
 pub mod plain;
 pub mod ports;
 pub mod report;
+pub mod schedule;
 pub mod sizing;
 pub mod staging;
 pub mod tls;

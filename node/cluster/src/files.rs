@@ -40,7 +40,7 @@ use flower_runtime::{
 };
 use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 use crate::cluster::Coordinator;
 pub use check::Depth;

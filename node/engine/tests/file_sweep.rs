@@ -9,7 +9,7 @@ use flower_engine::admin::files::{
 };
 use rand_chacha::{
     ChaCha8Rng,
-    rand_core::{Rng, SeedableRng},
+    rand_core::{RngExt, SeedableRng},
 };
 
 const SEEDS: u64 = 150;

@@ -29,7 +29,7 @@ use flower_load::{
     workload::{Clients, MONEY, Workload},
 };
 use indicatif::{ProgressBar, ProgressStyle};
-use rand::{RngCore as _, SeedableRng as _, rngs::StdRng};
+use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use serde_json::json;
 use tokio::{task::JoinSet, time::timeout};
 

@@ -14,7 +14,7 @@ use flower_api::{
 };
 use flower_cli::client::{Stream, sse::Event};
 use http::Method;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 

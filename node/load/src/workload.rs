@@ -11,7 +11,7 @@ use std::{
 
 use flower_api::wire::Outcome as Effects;
 use http::Method;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use serde_json::{Value, json};
 
 use crate::{

@@ -34,7 +34,7 @@ use std::sync::Arc;
 use flower_api::{MemberId, Revision, features::FeatureLevel};
 use flower_runtime::env::{Env, Fatal, Listener, Mono};
 use flower_store::{LogPosition, StateStats, StateView};
-use rand::RngCore;
+use rand::Rng;
 use tokio::sync::watch;
 
 pub use clock::MAX_SKEW_MS;

@@ -26,7 +26,7 @@ mod users;
 mod value;
 
 pub use archive::ArchiveOptions;
-pub use backup::{BackupSettings, Schedule};
+pub use backup::BackupSettings;
 pub use budgets::{CallLimits, WatchLimits};
 use budgets::{call_limits, watch_limits};
 pub use cors::CorsOrigins;

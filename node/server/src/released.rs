@@ -39,12 +39,8 @@ pub mod capacity {
 }
 
 pub mod config {
-    pub use flower_runtime::config::{
-        AppOptions, BackupSettings, BadSettings, CLI_VARIABLES, CallLimits, Config, CorsOrigins,
-        Given, JwtSettings, KeySource, LogFormat, Options, Ports, ProviderOptions, RawSettings,
-        SETTINGS, Schedule, ServeSettings, Setting, UserSettings, WatchLimits, WriteOptions,
-        storage_checksums, storage_format, unknown_variables,
-    };
+    pub use flower_runtime::config::{AppOptions, BackupSettings, BadSettings, CLI_VARIABLES, CallLimits, Config, CorsOrigins, Given, JwtSettings, KeySource, LogFormat, Options, Ports, ProviderOptions, RawSettings, SETTINGS, ServeSettings, Setting, UserSettings, WatchLimits, WriteOptions, storage_checksums, storage_format, unknown_variables};
+    pub use flower_api::schedule::Schedule;
 }
 
 pub mod consensus {

@@ -11,7 +11,7 @@ use flower_api::{
     report::Report,
 };
 use flower_store::{Disk, FileName};
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::json;
 
 use crate::{

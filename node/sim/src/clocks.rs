@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 use crate::{audit::now, entropy::BEGINNING_S, fault::FaultTarget, plan::pick};
 

@@ -9,7 +9,7 @@ use flower_store::{
     FileName,
     sabotage::{self, Fix},
 };
-use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

@@ -51,7 +51,7 @@ pub fn clock() -> Duration {
 
 #[cfg(target_os = "linux")]
 fn fill(bytes: &mut [u8]) -> bool {
-    use rand::RngCore;
+    use rand::Rng;
     // The generator is already destroyed while a thread exits.
     let filled = RNG.try_with(|rng| {
         let Ok(mut rng) = rng.try_borrow_mut() else {

@@ -8,7 +8,7 @@ use std::{
 
 use flower_operator::names::Ordinal;
 use flower_store::{FileName, sabotage, sim_disk::Fault as DiskFault};
-use rand::{Rng, RngCore, rngs::StdRng};
+use rand::{RngExt, Rng, rngs::StdRng};
 
 use crate::{
     bundle::bundle,

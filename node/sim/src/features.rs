@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use flower_runtime::{config::BackupSettings, env::SeedTree};
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 use crate::{
     bucket::{Bucket, Service},

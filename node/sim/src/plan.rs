@@ -4,7 +4,7 @@
 use std::fmt;
 
 use flower_runtime::env::SeedTree;
-use rand::{Rng, rngs::StdRng, seq::SliceRandom};
+use rand::{RngExt, rngs::StdRng, seq::SliceRandom};
 
 use flower_load::workload::Workload;
 

@@ -10,7 +10,7 @@ use flower_api::{
 };
 use flower_engine::View;
 use flower_store::sabotage::reach;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use crate::{
     bucket::{Bucket, Service},

@@ -1,7 +1,7 @@
 //! Scenes: combinations of faults that random choice produces too rarely. Pure, like the plan that
 //! uses them.
 
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 use crate::{
     fault::{Fault, FaultTarget},

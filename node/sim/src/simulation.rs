@@ -13,7 +13,7 @@ use flower_runtime::config::{Options, RawSettings};
 use flower_runtime::{config::BackupSettings, env::SeedTree};
 use flower_store::internal::Latency;
 use flower_store::{Disk, FileName, SimDisk, sabotage};
-use rand::RngCore;
+use rand::Rng;
 use turmoil::Sim;
 
 use crate::{

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use flower_api::{Revision, admin::AdminError};
 use flower_operator::{controller::plan::Step, names::Ordinal};
 use flower_store::sabotage;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 use crate::{
     admin::SimAdmin,

@@ -19,7 +19,7 @@ use flower_runtime::config::BackupSettings;
 use flower_store::sabotage::{self, Fix};
 use futures::future::join_all;
 use object_store::memory::InMemory;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use serde_json::{Value, json};
 
 use crate::{

@@ -14,7 +14,7 @@ use std::{
 
 use flower_runtime::env::{Job, SeedTree, ThreadGone, ThreadId, ThreadLocal, Threads};
 use flower_store::{Disk, SimDisk};
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use tokio::sync::mpsc;
 
 use crate::{audit::Audit, env::Controls};

@@ -15,7 +15,7 @@ use flower_sim::{
     node::NodeLimits,
     stage::{HOSTS, Stage, hosts},
 };
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use serde_json::json;
 
 const APP: &str = include_str!("../../tests/jobs/app.js");

@@ -22,7 +22,7 @@ use std::{
 };
 
 use flower_api::capacity::StorageFormat;
-use redb::{StorageBackend, backends::FileBackend};
+use redb::{BackendError, StorageBackend, backends::FileBackend};
 
 use cache::{FileCache, KernelCache};
 use call_reads::CallReads;
@@ -249,26 +249,26 @@ pub fn fsyncs() -> u64 {
 }
 
 impl StorageBackend for DataFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let _pending = self.pending.begin(self.name, Access::Read);
         let Some(cache) = &self.cache else {
             return self.file.read(offset, out);
         };
         let bytes = out.len();
         let mut read = || cache.file().read_exact_at(out, offset);
-        match &cache.call_reads {
+        Ok(match &cache.call_reads {
             Some(reads) => reads.measure(offset, bytes, read),
             None => read(),
-        }
+        }?)
     }
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let _pending = self.pending.begin(self.name, Access::Write);
         self.file.set_len(len)
     }
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         FSYNCS.fetch_add(1, Ordering::Relaxed);
         if let Some(cache) = &self.cache {
             cache.write_out()?;
@@ -276,7 +276,7 @@ impl StorageBackend for DataFile {
         let _pending = self.pending.begin(self.name, Access::Write);
         self.file.sync_data()
     }
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         if let Some(cache) = &self.cache
             && let Some(reads) = &cache.call_reads
         {
@@ -286,7 +286,7 @@ impl StorageBackend for DataFile {
         let _pending = self.pending.begin(self.name, Access::Write);
         self.file.write(offset, data)
     }
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 }
@@ -372,7 +372,7 @@ impl Disk for RealDisk {
             .transpose()?
             .map(Arc::new);
         let file = Box::new(DataFile {
-            file: FileBackend::new(opened).map_err(io::Error::other)?,
+            file: FileBackend::new(opened),
             name: file,
             pending: self.pending.clone(),
             cache: cache.clone(),

@@ -341,7 +341,7 @@ impl Log {
     /// As [`Log::flush`].
     #[doc(hidden)]
     pub fn shrink(&self) -> Result<(), Fatal> {
-        self.write(|_| Ok(self.shared.open.write().db.compact().map(drop)?))
+        self.write(|_| Ok(self.shared.open.write().db.compact(redb::CompactionMode::Balanced).map(drop)?))
     }
 
     /// Runs one write at a time, and none after a failure.

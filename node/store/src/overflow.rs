@@ -72,7 +72,7 @@ impl Overflow {
             from.as_ref().map(Vec::as_slice),
             to.as_ref().map(Vec::as_slice),
         );
-        let mut range = self.0.range::<&[u8]>(bounds)?;
+        let mut range = self.0.range(bounds)?;
         let mut advance = || match direction {
             Direction::Forward => range.next().transpose(),
             Direction::Backward => range.next_back().transpose(),

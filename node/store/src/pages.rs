@@ -14,7 +14,7 @@ use std::{
 };
 
 use parking_lot::RwLock;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -194,11 +194,11 @@ impl PageFile {
 }
 
 impl StorageBackend for PageFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let problem = match self.read_verified(offset, out) {
             Ok(true) => return Ok(()),
             Ok(false) => "does not match its checksum".to_owned(),
@@ -206,16 +206,16 @@ impl StorageBackend for PageFile {
             Err(e) if e.raw_os_error() == Some(EIO) && crate::damage::is_contained() => {
                 format!("cannot be read: {e}")
             }
-            Err(other) => return Err(other),
+            Err(other) => return Err(other.into()),
         };
-        Err(fail_read(format!("the page at byte {offset} {problem}")))
+        Err(fail_read(format!("the page at byte {offset} {problem}")).into())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.file.set_len(len)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         if self.unsynced.swap(false, Ordering::SeqCst)
             && let Some(sums) = &*self.sums.read()
         {
@@ -224,7 +224,7 @@ impl StorageBackend for PageFile {
         self.file.sync_data()
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let sums = self.sums.read();
         self.file.write(offset, data)?;
         if let Some(sums) = sums.as_ref().filter(|_| offset >= HEADER_BYTES) {
@@ -236,7 +236,7 @@ impl StorageBackend for PageFile {
         Ok(())
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 }

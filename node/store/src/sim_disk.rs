@@ -17,7 +17,7 @@ use std::{
 
 use flower_api::capacity::StorageFormat;
 use parking_lot::Mutex;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 use crate::disk::{
@@ -660,23 +660,23 @@ impl fmt::Debug for SimFile {
 }
 
 impl StorageBackend for SimFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         let device = self.device.lock();
         device.alive(self.epoch)?;
         Ok(device.files[self.id].current.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let mut device = self.device.lock();
         device.alive(self.epoch)?;
         self.fetch(&mut device, &(offset..offset + out.len() as u64));
         let from = offset as usize;
         let source = device.files[self.id].current.get(from..from + out.len());
-        out.copy_from_slice(source.ok_or(io::ErrorKind::UnexpectedEof)?);
+        out.copy_from_slice(source.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut device = self.device.lock();
         let file = self.id;
         device.operate(self.epoch, Operation::Length { file, len })?;
@@ -687,7 +687,7 @@ impl StorageBackend for SimFile {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut device = self.device.lock();
         device.operate(self.epoch, Operation::Sync(self.id))?;
         device.count_if_slow(self.name, Access::Write);
@@ -698,11 +698,11 @@ impl StorageBackend for SimFile {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut device = self.device.lock();
         let (file, len) = (self.id, data.len());
         device.operate(self.epoch, Operation::Write { file, offset, len })?;
         device.count_if_slow(self.name, Access::Write);
-        device.write(file, offset, data)
+        Ok(device.write(file, offset, data)?)
     }
 }

@@ -139,10 +139,7 @@ fn tls_client((bundle, name): (&str, &str)) -> Result<(TlsConnector, ServerName<
     for certificate in CertificateDer::pem_slice_iter(bundle.as_bytes()) {
         roots.add(certificate?)?;
     }
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange")]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
+    let config = ClientConfig::builder()
         .with_root_certificates(roots)
         .with_no_client_auth();
     Ok((Arc::new(config).into(), name.to_owned().try_into()?))

@@ -36,7 +36,7 @@ struct Bundle<'a> {
 
 /// Writes the bundle. The file appears only when it is complete, and never replaces another.
 pub async fn run(cluster: &Cluster, file: Option<PathBuf>, logs: bool) -> Result<String> {
-    let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
+    let time = k8s_openapi::jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
     let file = file.unwrap_or_else(|| format!("{}-report-{time}.tar.gz", cluster.name).into());
     ensure!(
         !file.exists(),
@@ -90,7 +90,7 @@ impl Bundle<'_> {
         let mut header = tar::Header::new_gnu();
         header.set_size(contents.len() as u64);
         header.set_mode(0o644);
-        header.set_mtime(jiff::Timestamp::now().as_second().unsigned_abs());
+        header.set_mtime(k8s_openapi::jiff::Timestamp::now().as_second().unsigned_abs());
         let path = format!("{}-report/{file}", self.cluster.name);
         Ok(self
             .archive

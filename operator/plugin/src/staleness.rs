@@ -24,7 +24,7 @@ pub async fn find(cluster: &Cluster, leaders: &[Report]) -> Vec<String> {
 pub fn contradictions(cluster: &Cluster, leaders: &[Report]) -> Vec<String> {
     let status = cluster.status();
     // In an update or a crash loop, pods and leaders change faster than the status can follow.
-    let now = jiff::Timestamp::now();
+    let now = k8s_openapi::jiff::Timestamp::now();
     if health::routine_update(cluster, now).is_some() || pods::crash(cluster, now).is_some() {
         return Vec::new();
     }

@@ -91,8 +91,6 @@ impl Admin {
     pub async fn open(cluster: &Cluster, tokens: &Tokens, pod: &str) -> Result<Self> {
         let tunnel = Tunnel::open(cluster, pod).await?;
         // This fails only if a provider is already installed.
-        #[expect(deprecated, reason = "ring has no post-quantum key exchange")]
-        let _ = rustls::crypto::ring::default_provider().install_default();
         let (scheme, (bundle, host)) = cluster
             .tls()
             .map_or(("http", ("", "localhost")), |tls| ("https", tls));

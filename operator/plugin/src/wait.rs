@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use jiff::SignedDuration;
+use k8s_openapi::jiff::SignedDuration;
 
 use crate::{cluster::Cluster, status};
 

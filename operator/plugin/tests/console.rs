@@ -30,11 +30,7 @@ esac
 async fn start_pod(dir: &Path, name: &'static str) -> (String, JoinHandle<()>) {
     let key = rcgen::generate_simple_self_signed([SERVER_NAME.to_owned()]).unwrap();
     let secret = PrivatePkcs8KeyDer::from(key.signing_key.serialize_der());
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange")]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ServerConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .unwrap()
+    let config = ServerConfig::builder()
         .with_no_client_auth()
         .with_single_cert(vec![key.cert.der().clone()], secret.into())
         .unwrap();

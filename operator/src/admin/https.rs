@@ -20,8 +20,7 @@ pub(super) async fn send(
     trust: &Trust,
     mut request: Request<Full<Bytes>>,
 ) -> Result<Response<Incoming>> {
-    let config = ClientConfig::builder_with_provider(verify::provider())
-        .with_safe_default_protocol_versions()?
+    let config = ClientConfig::builder()
         .with_root_certificates(verify::roots(&trust.ca_bundle)?)
         .with_no_client_auth();
     let address = request.uri().authority().context("no address")?.to_string();

@@ -57,7 +57,7 @@ fn embedded_types() -> Vec<String> {
 }
 
 /// All CRDs as YAML documents, each changed by `edit`.
-fn documents(edit: impl Fn(&mut Value)) -> Result<String, serde_yaml_ng::Error> {
+fn documents(edit: impl Fn(&mut Value)) -> Result<String, serde_saphyr::SerializeError> {
     let backups = serde_json::to_value(FlowerBackup::crd()).expect("a CRD is JSON");
     let partitions = serde_json::to_value(FlowerPartition::crd()).expect("a CRD is JSON");
     let restores = serde_json::to_value(FlowerRestore::crd()).expect("a CRD is JSON");
@@ -69,25 +69,18 @@ fn documents(edit: impl Fn(&mut Value)) -> Result<String, serde_yaml_ng::Error> 
         clean(restores),
     ] {
         edit(&mut crd);
-        texts.push(serde_yaml_ng::to_string(&crd)?);
+        texts.push(to_yaml(&crd)?);
     }
-    Ok(texts
-        .join("---\n")
-        .lines()
-        .map(quote_boolean_word)
-        .collect())
+    Ok(texts.join("---\n"))
 }
 
-/// Kubernetes reads YAML 1.1, in which a bare value such as `Off` is a boolean.
-fn quote_boolean_word(line: &str) -> String {
-    let is_boolean =
-        |word: &str| ["y", "n", "yes", "no", "on", "off"].contains(&&*word.to_lowercase());
-    match line.rsplit_once(' ') {
-        Some((head, word)) if head.ends_with(['-', ':']) && is_boolean(word) => {
-            format!("{head} '{word}'\n")
-        }
-        _ => format!("{line}\n"),
-    }
+/// An object as YAML, with each line of a text unfolded.
+///
+/// # Errors
+/// None in practice: JSON values always serialize.
+pub fn to_yaml(object: &Value) -> Result<String, serde_saphyr::SerializeError> {
+    let options = serde_saphyr::ser_options! { compact_list_indent: true, folded_wrap_chars: usize::MAX };
+    serde_saphyr::to_string_with_options(object, options)
 }
 
 fn clean(mut crd: Value) -> Value {
@@ -109,7 +102,7 @@ fn default_status(crd: &mut Value) {
 ///
 /// # Errors
 /// None in practice: the CRDs always serialize.
-pub fn yaml() -> Result<String, serde_yaml_ng::Error> {
+pub fn yaml() -> Result<String, serde_saphyr::SerializeError> {
     let body = documents(|_| {})?;
     Ok(format!(
         "# Written by `flower-operator crds`; a test compares the two. Do not edit.\n{body}"
@@ -194,7 +187,7 @@ fn default_nulls(value: &mut Value) {
 ///
 /// # Errors
 /// None in practice: the CRDs always serialize.
-pub fn chart() -> Result<String, serde_yaml_ng::Error> {
+pub fn chart() -> Result<String, serde_saphyr::SerializeError> {
     let body =
         documents(|crd| crd["metadata"]["annotations"]["helm.sh/resource-policy"] = "keep".into())?;
     Ok(format!(

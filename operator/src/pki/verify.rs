@@ -3,11 +3,11 @@
 use std::{ops::Range, sync::Arc};
 
 use anyhow::{Context, Result, ensure};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use rustls::{
     RootCertStore,
     client::{verify_server_cert_signed_by_trust_anchor, verify_server_name},
-    crypto::{CryptoProvider, ring},
+    crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
     server::{ParsedCertificate, WebPkiClientVerifier},
     sign::CertifiedKey,
@@ -17,10 +17,6 @@ use super::{Identity, Pair};
 
 const PEM_END: &str = "-----END CERTIFICATE-----";
 
-#[expect(deprecated, reason = "ring has no post-quantum key exchange")]
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
-}
 
 fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>> {
     let all: Vec<_> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>()?;
@@ -58,11 +54,11 @@ pub fn chain(leaf: &Pair, bundle: &str, now: Timestamp) -> Result<()> {
         "tls.crt starts with a CA certificate; put the server's certificate first, followed by its issuers"
     );
     let now = UnixTime::since_unix_epoch(now.as_duration().unsigned_abs());
-    let algorithms = provider().signature_verification_algorithms.all;
+    let algorithms = default_provider().signature_verification_algorithms.all;
     let parsed = ParsedCertificate::try_from(&chain[0]).context("tls.crt")?;
     verify_server_cert_signed_by_trust_anchor(&parsed, &roots, &chain[1..], now, algorithms)
         .context("tls.crt is not a valid server certificate under ca.crt")?;
-    WebPkiClientVerifier::builder_with_provider(roots.into(), provider())
+    WebPkiClientVerifier::builder(roots.into())
         .build()?
         .verify_client_cert(&chain[0], &chain[1..], now)
         .context("tls.crt is not valid for client authentication")?;
@@ -85,7 +81,7 @@ pub fn identity(identity: &Identity, names: &[String], now: Timestamp) -> Result
     let key = PrivateKeyDer::from_pem_slice(identity.leaf.key.as_bytes())
         .ok()
         .context("tls.key holds no PEM private key")?;
-    CertifiedKey::from_der(chain.clone(), key, &provider())
+    CertifiedKey::from_der(chain.clone(), key, &default_provider())
         .context("tls.key does not match tls.crt")?;
     Ok(())
 }

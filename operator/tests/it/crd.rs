@@ -156,7 +156,7 @@ fn orders() -> String {
 #[test]
 fn rules_accept_and_refuse() {
     let cases: Vec<Case> =
-        serde_yaml_ng::from_str(include_str!("../cel.yaml")).expect("a list of cases");
+        serde_saphyr::from_str(include_str!("../cel.yaml")).expect("a list of cases");
     assert!(cases.len() > 20);
     // `validate_cel` would generate the schema and compile its rules again for each case.
     let schema = json!(FlowerCluster::crd().spec.versions[0].schema);

@@ -110,7 +110,7 @@ fn rules_and_dashboards_tell_kubernetes_clusters_apart() {
 fn the_rules_have_the_default_thresholds_of_the_chart() {
     let rules = file("charts/flower-operator/rules/flower.yaml");
     let values: serde_json::Value =
-        serde_yaml_ng::from_str(&file("charts/flower-operator/values.yaml")).expect("YAML");
+        serde_saphyr::from_str(&file("charts/flower-operator/values.yaml")).expect("YAML");
     let thresholds = &values["monitoring"]["rules"]["thresholds"];
     for (name, value) in thresholds.as_object().expect("a map") {
         assert!(
@@ -168,7 +168,7 @@ fn role() -> BTreeSet<(String, String, String)> {
             rule[1]
         );
     }
-    let rules: Vec<serde_json::Value> = serde_yaml_ng::from_str(body).expect("YAML");
+    let rules: Vec<serde_json::Value> = serde_saphyr::from_str(body).expect("YAML");
     let texts = |rule: &serde_json::Value, field: &str| -> Vec<String> {
         let items = rule[field].as_array().expect("a list");
         items

@@ -68,14 +68,14 @@ pub(super) fn specs() -> Vec<(&'static str, Value)> {
 /// The spec of the documented production example.
 fn production() -> Value {
     let example = include_str!("../../../docs/operator/production.yaml");
-    serde_yaml_ng::from_str::<Value>(example).expect("YAML")["spec"].take()
+    serde_saphyr::from_str::<Value>(example).expect("YAML")["spec"].take()
 }
 
 fn text(manifests: &[Manifest]) -> String {
     manifests
         .iter()
         .map(|manifest| {
-            let yaml = serde_yaml_ng::to_string(&manifest.object).expect("YAML");
+            let yaml = flower_operator::crd::generate::to_yaml(&manifest.object).expect("YAML");
             format!("---\n{yaml}")
         })
         .collect()

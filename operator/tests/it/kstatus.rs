@@ -55,8 +55,7 @@ impl States {
 
     fn schema(&self) -> Value {
         let yaml = generate::yaml().expect("YAML");
-        let mut crd = serde_yaml_ng::Deserializer::from_str(&yaml)
-            .map(|document| Value::deserialize(document).expect("a CRD"))
+        let mut crd = serde_saphyr::from_multiple::<Value>(&yaml).expect("CRDs").into_iter()
             .find(|crd| crd["spec"]["names"]["kind"] == self.kind)
             .expect("the kind");
         crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"].take()

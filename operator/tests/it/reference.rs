@@ -9,10 +9,7 @@ fn read(path: &str) -> String {
 }
 
 fn documents(path: &str) -> Vec<serde_json::Value> {
-    use serde::Deserialize;
-    serde_yaml_ng::Deserializer::from_str(&read(path))
-        .map(|d| serde_json::Value::deserialize(d).unwrap())
-        .collect()
+    serde_saphyr::from_multiple(&read(path)).unwrap()
 }
 
 /// Fields whose contents are Kubernetes types.

@@ -2,7 +2,7 @@
 
 use flower_api::report::SnapshotProgress;
 use flower_operator::controller::reconciliation::End;
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::support::test_env::{TestEnv, claim, pod};

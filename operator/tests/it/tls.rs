@@ -13,7 +13,7 @@ use flower_operator::{
         verify,
     },
 };
-use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 

@@ -79,10 +79,7 @@ fn connector(ca_file: &Path) -> Result<TlsConnector> {
         roots.add(certificate?)?;
     }
     ensure!(!roots.is_empty(), "the file contains no PEM certificate");
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange")]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let mut config = rustls::ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
+    let mut config = rustls::ClientConfig::builder()
         .with_root_certificates(roots)
         .with_no_client_auth();
     config.alpn_protocols = vec![b"h2".into()];

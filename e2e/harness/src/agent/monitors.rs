@@ -79,7 +79,7 @@ impl Monitors {
         self.written = content;
         println!(
             "{} Prometheus scrapes {} jobs",
-            jiff::Timestamp::now(),
+            k8s_openapi::jiff::Timestamp::now(),
             jobs.len()
         );
         Ok(())

@@ -61,7 +61,7 @@ impl Volumes {
             if volume.metadata.deletion_timestamp.is_none() && phase == Some("Released") {
                 self.remove(&name).await?;
                 volumes.delete(&name, &DeleteParams::default()).await?;
-                println!("{} removed {name}", jiff::Timestamp::now());
+                println!("{} removed {name}", k8s_openapi::jiff::Timestamp::now());
             } else if phase != Some("Released") {
                 self.mount(&name).await?;
             }
@@ -133,7 +133,7 @@ impl Volumes {
         volumes.create(&PostParams::default(), &volume).await?;
         println!(
             "{} made {name}, {requested} on {node}",
-            jiff::Timestamp::now()
+            k8s_openapi::jiff::Timestamp::now()
         );
         Ok(())
     }
@@ -232,10 +232,10 @@ impl Volumes {
         }
         println!(
             "{} {namespace}/{}: {why}",
-            jiff::Timestamp::now(),
+            k8s_openapi::jiff::Timestamp::now(),
             claim.name_any()
         );
-        let now = jiff::Timestamp::now().to_string();
+        let now = k8s_openapi::jiff::Timestamp::now().to_string();
         let event: Event = serde_json::from_value(json!({
             "metadata": {"generateName": format!("{}-", claim.name_any()), "namespace": namespace},
             "involvedObject": {

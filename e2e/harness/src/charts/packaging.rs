@@ -87,12 +87,12 @@ async fn paste_notes(paths: &Paths, parent: &Path) -> Result<()> {
         "--show-only=templates/notes.yaml",
         "--set=flower-operator.watchNamespaces={shop}",
     ];
-    let manifest: Value = serde_yaml_ng::from_str(&helm(paths, &args).await?)?;
+    let manifest: Value = serde_saphyr::from_str(&helm(paths, &args).await?)?;
     let notes = manifest["notes"].as_str().context("no notes")?;
     let commands = Vec::from_iter(notes.lines().filter(|line| line.starts_with("     ")));
     let script = format!("{PROGRAMS}{}", commands.join("\n"));
     let applied = run("sh", &["-ec", script.as_str()]).await?;
-    let object: Value = serde_yaml_ng::from_str(&applied)?;
+    let object: Value = serde_saphyr::from_str(&applied)?;
     ensure!(
         object["kind"] == "FlowerCluster" && object["spec"]["replicas"] == 3,
         "the notes apply: {applied}"

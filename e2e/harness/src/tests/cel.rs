@@ -19,7 +19,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let file = root().join("operator/tests/cel.yaml");
     let text =
         std::fs::read_to_string(&file).with_context(|| format!("reading {}", file.display()))?;
-    let cases: Vec<Value> = serde_yaml_ng::from_str(&text)?;
+    let cases: Vec<Value> = serde_saphyr::from_str(&text)?;
     ensure!(!cases.is_empty(), "no cases in {}", file.display());
     let (mut accepted, mut refused) = (0, 0);
     for case in &cases {

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
-use ring::hmac;
+use aws_lc_rs::hmac;
 use serde_json::json;
 
 use super::Test;

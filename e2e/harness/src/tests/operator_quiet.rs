@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
 use super::Test;

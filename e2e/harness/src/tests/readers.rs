@@ -79,7 +79,7 @@ async fn create_account(fixture: &Fixture, folder: &Path, token: &Value) -> Resu
     let role = MANUAL
         .split("```")
         .find_map(|block| block.strip_prefix("yaml\n"));
-    let role: Value = serde_yaml_ng::from_str(role.context("the manual has no Role")?)?;
+    let role: Value = serde_saphyr::from_str(role.context("the manual has no Role")?)?;
     fixture.apply(&role).await?;
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "ann-token"}, "stringData": {"token": token}});
     fixture.apply(&secret).await?;

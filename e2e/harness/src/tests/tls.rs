@@ -8,7 +8,7 @@ use flower_operator::pki::{
     Identity, Pair,
     authority::{Authority, Policy},
 };
-use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::{

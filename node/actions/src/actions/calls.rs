@@ -17,7 +17,7 @@ use flower_api::{
 use flower_engine::{LogScope, fair::Account, js::action::Failed, partition::Partition};
 use flower_runtime::net::{otlp, problem::malformed};
 use http::Method;
-use rand::Rng;
+use rand::RngExt;
 use serde::Deserialize;
 use serde_json::{json, value::RawValue};
 use sha2::{Digest, Sha256};

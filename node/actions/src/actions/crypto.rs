@@ -14,7 +14,7 @@ mod rsa;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use flower_engine::Deadline;
-use ring::{hmac, signature};
+use aws_lc_rs::{hmac, signature};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -15,7 +15,7 @@ use flower_runtime::{
     memory::Owner,
     shares::{Claim, Counter, Holder},
 };
-use rand::Rng;
+use rand::RngExt;
 use serde::Deserialize;
 use serde_json::Value;
 use subtle::ConstantTimeEq;

@@ -261,7 +261,7 @@ impl Context {
             }
             HostRequest::File(request) => super::files::perform(&self, request).await,
             HostRequest::Crypto(operation) => {
-                let seed = rand::Rng::random(&mut *actions.random.lock());
+                let seed = rand::RngExt::random(&mut *actions.random.lock());
                 let work =
                     move |_: &mut Isolates, _, deadline: &Deadline| operation.run(seed, deadline);
                 return Ok(match on_thread(&self, Placement::Anywhere, work).await {

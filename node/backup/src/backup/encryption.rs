@@ -8,7 +8,7 @@ use flower_api::backup::encryption::{Header, HeaderError, Key, KeyId};
 use flower_runtime::{env::tls::files, host::text};
 use object_store::path::Path as ObjectPath;
 use parking_lot::Mutex;
-use ring::{
+use aws_lc_rs::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce},
     hkdf::{HKDF_SHA256, Salt},
 };

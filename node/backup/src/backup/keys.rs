@@ -6,7 +6,7 @@ use anyhow::Result;
 use flower_api::backup::encryption::{EncryptionStatus, Key, NeededKey};
 use flower_runtime::env::{Mono, ThreadId};
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{
     Archive,

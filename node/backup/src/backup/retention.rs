@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use anyhow::Result;
-use flower_runtime::config::Schedule;
+use flower_api::schedule::Schedule;
 use parking_lot::Mutex;
 
 use super::{

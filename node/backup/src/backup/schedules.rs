@@ -4,8 +4,8 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
-use flower_api::backup::Schedules;
-use flower_runtime::config::{BackupSettings, Schedule};
+use flower_api::{backup::Schedules, schedule::Schedule};
+use flower_runtime::config::BackupSettings;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

@@ -45,7 +45,6 @@ fn token(store: &Store, name: &str, required: bool) -> Result<Option<String>> {
 }
 
 fn options(store: &Store, timeout: Duration) -> Result<ClientOptions> {
-    files::install_provider();
     let endpoint = store.endpoint.as_deref();
     let endpoint = endpoint.map(|url| reqwest::Url::parse(&url.replace(BUCKET_PLACEHOLDER, "0")));
     let endpoint = endpoint.transpose().context("invalid backup endpoint")?;

@@ -13,7 +13,7 @@ use flower_engine::{
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use ring::digest::{Context, SHA256};
+use aws_lc_rs::digest::{Context, SHA256};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 

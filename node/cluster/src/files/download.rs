@@ -9,7 +9,7 @@ use bytes::Bytes;
 use flower_api::{internal::errors, limits::KIB};
 use flower_runtime::memory::Reservation;
 use futures::{StreamExt, stream::BoxStream};
-use ring::digest::{Context, SHA256};
+use aws_lc_rs::digest::{Context, SHA256};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::mpsc;

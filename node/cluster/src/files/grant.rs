@@ -9,7 +9,7 @@ use flower_engine::{Space, View, data::key::meta, partition::Partition};
 use flower_group::users::revocations::Position;
 use flower_runtime::net::problem::malformed;
 use percent_encoding::utf8_percent_encode;
-use ring::{aead, hmac};
+use aws_lc_rs::{aead, hmac};
 use serde::{Deserialize, Serialize};
 
 use super::{ESCAPED, FileCaller, Files, Result};

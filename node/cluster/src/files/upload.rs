@@ -18,7 +18,7 @@ use flower_api::{
 use flower_runtime::memory::Reservation;
 use flower_runtime::net::problem::malformed;
 use futures::{StreamExt, stream::BoxStream};
-use ring::digest::{Context, SHA256, digest};
+use aws_lc_rs::digest::{Context, SHA256, digest};
 use serde_json::{Map, Value, json};
 
 use super::{

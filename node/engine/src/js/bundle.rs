@@ -63,6 +63,7 @@ pub(super) fn manifest(described: &str, origin: Origin) -> Result<Manifest, Bund
     let mut problems = described.problems;
     if origin == Origin::New {
         problems.extend(described.ignored);
+        problems.extend(described.jobs.iter().filter_map(|(name, job, _)| mistyped_schedule(name, job)));
     }
     let mut manifest = Manifest::default();
     for (name, table) in described.tables {
@@ -100,6 +101,14 @@ pub(super) fn manifest(described: &str, origin: Origin) -> Result<Manifest, Bund
     } else {
         Err(BundleError { problems })
     }
+}
+
+fn mistyped_schedule(name: &str, job: &Declaration) -> Option<String> {
+    let schedule = job.schedule.as_deref()?;
+    let meaning = flower_api::schedule::meaning_of_typo(schedule)?;
+    Some(format!(
+        "cron {name}: the schedule '{schedule:.256}' looks mistyped, and would run as '{meaning:.256}'; write that, or correct it"
+    ))
 }
 
 /// Runs after [`check`], because hidden tables have reserved names and a limit of their own.

@@ -11,7 +11,7 @@ use super::{
     app::App,
     database::{EngineOutcome, TestDb},
     reference::{Reference, ReferenceOutcome},
-    rng::Rng,
+    rng::RngExt,
     steps::{self, Step},
     stored,
 };

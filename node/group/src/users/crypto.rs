@@ -6,7 +6,7 @@ use jsonwebtoken::{
     errors::ErrorKind,
     signature::{Error, Verifier},
 };
-use ring::{
+use aws_lc_rs::{
     hmac,
     signature::{
         self as sig, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,
@@ -43,7 +43,7 @@ impl Verifier<Vec<u8>> for Ring {
         let bytes = || {
             self.1
                 .try_get_as_bytes()
-                .map_err(|_| ring::error::Unspecified)
+                .map_err(|_| aws_lc_rs::error::Unspecified)
         };
         let mac = |hash| hmac::verify(&hmac::Key::new(hash, bytes()?), message, signature);
         let public = |scheme: &'static dyn VerificationAlgorithm| {
@@ -70,7 +70,7 @@ impl Verifier<Vec<u8>> for Ring {
             Algorithm::ES256 => public(&sig::ECDSA_P256_SHA256_FIXED),
             Algorithm::ES384 => public(&sig::ECDSA_P384_SHA384_FIXED),
             Algorithm::EdDSA => public(&sig::ED25519),
-            _ => Err(ring::error::Unspecified),
+            _ => Err(aws_lc_rs::error::Unspecified),
         }
         .map_err(|_| Error::new())
     }

@@ -3,7 +3,7 @@
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use flower_api::wire::Problem;
-use ring::hmac;
+use aws_lc_rs::hmac;
 use serde_json::{Map, Value, json};
 
 use super::{ClaimRules, keys, verify::Verifier};

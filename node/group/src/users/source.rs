@@ -6,7 +6,7 @@ use anyhow::{Result, anyhow, ensure};
 use flower_api::{internal::errors, wire::Problem};
 use flower_runtime::{
     config::{JwtSettings, KeySource},
-    env::{Env, tls::files::install_provider},
+    env::{Env},
     host::Host,
 };
 use tokio::sync::{Notify, watch};
@@ -165,7 +165,6 @@ async fn read(source: &KeySource, client: &mut Option<reqwest::Client>) -> Resul
 }
 
 fn http_client(url: &reqwest::Url) -> reqwest::Result<reqwest::Client> {
-    install_provider();
     let builder = reqwest::Client::builder()
         .timeout(FETCH_TIMEOUT)
         .user_agent("flower");

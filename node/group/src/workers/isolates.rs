@@ -22,7 +22,7 @@ use flower_runtime::{
     memory::Reservation,
 };
 use parking_lot::{Mutex, MutexGuard};
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 use super::{
     Bundles, LOAD_FACTOR, Purpose, Report,

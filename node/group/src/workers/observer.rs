@@ -21,7 +21,7 @@ use flower_runtime::{
     net::otlp::Tracer,
 };
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 
 use super::call_log::CallLog;
 use crate::metrics::Metrics;

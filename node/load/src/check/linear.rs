@@ -114,7 +114,7 @@ fn in_order(key: &str, mut values: Vec<Value>) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
+    use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
 
     use super::*;
 

@@ -13,7 +13,7 @@ use flower_api::MemberId;
 use flower_runtime::env::{Env, Mono};
 use openraft::{Instant, RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
 use parking_lot::Mutex;
-use rand::RngCore as _;
+use rand::Rng as _;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 

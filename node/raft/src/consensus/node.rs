@@ -14,7 +14,7 @@ use flower_store::{
     DataDir, DirReport, DirSettings, OpenDir, Opened,
     sabotage::{CoreBug, has_bug},
 };
-use rand::RngCore;
+use rand::Rng;
 
 use super::{
     Consensus, ConsensusSettings, LocalMember, Note, Persist,

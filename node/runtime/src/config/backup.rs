@@ -1,13 +1,8 @@
 //! The `FLOWER_BACKUP_*` settings.
 
-use std::{str::FromStr, time::Duration};
+use std::time::Duration;
 
-use croner::{
-    Cron,
-    parser::{CronParser, Year},
-};
-use flower_api::backup::Store;
-use jiff::{Timestamp, tz::TimeZone};
+use flower_api::{backup::Store, schedule::Schedule};
 
 use super::value::Reader;
 
@@ -42,44 +37,6 @@ impl BackupSettings {
     }
 }
 
-/// A cron expression in UTC.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Schedule(Box<Cron>);
-
-impl Schedule {
-    /// Whether a run is due. The first one is due at once, and missed runs count as one.
-    #[doc(hidden)]
-    pub fn is_due(&self, last_ms: Option<u64>, now_ms: u64) -> bool {
-        last_ms.is_none_or(|last| self.next(last).is_some_and(|next| next <= now_ms))
-    }
-
-    #[doc(hidden)]
-    pub fn next(&self, after_ms: u64) -> Option<u64> {
-        let after = Timestamp::from_second((after_ms / 1_000) as i64).ok()?;
-        let next = self
-            .0
-            .find_next_occurrence(&after.to_zoned(TimeZone::UTC), false);
-        Some(next.ok()?.timestamp().as_millisecond() as u64)
-    }
-}
-
-impl FromStr for Schedule {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let parser = CronParser::builder().year(Year::Disallowed).build();
-        let schedule = Self(Box::new(parser.parse(text).map_err(|why| {
-            format!(
-                "invalid schedule '{text:.64}' ({why}); expected 'minute hour day month \
-                 weekday', as in '0 2 * * *'"
-            )
-        })?));
-        match schedule.next(0) {
-            Some(_) => Ok(schedule),
-            None => Err(format!("the schedule '{text:.64}' matches no date")),
-        }
-    }
-}
 
 pub(super) fn store(read: &mut Reader<'_>) -> Store {
     Store {

@@ -3,7 +3,7 @@
 
 use std::io;
 
-use rand::{SeedableRng, TryRngCore, rngs::StdRng};
+use rand::{SeedableRng, TryRng, rngs::StdRng};
 use sha2::{Digest, Sha256};
 
 /// A seed from which child seeds are derived.
@@ -25,7 +25,7 @@ impl SeedTree {
     /// When the operating system provides no randomness.
     pub fn from_os() -> io::Result<Self> {
         let mut seed = [0; 32];
-        rand::rngs::OsRng.try_fill_bytes(&mut seed).map_err(|e| {
+        rand::rngs::SysRng.try_fill_bytes(&mut seed).map_err(|e| {
             io::Error::other(format!("cannot get random bytes from the system: {e}"))
         })?;
         Ok(Self(seed))
@@ -54,7 +54,7 @@ impl SeedTree {
 
 #[cfg(test)]
 mod tests {
-    use rand::RngCore;
+    use rand::Rng;
 
     use super::*;
 

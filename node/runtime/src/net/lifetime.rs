@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 /// Between half of `max_age` and all of it, so that clients that came together leave apart.
 pub fn draw(max_age: Duration, rng: &mut StdRng) -> Duration {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use flower_engine::{LogScope, TraceContext};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use serde_json::Value;
 
 use crate::{

@@ -11,7 +11,7 @@ use flower_runtime::{
 };
 use http::request::Parts;
 use parking_lot::Mutex;
-use rand::{RngCore, rngs::StdRng};
+use rand::{Rng, rngs::StdRng};
 
 use super::wire::{names, problem};
 use crate::service::{Components, Service};

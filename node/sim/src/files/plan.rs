@@ -1,6 +1,6 @@
 //! The operations of a run.
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 pub const TENANTS: [&str; 2] = ["acme", "zeta"];
 pub const SOURCE: &str = "simulated";

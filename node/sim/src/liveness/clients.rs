@@ -20,7 +20,7 @@ use flower_load::target::AttemptResult;
 use flower_runtime::env::{ByteStream, Fut, Listener, Net};
 use futures::future::join_all;
 use http::Method;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use serde_json::{Value, json};
 use tokio::{
     sync::watch,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flower_runtime::env::SeedTree;
 use flower_store::{FileName, internal::Access};
-use rand::{Rng, rngs::StdRng, seq::SliceRandom};
+use rand::{RngExt, rngs::StdRng, seq::SliceRandom};
 
 use crate::{
     env::{Barrier, SlowFile},

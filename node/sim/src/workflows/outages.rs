@@ -3,7 +3,7 @@
 use std::{cell::RefCell, rc::Rc, time::Duration};
 
 use flower_store::{FileName, sabotage::reach};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use super::plan::{Kill, Victim};
 use crate::{audit::now, simulation::Simulation};

@@ -1,7 +1,7 @@
 //! What the administrator does in a run, in order. Pure.
 
 use flower_runtime::env::SeedTree;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 use crate::plan::pick;
 

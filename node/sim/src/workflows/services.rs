@@ -12,7 +12,7 @@ use flower_runtime::env::{External, Fut, RequestBody, ResponseBody, VariableValu
 use flower_store::sabotage::reach;
 use futures::{StreamExt, stream};
 use http::{Request, Response, StatusCode};
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use tokio::time::sleep;
 
 use super::plan::Conditions;

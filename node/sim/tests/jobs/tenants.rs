@@ -26,7 +26,7 @@ use flower_sim::{
     simulation::{Shape, Simulation},
     stage::HOSTS,
 };
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use serde_json::{Value, json};
 
 use super::{APP, JOBS, consume, produce, settled_events, sleep};

@@ -133,7 +133,7 @@ impl Stored {
                 _ => dense::scan(table, bounds, direction, visit),
             };
         }
-        let mut range = table.range::<&[u8]>(bounds)?;
+        let mut range = table.range(bounds)?;
         loop {
             let next = match direction {
                 Direction::Forward => range.next(),
@@ -158,7 +158,7 @@ impl Stored {
         self.read(space, || {
             for entry in self
                 .table(space)?
-                .range::<&[u8]>((from, Bound::Unbounded))?
+                .range((from, Bound::Unbounded))?
             {
                 let (first, block) = entry?;
                 ahead.reach(first.value());

@@ -13,7 +13,7 @@ use kube::{
         ValidationDirective,
     },
 };
-use rand::{Rng, distr::Alphanumeric};
+use rand::{RngExt, distr::Alphanumeric};
 use serde_json::{Value, json};
 
 use super::metadata;

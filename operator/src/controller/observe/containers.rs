@@ -1,6 +1,6 @@
 //! Failures in the statuses of a pod's containers. Pure.
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 
 /// A sidecar that keeps restarting counts as failing until it has run this long.

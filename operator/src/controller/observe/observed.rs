@@ -17,7 +17,7 @@ use k8s_openapi::{
         storage::v1::StorageClass,
     },
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
-    jiff::Timestamp,
+    k8s_openapi::jiff::Timestamp,
 };
 use serde_json::Value;
 

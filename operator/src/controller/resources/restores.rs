@@ -16,7 +16,7 @@ use flower_api::{
     },
 };
 use futures::{StreamExt, TryStreamExt};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use kube::{
     ResourceExt,
     api::{ListParams, PostParams},

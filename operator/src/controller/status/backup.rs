@@ -1,7 +1,7 @@
 //! The recoverable windows and the conditions `Archiving` and `BackupVerified`. Pure.
 
 use flower_api::backup::{BackupStatus, MAX_WINDOWS};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 
 use super::{Inputs, footprint::INTERVAL_SECONDS, keys};
 use crate::{

@@ -3,7 +3,7 @@
 //! and suspended backups. Pure.
 
 use flower_api::limits::MIB;
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::{

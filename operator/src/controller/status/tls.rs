@@ -1,6 +1,6 @@
 //! `status.tls`. Pure.
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 
 use super::Inputs;
 use crate::{

@@ -1,11 +1,11 @@
 //! Validation of `spec.backup` and `spec.restore`. A malformed setting would stop a starting node.
 
-use croner::parser::{CronParser, Seconds, Year};
+use flower_api::schedule::{Fields, Schedule};
 use flower_api::{
     backup::{Store, Target},
     ids::{ClusterId, Revision},
 };
-use jiff::{Timestamp, tz::TimeZone};
+use k8s_openapi::jiff::{Timestamp, tz::TimeZone};
 
 use super::{Refusal, refuse, seconds_within};
 use crate::{
@@ -295,15 +295,7 @@ pub(super) fn locate(spec: &spec::Store, directory: String) -> Result<Location, 
 }
 
 fn schedule(field: &str, text: &str) -> Result<String, Refusal> {
-    let parser = CronParser::builder()
-        .seconds(Seconds::Disallowed)
-        .year(Year::Disallowed)
-        .build();
-    let epoch = Timestamp::UNIX_EPOCH.to_zoned(TimeZone::UTC);
-    match parser
-        .parse(text)
-        .and_then(|cron| cron.find_next_occurrence(&epoch, false))
-    {
+    match Schedule::parse(text, Fields::Five) {
         Ok(_) => Ok(text.to_owned()),
         Err(why) => refuse(
             BackupInvalid,

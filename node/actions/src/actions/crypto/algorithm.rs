@@ -3,7 +3,7 @@
 use std::fmt;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use ring::hmac;
+use aws_lc_rs::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -136,8 +136,8 @@ impl Hash {
         }
     }
 
-    pub fn digest(self, data: &[u8]) -> ring::digest::Digest {
-        ring::digest::digest(self.hmac().digest_algorithm(), data)
+    pub fn digest(self, data: &[u8]) -> aws_lc_rs::digest::Digest {
+        aws_lc_rs::digest::digest(self.hmac().digest_algorithm(), data)
     }
 }
 

@@ -9,7 +9,7 @@ use p256::pkcs8::{
         asn1::{BitStringRef, OctetStringRef},
     },
 };
-use ring::signature::{Ed25519KeyPair, KeyPair};
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use serde::{Deserialize, Serialize};
 use x25519_dalek::{PublicKey, StaticSecret};
 

@@ -3,7 +3,7 @@
 use std::iter::successors;
 
 use flower_engine::Deadline;
-use ring::{hkdf, hmac};
+use aws_lc_rs::{hkdf, hmac};
 use serde::Deserialize;
 
 use super::{

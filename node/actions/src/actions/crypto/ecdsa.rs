@@ -2,7 +2,7 @@
 //! size, so the curves' crates do the rest, with the nonces of RFC 6979.
 
 use p256::ecdsa::signature::hazmat::{PrehashSigner, PrehashVerifier};
-use ring::signature;
+use aws_lc_rs::signature;
 
 use super::{
     algorithm::Hash,

@@ -3,7 +3,7 @@
 use std::io;
 
 use flower_engine::Deadline;
-use rand::{RngCore, SeedableRng, rngs::StdRng};
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use rsa::rand_core::{TryCryptoRng, TryRng};
 
 pub(super) struct Random {
@@ -38,11 +38,11 @@ impl TryRng for Random {
     type Error = io::Error;
 
     fn try_next_u32(&mut self) -> io::Result<u32> {
-        self.in_time().map(RngCore::next_u32)
+        self.in_time().map(Rng::next_u32)
     }
 
     fn try_next_u64(&mut self) -> io::Result<u64> {
-        self.in_time().map(RngCore::next_u64)
+        self.in_time().map(Rng::next_u64)
     }
 
     fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> io::Result<()> {

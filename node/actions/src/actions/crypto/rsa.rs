@@ -1,6 +1,6 @@
 //! RSA keys, which are kept in the DER of PKCS #1, and signatures.
 
-use ring::{rand::SystemRandom, signature};
+use aws_lc_rs::{rand::SystemRandom, signature};
 use rsa::{
     BoxedUint, PrivateKey, Pss, PublicKey,
     pkcs1::{
@@ -177,7 +177,7 @@ pub(super) fn sign_pkcs1(key: &Key, data: &[u8]) -> Result<Vec<u8>> {
         Hash::Sha384 => &signature::RSA_PKCS1_SHA384,
         Hash::Sha512 => &signature::RSA_PKCS1_SHA512,
     };
-    let pair = ring::rsa::KeyPair::from_der(&key.data).map_err(|why| {
+    let pair = aws_lc_rs::rsa::KeyPair::from_der(&key.data).map_err(|why| {
         Error::NotSupported(format!(
             "cannot sign with this key ({why}); use 2048, 3072 or 4096 bits and an exponent of at least 65537"
         ))

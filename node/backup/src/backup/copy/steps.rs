@@ -71,7 +71,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use flower_api::Revision;
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     use super::*;
 

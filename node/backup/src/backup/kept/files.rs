@@ -167,7 +167,7 @@ impl Backups {
 #[cfg(test)]
 mod tests {
     use flower_engine::admin::files::sweep::object_name;
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     use super::*;
 

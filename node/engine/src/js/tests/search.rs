@@ -2,7 +2,7 @@
 
 use rand_chacha::{
     ChaCha8Rng,
-    rand_core::{Rng, SeedableRng},
+    rand_core::{RngExt, SeedableRng},
 };
 use serde_json::{Value, json};
 

@@ -38,7 +38,7 @@ use flower_runtime::{
     shares::{Claim, Counter},
 };
 use parking_lot::Mutex;
-use rand::{Rng, RngCore, rngs::StdRng};
+use rand::{RngExt, Rng, rngs::StdRng};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 

@@ -24,7 +24,7 @@ use flower_runtime::{
     net::{permit::MemoryPermit, problem::damaged},
 };
 use parking_lot::Mutex;
-use rand::RngCore;
+use rand::Rng;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{

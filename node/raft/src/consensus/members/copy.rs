@@ -18,7 +18,7 @@ use flower_engine::{Space, View, key::meta};
 use flower_runtime::env::{Env, Fatal, ThreadId};
 use flower_store::{Accepted, Identity, OpenDir, Payload};
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::consensus::{
     ConsensusSettings,

@@ -21,7 +21,7 @@ use openraft::{
     LogState, OptionalSend, RaftLogReader, storage::IOFlushed, storage::RaftLogStorage,
 };
 use parking_lot::Mutex;
-use rand::RngCore;
+use rand::Rng;
 use tokio::sync::{oneshot, watch};
 
 use super::{backlog::Backlog, state::StateStore};

@@ -9,7 +9,7 @@ use std::{io, sync::Arc};
 use bytes::Bytes;
 use flower_api::{ClusterId, GroupId, MemberId, features::FeatureLevel, report::Recovery};
 use hmac::{Hmac, KeyInit, Mac};
-use rand::RngCore;
+use rand::Rng;
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -222,7 +222,7 @@ pub(crate) async fn dial(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     hello: Hello,
     tokens: &[Arc<str>],
-    rng: &mut (impl RngCore + Send),
+    rng: &mut (impl Rng + Send),
 ) -> Result<Welcome, HandshakeError> {
     let mut nonce = Code::default();
     rng.fill_bytes(&mut nonce);

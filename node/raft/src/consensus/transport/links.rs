@@ -140,7 +140,7 @@ impl Links {
 
     /// Fills `nonce` from this node's seeds.
     pub(crate) fn fill(&self, nonce: &mut [u8]) {
-        rand::RngCore::fill_bytes(&mut *self.rng.lock(), nonce);
+        rand::Rng::fill_bytes(&mut *self.rng.lock(), nonce);
     }
 
     /// The client API address that a member announced.

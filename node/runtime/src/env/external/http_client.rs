@@ -122,7 +122,6 @@ impl HttpClient {
 impl Pool {
     /// An unusable CA file affects only the servers that need it.
     fn new(policy: Arc<Policy>, secure: bool, ca_file: CaFile, now: Mono) -> Result<Self, String> {
-        files::install_provider();
         let cas = ca_file.clone().map(|file| parse_cas(&file?)).transpose();
         let ca_error = cas.as_ref().err().cloned();
         if let Some(why) = &ca_error {

@@ -13,9 +13,9 @@ use flower_api::{
     tls::{Mode, TlsStatus, file},
 };
 use rustls::{
-    ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, WantsVerifier,
+    ClientConfig, RootCertStore, ServerConfig,
     client::{Resumption, WebPkiServerVerifier, danger::ServerCertVerifier},
-    crypto::CryptoProvider,
+    crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
     server::{NoServerSessionStorage, WebPkiClientVerifier},
     sign::{CertifiedKey, SingleCertAndKey},
@@ -26,7 +26,6 @@ use x509_parser::{certificate::X509Certificate, parse_x509_certificate};
 use super::reason;
 use crate::host::text;
 
-const VERSIONS: &str = "the provider supports TLS 1.2 or 1.3";
 
 /// The contents of the directory.
 #[derive(Clone, PartialEq, Eq)]
@@ -43,37 +42,6 @@ pub(super) struct Loaded {
     pub client: Arc<ClientConfig>,
     pub peer_server: Arc<ServerConfig>,
     pub http_server: Arc<ServerConfig>,
-}
-
-/// Selects ring for every rustls configuration in the process, including the object store's.
-pub fn install_provider() {
-    // Fails only if a provider is already installed.
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange")]
-    let _ = rustls::crypto::ring::default_provider().install_default();
-}
-
-/// The provider of the process, which is ring unless the program has installed another.
-fn provider() -> Arc<CryptoProvider> {
-    install_provider();
-    Arc::clone(CryptoProvider::get_default().expect("a provider is installed"))
-}
-
-/// Begins a client's configuration.
-///
-/// # Panics
-/// If the program has installed a provider that supports neither TLS 1.2 nor 1.3.
-pub fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
-    let builder = ClientConfig::builder_with_provider(provider());
-    builder
-        .with_safe_default_protocol_versions()
-        .expect(VERSIONS)
-}
-
-fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
-    let builder = ServerConfig::builder_with_provider(provider());
-    builder
-        .with_safe_default_protocol_versions()
-        .expect(VERSIONS)
 }
 
 /// Reads a certificate or credential file of at most 1 MiB. Errors include the path.
@@ -142,9 +110,9 @@ impl Files {
         let cas = certificates(&self.ca).map_err(in_file(file::CA))?;
         let roots = Arc::new(roots(&cas).map_err(in_file(file::CA))?);
         let servers =
-            WebPkiServerVerifier::builder_with_provider(roots.clone(), provider()).build();
+            WebPkiServerVerifier::builder(roots.clone()).build();
         let servers = servers.map_err(in_file(file::CA))?;
-        let clients = WebPkiClientVerifier::builder_with_provider(roots, provider()).build();
+        let clients = WebPkiClientVerifier::builder(roots).build();
         let clients = clients.map_err(in_file(file::CA))?;
         let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms));
         servers
@@ -154,16 +122,16 @@ impl Files {
         let status = self.status(&chain, &cas);
         let identity = Arc::new(self.identity(chain).map_err(in_file(file::KEY))?);
 
-        let mut client = client_builder()
+        let mut client = ClientConfig::builder()
             .with_webpki_verifier(servers)
             .with_client_cert_resolver(identity.clone());
-        let mut peer_server = server_builder()
+        let mut peer_server = ServerConfig::builder()
             .with_client_cert_verifier(clients)
             .with_cert_resolver(identity.clone());
         // A resumed session would skip the check for expiry.
         client.resumption = Resumption::disabled();
         peer_server.session_storage = Arc::new(NoServerSessionStorage {});
-        let mut http_server = server_builder()
+        let mut http_server = ServerConfig::builder()
             .with_no_client_auth()
             .with_cert_resolver(identity);
         http_server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
@@ -178,7 +146,7 @@ impl Files {
     fn identity(&self, chain: Vec<CertificateDer<'static>>) -> Result<SingleCertAndKey, String> {
         let key = PrivateKeyDer::from_pem_slice(&pem(&self.key))
             .map_err(|_| "expected an unencrypted PEM private key")?;
-        match CertifiedKey::from_der(chain, key, &provider()) {
+        match CertifiedKey::from_der(chain, key, &default_provider()) {
             Ok(key) => Ok(key.into()),
             Err(rustls::Error::InconsistentKeys(_)) => {
                 Err("the key does not match the certificate".into())

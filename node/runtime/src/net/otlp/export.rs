@@ -5,14 +5,14 @@ use std::{collections::BTreeMap, time::Duration};
 use bytes::Bytes;
 use http::header;
 use parking_lot::Mutex;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use reqwest::Url;
 use serde_json::{Value, json};
 
 use super::Span;
 use crate::{
     config::traces::TraceOptions,
-    env::{Env, Mono, tls::files::install_provider},
+    env::{Env, Mono},
 };
 
 const EXPORT_EVERY: Duration = Duration::from_millis(500);
@@ -165,7 +165,6 @@ fn attribute((key, value): (&str, Value)) -> Value {
 
 /// A client for URLs with this scheme that connects directly.
 fn client_for(url: &Url) -> reqwest::ClientBuilder {
-    install_provider();
     let builder = reqwest::Client::builder().user_agent("flower").no_proxy();
     match url.scheme() {
         // Loading the system's CAs fails in an image that has none.

@@ -1,7 +1,7 @@
 //! Which cluster a standby follows, and whether that archive is still the live one. Pure.
 
 use flower_api::{backup::standby::FollowerStatus, ids::ClusterId};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 
 use crate::{
     conditions::Reason,

@@ -5,7 +5,7 @@ use flower_api::backup::{
     Phase,
     kept::{PinSnapshot, parse_period},
 };
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
 use crate::{

@@ -14,7 +14,7 @@ use kube::{
     runtime::{controller::Action, reflector::ObjectRef},
 };
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::Instant;
 
 use super::{

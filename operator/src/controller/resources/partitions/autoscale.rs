@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::{declared::Declared, drain, listing::Listing, rebalance::window, space::Space};

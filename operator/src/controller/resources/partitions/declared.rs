@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::{ids::ClusterId, partitions::Quota};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 
 use crate::{
     amount::Amount,

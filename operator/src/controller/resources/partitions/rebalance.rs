@@ -7,7 +7,7 @@ use std::{
 };
 
 use flower_api::ids::{GroupId, PartitionId};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::{declared::Declared, listing::Listing, space::Space};

@@ -1,7 +1,7 @@
 //! Computes the status of a FlowerPartition. Pure.
 
 use flower_api::ids::ClusterId;
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 
 use super::{declared::Tenant, listing::ListedPartition};
 use crate::{

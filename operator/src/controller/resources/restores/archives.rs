@@ -1,7 +1,7 @@
 //! The archives that a FlowerRestore reads besides those in the backup store. Pure.
 
 use flower_api::{ids::ClusterId, partitions::ArchiveSearch};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 
 use crate::{
     conditions::{self, Type},

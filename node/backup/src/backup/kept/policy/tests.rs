@@ -1,6 +1,6 @@
 use flower_api::backup::kept::{MAX_PIN_MS, Pin, parse_period};
 use flower_store::fuzz::{another_leaf, fuzz, json_depth};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use super::*;
 use crate::backup::{format, kept::index::Record};

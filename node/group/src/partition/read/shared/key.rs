@@ -8,7 +8,7 @@ use flower_api::{
     wire::{Problem, code},
 };
 use flower_engine::{ReadSet, partition::Partition};
-use ring::digest::{Context, SHA256};
+use aws_lc_rs::digest::{Context, SHA256};
 
 /// A query with its arguments, which are in canonical form.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,6 +1,6 @@
 //! Evaluates a maintenance window. Pure.
 
-use jiff::{Timestamp, civil::Time, tz::TimeZone};
+use k8s_openapi::jiff::{Timestamp, civil::Time, tz::TimeZone};
 
 use crate::crd::rebalancing::MaintenanceWindow;
 
