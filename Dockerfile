@@ -11,7 +11,6 @@ ARG TARGETARCH
 ARG CARGO_ARGS=""
 WORKDIR /src
 COPY . .
-# Only these two packages: building the whole workspace would enable the test hooks.
 # The optimization profile is optional; `cargo e2e pgo` records it.
 # Cargo goes by modification times, which COPY keeps, and another checkout may have filled the cache.
 RUN --mount=type=cache,id=flower-registry-${TARGETARCH},target=/usr/local/cargo/registry,sharing=locked \

@@ -5,13 +5,13 @@ use std::process::ExitCode;
 #[cfg(feature = "mimalloc")]
 use flower_runtime::host::allocator::internal::Metered as Allocator;
 
-#[cfg(feature = "count-allocations")]
+#[cfg(all(feature = "mimalloc", debug_assertions))]
 #[global_allocator]
 static ALLOCATOR: flower_runtime::host::allocations::Counting<Allocator> =
     flower_runtime::host::allocations::Counting(Allocator);
 
 /// Chosen with `cargo e2e bench allocator`.
-#[cfg(all(feature = "mimalloc", not(feature = "count-allocations")))]
+#[cfg(all(feature = "mimalloc", not(debug_assertions)))]
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
 

@@ -1,9 +1,8 @@
 //! Named points between side effects at which tests crash the process, to show that the next
-//! reconciliation resumes from the observed state. They do nothing without the `failpoints`
-//! feature.
+//! reconciliation resumes from the observed state. They do nothing in a build without debug
+//! assertions.
 
 /// The environment variable that selects the failpoint.
-#[cfg(feature = "failpoints")]
 pub const VARIABLE: &str = "FLOWER_OPERATOR_FAILPOINT";
 /// Exit code at a failpoint.
 pub const EXIT_CODE: i32 = 86;
@@ -28,8 +27,7 @@ pub const NAMES: [&str; 13] = [
 /// Exits the process if this failpoint is selected.
 pub fn reach(name: &'static str) {
     debug_assert!(NAMES.contains(&name));
-    #[cfg(feature = "failpoints")]
-    if std::env::var(VARIABLE).as_deref() == Ok(name) {
+    if cfg!(debug_assertions) && std::env::var(VARIABLE).as_deref() == Ok(name) {
         tracing::error!(failpoint = name, "exiting at a failpoint");
         std::process::exit(EXIT_CODE);
     }
@@ -39,8 +37,8 @@ pub fn reach(name: &'static str) {
 ///
 /// # Errors
 /// A message with the name and the valid ones.
-#[cfg(feature = "failpoints")]
 pub fn check() -> Result<(), String> {
+if !cfg!(debug_assertions) { return Ok(()); }
     match std::env::var(VARIABLE) {
         Ok(name) if !NAMES.contains(&name.as_str()) => Err(format!(
             "{VARIABLE}='{name}' is not a failpoint; expected one of: {}",

@@ -1,7 +1,7 @@
 //! The debug build that all checks and cluster tests share.
 
 use anyhow::Result;
-use flower_e2e_setup::cargo::{BUILD, DEFAULT_TARGETS, packages};
+use flower_e2e_setup::cargo::{DEFAULT_TARGETS, packages};
 use tokio::process::Command;
 use tokio::sync::OnceCell;
 
@@ -57,7 +57,7 @@ pub async fn all_tests() -> Result<String> {
 
 async fn build(args: &[&str]) -> Result<()> {
     let mut cargo = Command::new("cargo");
-    cargo.args(BUILD).args(args).args(packages());
+    cargo.arg("build").args(args).args(packages());
     cargo.current_dir(root());
     show(cargo).await
 }

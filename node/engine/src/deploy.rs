@@ -28,23 +28,18 @@ pub use batch::{
 pub use compare::{Difference, Impact, compare, compare_with};
 pub use duplicates::DuplicateSearch;
 pub use history::previous;
-#[cfg(feature = "planted")]
 #[doc(hidden)]
-pub use injected_bugs::{InjectedBug, InjectedBug as Planted};
+pub use injected_bugs::InjectedBug;
 pub use kept::{Inputs, inputs};
 pub use layout::Layout;
 pub use migrations::{MigrationHistory, retired_migrations};
 pub use staging::plan_staging;
 
-/// Whether a test has injected the named bug. Constant `false` without the `planted` feature.
+/// Whether a test has injected the named bug. Constant `false` without debug assertions.
 macro_rules! is_injected {
-    ($deployment:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let injected = $deployment.has($crate::deploy::InjectedBug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let injected = false;
-        injected
-    }};
+    ($deployment:expr, $bug:ident) => {
+        cfg!(debug_assertions) && $deployment.has($crate::deploy::InjectedBug::$bug)
+    };
 }
 pub(crate) use is_injected;
 
@@ -65,8 +60,7 @@ pub struct Deployment {
     pub index_names: BTreeMap<String, String>,
     /// The generation of the cells that it builds.
     pub generation: Generation,
-    #[cfg(feature = "planted")]
-    #[doc(hidden)]
+    /// Set only by tests.
     pub planted: Option<InjectedBug>,
 }
 
@@ -80,7 +74,6 @@ impl Deployment {
             revision: Revision(0),
             index_names: BTreeMap::new(),
             generation: Generation::default(),
-            #[cfg(feature = "planted")]
             planted: None,
         }
     }
@@ -283,7 +276,6 @@ mod duplicates;
 pub(crate) mod fill;
 pub(crate) mod growth;
 mod history;
-#[cfg(feature = "planted")]
 mod injected_bugs;
 mod jobs;
 mod kept;

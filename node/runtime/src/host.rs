@@ -1,7 +1,6 @@
 //! Read-only access to host files: `/proc`, `/sys/fs/cgroup` and mounted Secrets. Tests replace the
 //! root with a recorded tree.
 
-#[cfg(feature = "count-allocations")]
 pub mod allocations;
 #[cfg(feature = "mimalloc")]
 pub mod allocator;

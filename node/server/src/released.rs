@@ -81,7 +81,6 @@ pub mod group {
 
 pub mod host {
     pub use flower_runtime::host::Host;
-    #[cfg(feature = "count-allocations")]
     pub mod allocations {
         pub use flower_runtime::host::allocations::Counting;
     }

@@ -24,7 +24,7 @@ use flower_load::{
 };
 use flower_store::{
     Disk,
-    sabotage::{self, CoreBug},
+    sabotage::{self, Bug},
 };
 use object_store::memory::InMemory;
 use rand::rngs::StdRng;
@@ -33,7 +33,6 @@ use serde_json::json;
 
 use crate::{
     bucket::{Bucket, Service},
-    bug::Bug,
     bundle,
     check::{self, observer::Observer, restores::ArchiveCopy, rows::Rows},
     clocks::true_ms,
@@ -75,7 +74,7 @@ pub struct Settings {
     /// Simulated seconds of load under faults.
     pub seconds: u64,
     /// The injected bug, if any.
-    pub broken: Option<CoreBug>,
+    pub broken: Option<Bug>,
     /// Write the nodes' logs to standard error.
     pub log: bool,
     /// Record all inputs of the hash.
@@ -117,15 +116,8 @@ pub struct RunResult {
 /// Runs one simulation. A process must run only one, because process-wide state in libraries would
 /// make a second run diverge from its seed.
 pub fn run(settings: Settings) -> RunResult {
-    run_with(settings, settings.broken.map(Bug::Core))
-}
-
-/// Like [`run`], with any injected bug in place of that of the settings.
-pub fn run_with(settings: Settings, bug: Option<Bug>) -> RunResult {
     entropy::with_seed(settings.seed, || {
-        if let Some(bug) = bug {
-            bug.inject();
-        }
+        sabotage::inject(settings.broken);
         sabotage::take_reached();
         let plan = Plan::from_seed(settings.seed, settings.seconds);
         let mut driver = Driver::new(plan);

@@ -4,12 +4,11 @@
 use std::time::Duration;
 
 use flower_api::admin::{AdminApi, Deploy};
-use flower_store::sabotage::{self, CoreBug, FeatureBug};
+use flower_store::sabotage::{self, Bug};
 use futures::future::join_all;
 use serde_json::json;
 
 use crate::{
-    bug::Bug,
     cluster::{Cluster, endpoint, preconditions},
     entropy,
     stage::{Stage, hosts},
@@ -28,38 +27,29 @@ export const total = query((db) => db.payments.byPayer.range({ payer: "ann" }).s
 /// The directed scenario for an injected bug, if there is one.
 fn scenario(bug: Bug) -> Option<Scenario> {
     match bug {
-        Bug::Core(CoreBug::WipedNodeVotes) => Some(a_wiped_node_is_asked_for_its_vote),
-        Bug::Core(CoreBug::CheckpointAheadOfLog) => Some(a_leader_loses_power_with_a_slow_log),
-        Bug::Feature(FeatureBug::TotalsNotValidated) => Some(concurrent_inserts_share_a_total),
+        Bug::WipedNodeVotes => Some(a_wiped_node_is_asked_for_its_vote),
+        Bug::CheckpointAheadOfLog => Some(a_leader_loses_power_with_a_slow_log),
+        Bug::TotalsNotValidated => Some(concurrent_inserts_share_a_total),
         _ => None,
     }
 }
 
-/// Whether an injected bug has a directed scenario.
-pub fn is_made_for(broken: CoreBug) -> bool {
-    covers(Bug::Core(broken))
-}
 
-/// Like [`is_made_for`], for any bug.
+/// Whether an injected bug has a directed scenario.
 pub fn covers(bug: Bug) -> bool {
     scenario(bug).is_some()
 }
 
 /// Runs a bug's directed scenario, with or without the bug; `None` if there is no scenario. The
 /// error describes the violation.
-pub fn play(made_for: CoreBug, seed: u64, broken: bool) -> Option<Result<(), String>> {
-    play_bug(Bug::Core(made_for), seed, broken)
-}
-
-/// Like [`play`], for any bug.
-pub fn play_bug(bug: Bug, seed: u64, injected: bool) -> Option<Result<(), String>> {
+pub fn play(bug: Bug, seed: u64, injected: bool) -> Option<Result<(), String>> {
     let scenario = scenario(bug)?;
     Some(entropy::with_seed(seed, move || {
         if injected {
-            bug.inject();
+            sabotage::inject(Some(bug));
         }
         let outcome = scenario(seed);
-        sabotage::set(None);
+        sabotage::inject(None);
         outcome
     }))
 }

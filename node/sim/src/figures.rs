@@ -8,7 +8,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::{bug::Bug, campaign::RunResult, seeds::MUST_REACH};
+use crate::{bug, campaign::RunResult, seeds::MUST_REACH};
 
 /// The totals of a campaign.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -196,7 +196,7 @@ pub fn section(total: &Total, breaks: &BugResults, cuts: &Cuts) -> String {
             (Some(seed), false) => format!("seed {seed}"),
         };
         let good = if one.good_without { "yes" } else { "**no**" };
-        let text = Bug::named(&one.name).map_or("", Bug::description);
+        let text = bug::named(&one.name).map_or("", bug::description);
         let _ = writeln!(out, "| `{}` | {by} | {good} | {text} |", one.name);
     }
     let hit = |(doing, times): (&String, &u64)| match &**doing {

@@ -11,7 +11,7 @@ mod tests;
 use std::{cell::Cell, collections::BTreeMap, rc::Rc, sync::mpsc, time::Duration};
 
 use flower_runtime::config::{BackupSettings, Options, RawSettings};
-use flower_store::sabotage::{self, FeatureBug};
+use flower_store::sabotage::{self, Bug};
 use object_store::memory::InMemory;
 
 use crate::{
@@ -35,7 +35,7 @@ const DOWNTIME: Duration = Duration::from_millis(500);
 type Coverage = BTreeMap<&'static str, u64>;
 
 /// An error starts with the name of its check.
-fn run(plan: &Plan, bug: Option<FeatureBug>) -> Result<Coverage, String> {
+fn run(plan: &Plan, bug: Option<Bug>) -> Result<Coverage, String> {
     entropy::with_seed(plan.seed, || {
         sabotage::inject(bug);
         let mut sim = Simulation::new(&Shape {

@@ -64,7 +64,5 @@ mod workflows;
 #[cfg(test)]
 mod wrong_clock;
 
-// Only for its features.
-use flower_node as _;
 
 pub use flower_load::APP;

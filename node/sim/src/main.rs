@@ -13,14 +13,14 @@ use std::{
 
 use clap::{Parser, ValueEnum};
 use flower_sim::{
-    bug::Bug,
+    bug,
     campaign::{self, RunResult, Settings},
     directed,
     failure_report::{self, commit, git},
     figures::{BugResult, BugResults, Total, label},
     liveness, process, seeds,
 };
-use flower_store::sabotage::CoreBug;
+use flower_store::sabotage::Bug;
 use serde::Serialize;
 
 /// Runs Flower's nodes in a deterministic simulation. A seed determines the cluster, the
@@ -124,7 +124,7 @@ fn run_in_process(args: &Args, broken: Option<Bug>) -> ExitCode {
         let plan = liveness::Plan::from_seed(seed);
         liveness::run(&plan, reverted.map(|(_, fix)| *fix), args.log)
     } else {
-        campaign::run_with(settings, broken)
+        campaign::run(settings)
     };
     if let Some(path) = &args.trace {
         let steps = verdict.trace.iter();
@@ -140,8 +140,8 @@ fn run_in_process(args: &Args, broken: Option<Bug>) -> ExitCode {
 }
 
 fn named(name: &str) -> Result<Bug, String> {
-    Bug::named(name).ok_or_else(|| {
-        let names: Vec<_> = Bug::all().map(Bug::name).collect();
+    bug::named(name).ok_or_else(|| {
+        let names: Vec<_> = bug::all().map(bug::name).collect();
         format!(
             "unknown injected bug '{name}'; expected one of {}",
             names.join(", ")
@@ -166,11 +166,11 @@ fn test_all_bugs(args: &Args) -> io::Result<bool> {
         ..BugResults::default()
     };
     let mut known = BTreeMap::new();
-    for broken in Bug::all() {
+    for broken in bug::all() {
         let mut noticed = find_detecting_seed(args, broken)?;
         if let Some(seed) = noticed.seed {
             noticed.good_without = match (scenario(broken), known.get(&seed)) {
-                (Some(bug), _) => directed::play_bug(bug, seed, false) == Some(Ok(())),
+                (Some(bug), _) => directed::play(bug, seed, false) == Some(Ok(())),
                 (None, Some(good)) => *good,
                 (None, None) => {
                     let good = run_seed(args, seed, None)?.failure.is_none();
@@ -193,12 +193,6 @@ fn scenario(bug: Bug) -> Option<Bug> {
     directed::covers(bug).then_some(bug)
 }
 
-fn core(bug: Bug) -> Option<CoreBug> {
-    match bug {
-        Bug::Core(bug) => Some(bug),
-        Bug::Feature(_) => None,
-    }
-}
 
 /// Runs seeds with one injected bug until one fails.
 fn find_detecting_seed(args: &Args, broken: Bug) -> io::Result<BugResult> {
@@ -210,9 +204,9 @@ fn find_detecting_seed(args: &Args, broken: Bug) -> io::Result<BugResult> {
     let last = first + args.seeds.max(1) - 1;
     let directed = scenario(broken);
     let mut found = None;
-    for seed in (first..=last).filter(|seed| broken.may_show_in(*seed, args.seconds)) {
+    for seed in (first..=last).filter(|seed| bug::may_show_in(broken, *seed, args.seconds)) {
         let failure = match directed {
-            Some(bug) => directed::play_bug(bug, seed, true).and_then(Result::err),
+            Some(bug) => directed::play(bug, seed, true).and_then(Result::err),
             None => run_seed(args, seed, Some(broken))?.failure,
         };
         if let Some(failure) = failure {
@@ -220,7 +214,7 @@ fn find_detecting_seed(args: &Args, broken: Bug) -> io::Result<BugResult> {
             break;
         }
     }
-    let name = broken.name().to_owned();
+    let name = bug::name(broken).to_owned();
     if args.output == Output::Text {
         match &found {
             Some((seed, failure)) => println!("{name}: caught by seed {seed}: {failure}"),
@@ -350,10 +344,10 @@ fn run_seed(args: &Args, seed: u64, broken: Option<Bug>) -> io::Result<RunResult
     let program = std::env::current_exe()?;
     if args.liveness {
         process::run_liveness(&program, &settings, &mode(args))
-    } else if args.twice && settings.broken.is_some() == broken.is_some() {
+    } else if args.twice {
         process::run_twice(&program, &settings)
     } else {
-        process::run_with(&program, &settings, broken)
+        process::run(&program, &settings)
     }
 }
 
@@ -370,7 +364,7 @@ fn settings(args: &Args, seed: u64, broken: Option<Bug>) -> Settings {
     Settings {
         seed,
         seconds: args.seconds,
-        broken: broken.and_then(core),
+        broken,
         log: args.log,
         trace: false,
     }

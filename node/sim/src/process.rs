@@ -7,26 +7,17 @@ use std::{
     process::{Command, Stdio},
 };
 
-use crate::{
-    bug::Bug,
-    campaign::{RunResult, Settings},
-};
+use flower_store::sabotage::Bug;
+use crate::campaign::{RunResult, Settings};
 
 /// Runs one simulation in a child process. `program` is flower-sim.
 ///
 /// # Errors
 /// When the process cannot be started or ends without a verdict.
 pub fn run(program: &Path, settings: &Settings) -> io::Result<RunResult> {
-    run_with(program, settings, settings.broken.map(Bug::Core))
+    run_child(program, settings, settings.broken, None)
 }
 
-/// Like [`run`], with any injected bug in place of that of the settings.
-///
-/// # Errors
-/// As [`run`].
-pub fn run_with(program: &Path, settings: &Settings, bug: Option<Bug>) -> io::Result<RunResult> {
-    run_child(program, settings, bug, None)
-}
 
 /// Runs a simulation twice, and reports the first difference as a failure.
 ///
@@ -35,7 +26,7 @@ pub fn run_with(program: &Path, settings: &Settings, bug: Option<Bug>) -> io::Re
 pub fn run_twice(program: &Path, settings: &Settings) -> io::Result<RunResult> {
     let dir = tempfile::tempdir()?;
     let (one, two) = (dir.path().join("one"), dir.path().join("two"));
-    let bug = settings.broken.map(Bug::Core);
+    let bug = settings.broken;
     let mut first = run_child(program, settings, bug, Some(&one))?;
     let second = run_child(program, settings, bug, Some(&two))?;
     let same = (&first.hash, first.hashed) == (&second.hash, second.hashed);
@@ -60,7 +51,7 @@ fn run_child(
     let mut command = Command::new(program);
     command.args(["--seconds", &settings.seconds.to_string()]);
     if let Some(bug) = bug {
-        command.args(["--break", bug.name()]);
+        command.args(["--break", bug::name(bug)]);
     }
     if let Some(trace) = trace {
         command.arg("--trace").arg(trace);

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use flower_sim::{bug::Bug, figures, seeds::MUST_REACH};
+use flower_sim::{bug, figures, seeds::MUST_REACH};
 use serde::de::DeserializeOwned;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/testing.md");
@@ -41,10 +41,10 @@ fn the_page_reports_every_required_event_and_injected_bug() {
     for event in MUST_REACH {
         row(figures::label(event));
     }
-    for bug in Bug::all() {
-        let row = row(&format!("`{}`", bug.name()));
+    for bug in bug::all() {
+        let row = row(&format!("`{}`", bug::name(bug)));
         let detected =
-            row.contains("seed ") && row.ends_with(&format!("| yes | {} |", bug.description()));
+            row.contains("seed ") && row.ends_with(&format!("| yes | {} |", bug::description(bug)));
         assert!(detected, "{row}");
     }
     assert!(results.contains("; none failed."));

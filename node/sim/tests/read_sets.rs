@@ -6,7 +6,7 @@ use flower_sim::{
     node::NodeLimits,
     simulation::{Shape, Simulation},
 };
-use flower_store::sabotage::{self, CoreBug};
+use flower_store::sabotage::{self, Bug};
 use serde_json::{Value, json};
 
 /// Number of concurrent appends.
@@ -17,9 +17,9 @@ fn hosts() -> Vec<String> {
 }
 
 /// The list positions returned to writers that all started at once.
-fn places(seed: u64, broken: Option<CoreBug>) -> Vec<u64> {
+fn places(seed: u64, broken: Option<Bug>) -> Vec<u64> {
     entropy::with_seed(seed, || {
-        sabotage::set(broken);
+        sabotage::inject(broken);
         let mut sim = Simulation::new(&Shape {
             seed,
             hosts: hosts(),
@@ -41,7 +41,7 @@ fn places(seed: u64, broken: Option<CoreBug>) -> Vec<u64> {
             });
             futures::future::join_all(appends).await
         });
-        sabotage::set(None);
+        sabotage::inject(None);
         let mut places: Vec<u64> = result.iter().filter_map(Value::as_u64).collect();
         places.sort_unstable();
         places
@@ -59,7 +59,7 @@ fn a_shared_range_read_serializes_mutations() {
         );
     }
     // Without the range in the read set, the check fails.
-    let forgets = Some(CoreBug::CertificateForgetsRange);
+    let forgets = Some(Bug::CertificateForgetsRange);
     let caught = (1..=3).any(|seed| places(seed, forgets) != all);
     assert!(caught, "a read set without ranges is not detected");
 }

@@ -9,7 +9,8 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use flower_sim::{bug::Bug, campaign::RunResult, process, seeds};
+use flower_store::sabotage::Bug;
+use flower_sim::{bug, campaign::RunResult, process, seeds};
 
 use crate::{
     campaign::{assert_passed, program, settings},
@@ -54,7 +55,7 @@ fn search(
 }
 
 fn run(seed: u64, bug: Option<Bug>) -> RunResult {
-    process::run_with(program(), &settings(seed), bug).unwrap()
+    process::run(program(), &flower_sim::campaign::Settings { broken: bug, ..settings(seed) }).unwrap()
 }
 
 #[test]
@@ -86,20 +87,20 @@ fn every_job_takes_effect_once_with_more_seeds() {
 }
 
 fn bug(test: &str) -> Bug {
-    Bug::named(&test.replace('_', "-")).expect("the test is named after a bug")
+    bug::named(&test.replace('_', "-")).expect("the test is named after a bug")
 }
 
 /// Finds a seed whose run fails with the bug, with a message that starts with `checker`, and passes
 /// without it.
 fn assert_caught(bug: Bug, first: u64, checker: &str) {
-    let suitable = (first..).filter(|seed| bug.may_show_in(*seed, seeds::SECONDS));
+    let suitable = (first..).filter(|seed| bug::may_show_in(bug, *seed, seeds::SECONDS));
     let searched = search(suitable, |seed| {
         let failure = run(seed, Some(bug)).failure;
         failure.is_some_and(|why| why.starts_with(checker))
     });
     match searched {
         Ok(seed) => assert_passed(&run(seed, None)),
-        Err(limit) => panic!("{} was not caught within {limit}", bug.name()),
+        Err(limit) => panic!("{} was not caught within {limit}", bug::name(bug)),
     }
 }
 

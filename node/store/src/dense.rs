@@ -21,7 +21,6 @@ use crate::{
     view::Totals,
 };
 
-#[cfg(feature = "sim")]
 pub use block::{is_block, sample_block};
 pub(crate) use gap::LastGap;
 pub(crate) use read::{get, scan, visit_block};

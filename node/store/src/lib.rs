@@ -15,14 +15,12 @@
 
 mod backend;
 pub mod compaction;
-#[cfg(feature = "sim")]
 pub mod contract;
 mod damage;
 pub mod data_dir;
 mod dense;
 pub mod disk;
 pub mod error;
-#[cfg(feature = "sim")]
 pub mod fuzz;
 pub mod log;
 mod misses;
@@ -32,7 +30,6 @@ pub mod record;
 pub mod recovery;
 pub mod sabotage;
 mod scrub;
-#[cfg(feature = "sim")]
 pub mod sim_disk;
 mod sizes;
 pub mod snapshot;
@@ -46,7 +43,6 @@ pub use damage::is_damage;
 pub use data_dir::{
     AdoptError, DataDir, DirReport, DirSettings, Identity, OpenDir, Opened, is_opening, went_back,
 };
-#[cfg(feature = "sim")]
 pub use dense::{is_block, sample_block};
 pub use disk::{Disk, DiskSpace, FileName, RealDisk};
 pub use error::{Fatal, OpenError};
@@ -54,7 +50,6 @@ pub use log::{Bounds, Flushed, Log, LogReader, LogStats};
 pub use record::{BadRecord, LogPosition, LogRecord, Payload};
 pub use recovery::Accepted;
 pub use scrub::{ScrubProgress, ScrubStep};
-#[cfg(feature = "sim")]
 pub use sim_disk::SimDisk;
 pub use snapshot::{Readable, Received, Receiving, SnapshotError, SnapshotReader, Verified};
 pub use state::{
@@ -66,7 +61,6 @@ pub use view::{Measurement, StateView, Totals, Views};
 /// Items that only Flower's own crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    #[cfg(feature = "sim")]
     pub use crate::sim_disk::latency::{Latency, ReadStats};
     pub use crate::{
         dense::dense_bytes,

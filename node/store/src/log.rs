@@ -19,7 +19,7 @@ use crate::{
     disk::{Disk, FileName},
     error::{Fatal, OpenError},
     record::{LogPosition, LogRecord},
-    sabotage::{CoreBug, has_bug},
+    sabotage::{Bug, has_bug},
     state::Checkpointed,
     tables::{LOG, OWN, own},
 };
@@ -282,7 +282,7 @@ impl Log {
     /// If the state is not durable up to `upto`, because the log is then the only durable copy.
     pub fn purge(&self, upto: LogPosition, behind: &Checkpointed) -> Result<(), Fatal> {
         if behind.position().map(|position| position.index) < Some(upto.index)
-            && !has_bug(CoreBug::PurgePastCheckpoint)
+            && !has_bug(Bug::PurgePastCheckpoint)
         {
             return Err(Fatal::new(format!(
                 "cannot purge the log up to {upto}: the state is durable only up to {}",

@@ -1,4 +1,4 @@
-//! Hooks for the simulator, which do nothing without the `sim` feature:
+//! Hooks for the simulator, which do nothing in a build without debug assertions:
 //!
 //! - Injected bugs, which prove that the simulator detects violations. Each omits or
 //!   inverts one step that a guarantee depends on.
@@ -7,11 +7,11 @@
 //! - A record of the votes that members may have sent, which only the members can observe.
 //! - Substitutes for services that a node reaches without its `Env`, such as the backup store.
 
+use std::{any::Any, cell::{Cell, RefCell}, cmp::Ordering, collections::BTreeMap};
+
 /// A bug that can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CoreBug {
-    /// A restarted leader resumes its term.
-    LeaderRestore,
+pub enum Bug {
     /// A log flush is not durable.
     NoFlush,
     /// A vote is sent before it is durable.
@@ -38,53 +38,6 @@ pub enum CoreBug {
     WatchSkips,
     /// A member without data votes in place of its predecessor.
     WipedNodeVotes,
-}
-
-impl CoreBug {
-    /// All of them.
-    pub const ALL: [Self; 14] = [
-        Self::LeaderRestore,
-        Self::NoFlush,
-        Self::VoteAfterLog,
-        Self::FenceBeforeCommit,
-        Self::PurgePastCheckpoint,
-        Self::CheckpointAheadOfLog,
-        Self::ReceiptOutsidePatch,
-        Self::MemberIdReused,
-        Self::WrongMemberAccepted,
-        Self::StaleAdminCall,
-        Self::CertificateForgetsRange,
-        Self::ReaderRecordNotWritten,
-        Self::WatchSkips,
-        Self::WipedNodeVotes,
-    ];
-
-    /// Its name on a command line.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::LeaderRestore => "leader-restore",
-            Self::NoFlush => "no-flush",
-            Self::VoteAfterLog => "vote-after-log",
-            Self::FenceBeforeCommit => "fence-before-commit",
-            Self::PurgePastCheckpoint => "purge-past-checkpoint",
-            Self::CheckpointAheadOfLog => "checkpoint-ahead-of-log",
-            Self::ReceiptOutsidePatch => "receipt-outside-patch",
-            Self::MemberIdReused => "member-id-reused",
-            Self::WrongMemberAccepted => "wrong-member-accepted",
-            Self::StaleAdminCall => "stale-admin-call",
-            Self::CertificateForgetsRange => "certificate-forgets-range",
-            Self::ReaderRecordNotWritten => "reader-record-not-written",
-            Self::WatchSkips => "watch-skips",
-            Self::WipedNodeVotes => "wiped-node-votes",
-        }
-    }
-}
-
-/// A bug that can be injected into indexes, end users, timestamps, backups or files. These are not
-/// variants of [`CoreBug`], because that released type is exhaustive.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum FeatureBug {
     /// The range reads of a user's mutation, and so its uniqueness checks, are not validated.
     UniqueNotValidated,
     /// A mutation's reads of totals are not validated.
@@ -115,7 +68,6 @@ pub enum FeatureBug {
 
 /// A fix that its regression test can revert.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Fix {
     /// A forwarded call's outcome stays unknown when the next leader rejects its retry.
     OutcomeStaysUnknown,
@@ -159,171 +111,107 @@ pub enum Fix {
     LogReadOffRaftThread,
 }
 
-#[cfg(feature = "sim")]
-mod switched {
-    use std::{
-        any::Any,
-        cell::{Cell, RefCell},
-        cmp::Ordering,
-        collections::BTreeMap,
+const ENABLED: bool = cfg!(debug_assertions);
+
+/// A vote: its term, its candidate, and whether that candidate is the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct SentVote {
+    term: u64,
+    candidate: u64,
+    leads: bool,
+}
+
+thread_local! {
+    static SENT: RefCell<BTreeMap<u64, SentVote>> = const { RefCell::new(BTreeMap::new()) };
+    static FORGOTTEN: RefCell<Option<String>> = const { RefCell::new(None) };
+    static BROKEN: Cell<Option<Bug>> = const { Cell::new(None) };
+    static REVERTED: Cell<Option<Fix>> = const { Cell::new(None) };
+    static SUBSTITUTE: RefCell<Option<Box<dyn Any>>> = const { RefCell::new(None) };
+    static REACHED: RefCell<BTreeMap<&'static str, u64>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+/// Whether this thread's simulation has this bug injected.
+#[inline]
+pub fn has_bug(what: Bug) -> bool {
+    if !ENABLED { return false; }
+    // The release build checks that its binaries lack this string.
+    std::hint::black_box("flower-simulator-hooks");
+    BROKEN.get() == Some(what)
+}
+
+/// Sets or clears the injected bug of this thread's simulation.
+pub fn inject(what: Option<Bug>) {
+    BROKEN.set(what);
+    SENT.take();
+    FORGOTTEN.take();
+}
+
+
+
+/// Whether this thread's simulation runs without this fix.
+#[inline]
+pub fn is_reverted(fix: Fix) -> bool {
+ ENABLED &&     REVERTED.get() == Some(fix)
+}
+
+/// Sets or clears the reverted fix of this thread's simulation.
+pub fn revert(fix: Option<Fix>) {
+    REVERTED.set(fix);
+}
+
+/// The substitute that this thread's simulation has set, if it has type `T`.
+pub fn substitute<T: Clone + 'static>() -> Option<T> {
+if !ENABLED { return None; }
+    SUBSTITUTE.with_borrow(|service| service.as_ref()?.downcast_ref().cloned())
+}
+
+/// Replaces the substitute of this thread's simulation.
+pub fn set_substitute<T: 'static>(service: T) {
+    SUBSTITUTE.set(Some(Box::new(service)));
+}
+
+/// Records that this thread's simulation reached a state.
+#[inline]
+pub fn reach(state: &'static str) {
+if !ENABLED { return; }
+    REACHED.with_borrow_mut(|all| *all.entry(state).or_default() += 1);
+}
+
+/// Records that a member may send this vote from now on.
+pub fn vote_sent(member: u64, (term, candidate, leads): (u64, u64, bool)) {
+if !ENABLED { return; }
+    let reported = SentVote {
+        term,
+        candidate,
+        leads,
     };
+    SENT.with_borrow_mut(|all| all.insert(member, reported));
+}
 
-    use super::{CoreBug, FeatureBug, Fix};
-
-    /// A vote: its term, its candidate, and whether that candidate is the leader.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-    struct SentVote {
-        term: u64,
-        candidate: u64,
-        leads: bool,
-    }
-
-    thread_local! {
-        static SENT: RefCell<BTreeMap<u64, SentVote>> = const { RefCell::new(BTreeMap::new()) };
-        static FORGOTTEN: RefCell<Option<String>> = const { RefCell::new(None) };
-        static BROKEN: Cell<Option<CoreBug>> = const { Cell::new(None) };
-        static INJECTED: Cell<Option<FeatureBug>> = const { Cell::new(None) };
-        static REVERTED: Cell<Option<Fix>> = const { Cell::new(None) };
-        static SUBSTITUTE: RefCell<Option<Box<dyn Any>>> = const { RefCell::new(None) };
-        static REACHED: RefCell<BTreeMap<&'static str, u64>> = const { RefCell::new(BTreeMap::new()) };
-    }
-
-    /// Whether this thread's simulation has this bug injected.
-    pub fn has_bug(what: CoreBug) -> bool {
-        // The release build checks that its binaries lack this string.
-        std::hint::black_box("flower-simulator-hooks");
-        BROKEN.get() == Some(what)
-    }
-
-    /// Sets or clears the injected bug of this thread's simulation.
-    pub fn set(what: Option<CoreBug>) {
-        BROKEN.set(what);
-        SENT.take();
-        FORGOTTEN.take();
-    }
-
-    /// Like [`is_broken`], for a [`FeatureBug`].
-    pub fn is_injected(bug: FeatureBug) -> bool {
-        INJECTED.get() == Some(bug)
-    }
-
-    /// Like [`set`], for a [`FeatureBug`].
-    pub fn inject(bug: Option<FeatureBug>) {
-        INJECTED.set(bug);
-    }
-
-    /// Whether this thread's simulation runs without this fix.
-    pub fn is_reverted(fix: Fix) -> bool {
-        REVERTED.get() == Some(fix)
-    }
-
-    /// Sets or clears the reverted fix of this thread's simulation.
-    pub fn revert(fix: Option<Fix>) {
-        REVERTED.set(fix);
-    }
-
-    /// The substitute that this thread's simulation has set, if it has type `T`.
-    pub fn substitute<T: Clone + 'static>() -> Option<T> {
-        SUBSTITUTE.with_borrow(|service| service.as_ref()?.downcast_ref().cloned())
-    }
-
-    /// Replaces the substitute of this thread's simulation.
-    pub fn set_substitute<T: 'static>(service: T) {
-        SUBSTITUTE.set(Some(Box::new(service)));
-    }
-
-    /// Records that this thread's simulation reached a state.
-    pub fn reach(state: &'static str) {
-        REACHED.with_borrow_mut(|all| *all.entry(state).or_default() += 1);
-    }
-
-    /// Records that a member may send this vote from now on.
-    pub fn vote_sent(member: u64, (term, candidate, leads): (u64, u64, bool)) {
-        let reported = SentVote {
-            term,
-            candidate,
-            leads,
-        };
-        SENT.with_borrow_mut(|all| all.insert(member, reported));
-    }
-
-    /// Checks that the vote which a starting member loaded covers every vote that it may have sent.
-    pub fn vote_found(member: u64, found: Option<(u64, u64, bool)>) {
-        let Some(reported) = SENT.with_borrow(|all| all.get(&member).copied()) else {
-            return;
-        };
-        let (term, candidate, leads) = found.unwrap_or_default();
-        let known = match (term, leads).cmp(&(reported.term, reported.leads)) {
-            Ordering::Less => false,
-            Ordering::Equal => candidate == reported.candidate,
-            Ordering::Greater => true,
-        };
-        if !known {
-            let why =
-                format!("member {member:016x} told {reported:?}, and found {found:?} afterwards");
-            FORGOTTEN.with_borrow_mut(|first| first.get_or_insert(why).truncate(400));
-        }
-    }
-
-    /// The first vote on this thread that was sent and then lost.
-    pub fn vote_forgotten() -> Option<String> {
-        FORGOTTEN.with_borrow(Clone::clone)
-    }
-
-    /// Returns and resets the number of times that each state was reached on this thread.
-    pub fn take_reached() -> BTreeMap<&'static str, u64> {
-        REACHED.take()
+/// Checks that the vote which a starting member loaded covers every vote that it may have sent.
+pub fn vote_found(member: u64, found: Option<(u64, u64, bool)>) {
+    let Some(reported) = SENT.with_borrow(|all| all.get(&member).copied()) else {
+        return;
+    };
+    let (term, candidate, leads) = found.unwrap_or_default();
+    let known = match (term, leads).cmp(&(reported.term, reported.leads)) {
+        Ordering::Less => false,
+        Ordering::Equal => candidate == reported.candidate,
+        Ordering::Greater => true,
+    };
+    if !known {
+        let why =
+            format!("member {member:016x} told {reported:?}, and found {found:?} afterwards");
+        FORGOTTEN.with_borrow_mut(|first| first.get_or_insert(why).truncate(400));
     }
 }
 
-#[cfg(feature = "sim")]
-pub use switched::{
-    has_bug, inject, is_injected, is_reverted, reach, revert, set, set_substitute, substitute,
-    take_reached, vote_forgotten, vote_found, vote_sent,
-};
-
-#[doc(hidden)]
-pub use self::{CoreBug as Break, has_bug as is_broken, vote_sent as vote_told};
-
-/// Always false without the `sim` feature.
-#[cfg(not(feature = "sim"))]
-#[inline]
-pub const fn is_injected(_: FeatureBug) -> bool {
-    false
+/// The first vote on this thread that was sent and then lost.
+pub fn vote_forgotten() -> Option<String> {
+    FORGOTTEN.with_borrow(Clone::clone)
 }
 
-/// Always false without the `sim` feature.
-#[cfg(not(feature = "sim"))]
-#[inline]
-pub const fn is_reverted(_: Fix) -> bool {
-    false
+/// Returns and resets the number of times that each state was reached on this thread.
+pub fn take_reached() -> BTreeMap<&'static str, u64> {
+    REACHED.take()
 }
-
-/// Always `None` without the `sim` feature.
-#[cfg(not(feature = "sim"))]
-#[inline]
-pub const fn substitute<T>() -> Option<T> {
-    None
-}
-
-/// Always false without the `sim` feature.
-#[cfg(not(feature = "sim"))]
-#[inline]
-pub const fn has_bug(_: CoreBug) -> bool {
-    false
-}
-
-/// Does nothing without the `sim` feature.
-#[cfg(not(feature = "sim"))]
-#[inline]
-pub const fn reach(_: &'static str) {}
-
-/// Does nothing without the `sim` feature.
-#[cfg(not(feature = "sim"))]
-#[inline]
-pub const fn vote_sent(_: u64, _: (u64, u64, bool)) {}
-
-/// Does nothing without the `sim` feature.
-#[cfg(not(feature = "sim"))]
-#[inline]
-pub const fn vote_found(_: u64, _: Option<(u64, u64, bool)>) {}

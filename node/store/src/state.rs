@@ -48,7 +48,6 @@ impl Checkpointed {
     }
 
     /// For tests of a log without a state.
-    #[cfg(feature = "sim")]
     pub fn pretend(position: LogPosition) -> Self {
         Self(Some(position))
     }

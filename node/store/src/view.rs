@@ -34,7 +34,7 @@ mod partitions;
 mod prefetch;
 mod read_ahead;
 pub(crate) mod stored;
-#[cfg(all(test, feature = "sim"))]
+#[cfg(test)]
 mod tests;
 
 pub use partitions::Measurement;

@@ -70,7 +70,6 @@ fn label(text: &str) -> Result<(String, String), &'static str> {
 /// # Errors
 /// If the process cannot start, or stops for any reason other than SIGTERM.
 pub async fn run(args: RunArgs) -> anyhow::Result<()> {
-    #[cfg(feature = "failpoints")]
     crate::failpoint::check().map_err(anyhow::Error::msg)?;
     let client = client().await?;
     let ctx = Arc::new(context(&args, client.clone())?);

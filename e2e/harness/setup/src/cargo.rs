@@ -2,16 +2,13 @@
 
 use std::ffi::OsString;
 
-/// The packages that only the parts `tools` and `compatibility` build.
-pub const TOOLS: [&str; 4] = [
+/// The packages that only the part `tools` builds.
+pub const TOOLS: [&str; 3] = [
     "flower-bench",
     "flower-compare",
     "flower-fuzz",
-    "flower-released-paths",
 ];
 
-/// Builds with the profile of `cargo test`, in which the server is optimized.
-pub const BUILD: [&str; 2] = ["build", "--profile=test"];
 
 /// The targets of the default tests. Unit tests would compile every library a second time.
 pub const DEFAULT_TARGETS: [&str; 2] = ["--bins", "--test=it"];

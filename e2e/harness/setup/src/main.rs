@@ -66,7 +66,7 @@ fn exec_harness(args: &[OsString]) -> std::io::Error {
 
 fn cargo_build() -> Command {
     let mut command = Command::new("cargo");
-    command.args(cargo::BUILD).args(cargo::packages());
+    command.arg("build").args(cargo::packages());
     for name in cargo::package_variables() {
         command.env_remove(name);
     }

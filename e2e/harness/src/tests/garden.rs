@@ -24,7 +24,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .apply(json!({"groups": 2, "replicas": 1, "app": null}))
         .await?;
-    checks::execute("cargo build --quiet --profile=test --workspace --bin flower-compare").await?;
+    checks::execute("cargo build --quiet --workspace --bin flower-compare").await?;
     flower.ready().await?;
     let (client, admin) = (flower.token("client").await?, flower.token("admin").await?);
     let (service, admin_url) = (flower.service().await?, tenant::admin_url(&flower).await?);

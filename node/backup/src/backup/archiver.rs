@@ -12,10 +12,7 @@ use flower_runtime::{
     env::{Mono, ThreadId},
     memory::{Owner, Reservation},
 };
-use flower_store::{
-    LogReader, Payload,
-    sabotage::{FeatureBug, Fix, is_injected, is_reverted},
-};
+use flower_store::{LogReader, Payload, sabotage::{Bug, Fix, has_bug, is_reverted}};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -302,7 +299,7 @@ impl Archiver {
                 .await?;
             let bytes = chunk.len() as u64;
             let uploaded = archive.upload(&folder, &name, chunk).await;
-            if !is_injected(FeatureBug::UploadErrorIgnored) {
+            if !has_bug(Bug::UploadErrorIgnored) {
                 uploaded?;
             }
             self.remember(range, bytes);

@@ -4,7 +4,7 @@
 //! entry was written. The leader records such periods, and a restore refuses any time that they
 //! make ambiguous. The store's modification times are a second, independent clock.
 
-use flower_store::sabotage::{FeatureBug, is_injected};
+use flower_store::sabotage::{Bug, has_bug};
 use serde::{Deserialize, Serialize};
 
 use super::{catalog::format_time, format::Point};
@@ -250,7 +250,7 @@ impl ClockRecord {
                 && !self.periods.iter().any(doubts)
         };
         plausible(bound.index, bound.at_ms)
-            || is_injected(FeatureBug::WrongClockTrusted)
+            || has_bug(Bug::WrongClockTrusted)
             || self.readings.iter().any(|reading| {
                 reading.index < bound.index
                     && reading.at_ms >= target_ms

@@ -12,10 +12,7 @@ use flower_runtime::{
     env::{Env, ThreadId},
     memory::Owner,
 };
-use flower_store::{
-    LogRecord, Payload, Received, Receiving, SnapshotError, Verified,
-    sabotage::{FeatureBug, is_injected},
-};
+use flower_store::{LogRecord, Payload, Received, Receiving, SnapshotError, Verified, sabotage::{Bug, has_bug}};
 use futures::StreamExt;
 
 use super::{
@@ -217,7 +214,7 @@ fn stamp_if_after(record: &LogRecord, target: Target) -> Option<u64> {
         return None;
     };
     let after = match target {
-        Target::TimeMs(at) if is_injected(FeatureBug::RestoreOvershoots) => {
+        Target::TimeMs(at) if has_bug(Bug::RestoreOvershoots) => {
             entry.stamp_ms > at + 200
         }
         Target::TimeMs(at) => entry.stamp_ms > at,

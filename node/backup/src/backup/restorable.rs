@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use flower_api::GroupId;
 use flower_engine::admin::files::sweep::{Restorable, Span};
-use flower_store::sabotage::{FeatureBug, is_injected};
+use flower_store::sabotage::{Bug, has_bug};
 
 use super::{
     Backups,
@@ -17,7 +17,7 @@ impl Backups {
         let Some(archive) = &self.archive else {
             return Ok(None);
         };
-        if is_injected(FeatureBug::SweepIgnoresWindow) {
+        if has_bug(Bug::SweepIgnoresWindow) {
             return Ok(None);
         }
         // The archive may then belong to another copy of this cluster, and so may the files.

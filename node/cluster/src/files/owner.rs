@@ -11,7 +11,7 @@ use flower_api::{
     wire::Problem,
 };
 use flower_engine::admin::files::are_enabled;
-use flower_store::sabotage::{FeatureBug, is_injected};
+use flower_store::sabotage::{Bug, has_bug};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
@@ -108,7 +108,7 @@ impl Ownership {
                 None => claim(&store, &folder, &identity, &files.new_name()).await,
             }
         };
-        let is_ignored = is_injected(FeatureBug::FolderOwnerIgnored);
+        let is_ignored = has_bug(Bug::FolderOwnerIgnored);
         let is_own = is_own.await.map(|is_own| is_own || is_ignored);
         self.record(files, &notes, is_own)
     }

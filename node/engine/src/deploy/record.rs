@@ -123,7 +123,6 @@ pub(super) fn decode_bundle(hash: &str, value: &[u8]) -> Result<Deployment, View
         manifest: stored.manifest,
         index_names: stored.index_names,
         generation: stored.generation,
-        #[cfg(feature = "planted")]
         planted: None,
         revision: Revision(u64::from_be_bytes(*revision)),
     })

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flower_api::{access::unauthenticated, internal::errors, wire::Problem};
-use flower_store::sabotage::{FeatureBug, is_injected};
+use flower_store::sabotage::{Bug, has_bug};
 use jsonwebtoken::{
     Validation,
     errors::{Error, ErrorKind},
@@ -110,7 +110,7 @@ impl Verifier {
 
     /// Fails if the token has expired, is not valid yet, or its key has been withdrawn.
     pub fn check_current(&self, user: &User, now_ms: u64) -> Result<(), Box<Problem>> {
-        if now_ms >= user.valid_ms.end && !is_injected(FeatureBug::ExpiryIgnored) {
+        if now_ms >= user.valid_ms.end && !has_bug(Bug::ExpiryIgnored) {
             Err(outdated("has expired"))
         } else if now_ms + SKEW_MS < user.valid_ms.start {
             Err(Rejection::Invalid("its 'nbf' claim is in the future".into()).into())

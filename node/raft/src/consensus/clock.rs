@@ -13,7 +13,7 @@ use std::{
 
 use flower_api::MemberId;
 use flower_runtime::env::{Clock, Env, Fatal, Fut, Mono};
-use flower_store::sabotage::{FeatureBug, is_injected};
+use flower_store::sabotage::{Bug, has_bug};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -85,7 +85,7 @@ impl AgreedClock {
 impl Clock for AgreedClock {
     fn wall_ms(&self) -> u64 {
         let offset_ms = self.offset_ms.load(Relaxed);
-        if offset_ms == UNCHECKED || is_injected(FeatureBug::ClockNotCompared) {
+        if offset_ms == UNCHECKED || has_bug(Bug::ClockNotCompared) {
             return self.own.wall_ms();
         }
         let own_ms = self.own_ms();

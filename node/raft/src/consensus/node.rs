@@ -12,7 +12,7 @@ use flower_api::{
 use flower_runtime::env::{Env, Fatal, ThreadId};
 use flower_store::{
     DataDir, DirReport, DirSettings, OpenDir, Opened,
-    sabotage::{CoreBug, has_bug},
+    sabotage::{Bug, has_bug},
 };
 use rand::Rng;
 
@@ -62,7 +62,7 @@ impl Node {
     /// port is taken.
     pub async fn open(env: &Env, settings: NodeSettings) -> Result<Self, Fatal> {
         let group = settings.directory.group;
-        let mint = match has_bug(CoreBug::MemberIdReused) {
+        let mint = match has_bug(Bug::MemberIdReused) {
             false => MemberId(env.seeds.child("member id").rng().next_u64()),
             true => named(&settings.name),
         };
@@ -152,7 +152,7 @@ impl Node {
     }
 }
 
-/// A member id derived from the name instead of the volume, for [`CoreBug::MemberIdReused`].
+/// A member id derived from the name instead of the volume, for [`Bug::MemberIdReused`].
 fn named(name: &str) -> MemberId {
     let bytes = name.bytes().map(u64::from);
     MemberId(bytes.fold(7, |id, byte| id.wrapping_mul(31).wrapping_add(byte)))

@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use flower_api::MemberId;
 use flower_runtime::env::{Env, Mono};
-use flower_store::sabotage::{CoreBug, has_bug};
+use flower_store::sabotage::{Bug, has_bug};
 use openraft::{
     ReadPolicy, ServerState,
     async_runtime::watch::WatchReceiver,
@@ -130,7 +130,7 @@ impl Shared {
     }
 
     async fn ask(&self) -> ReadIndexResult {
-        if has_bug(CoreBug::FenceBeforeCommit)
+        if has_bug(Bug::FenceBeforeCommit)
             && let Some(read_index) = unconfirmed(&self.raft)
         {
             return Ok(read_index);
@@ -191,7 +191,7 @@ impl Shared {
     }
 }
 
-/// A read index without quorum confirmation, for [`CoreBug::FenceBeforeCommit`].
+/// A read index without quorum confirmation, for [`Bug::FenceBeforeCommit`].
 pub(super) fn unconfirmed(raft: &Raft) -> Option<ReadIndex> {
     let metrics = raft.metrics().borrow_watched().clone();
     let leads = metrics.state == ServerState::Leader;

@@ -1,6 +1,6 @@
 //! Directed plans, and searches with random ones.
 
-use flower_store::sabotage::FeatureBug;
+use flower_store::sabotage::Bug;
 
 use super::{
     Coverage,
@@ -22,7 +22,7 @@ fn reaches(operations: &[Operation], states: &[&str]) {
     }
 }
 
-fn fails(operations: &[Operation], bug: FeatureBug, check: &str) {
+fn fails(operations: &[Operation], bug: Bug, check: &str) {
     let why = run(&Plan::directed(operations), Some(bug)).expect_err("the bug is detected");
     assert!(why.starts_with(check), "{why}");
 }
@@ -88,9 +88,9 @@ mod searches {
     #[test]
     #[ignore = "in the part injected-bugs"]
     fn each_missing_protection_is_detected() {
-        fails(PROTECTED, FeatureBug::SweepIgnoresWindow, "window:");
-        fails(PROTECTED, FeatureBug::SweepIgnoresPins, "pin:");
-        fails(MISSING_PIN, FeatureBug::MissingPinForgotten, "pin:");
+        fails(PROTECTED, Bug::SweepIgnoresWindow, "window:");
+        fails(PROTECTED, Bug::SweepIgnoresPins, "pin:");
+        fails(MISSING_PIN, Bug::MissingPinForgotten, "pin:");
     }
 
     #[test]
@@ -113,7 +113,7 @@ mod searches {
     #[ignore = "in the part injected-bugs"]
     fn a_cluster_with_the_same_id_stores_nothing_for_the_other_to_delete() {
         reaches(NAMESAKE, &["namesake refused"]);
-        fails(NAMESAKE, FeatureBug::FolderOwnerIgnored, "live:");
+        fails(NAMESAKE, Bug::FolderOwnerIgnored, "live:");
     }
 
     #[test]

@@ -185,7 +185,6 @@ impl<'a> Decoded<'a> {
 }
 
 /// Whether a block under an empty key decodes, for fuzzers.
-#[cfg(feature = "sim")]
 pub fn is_block(block: &[u8]) -> bool {
     let buffer = &mut Vec::new();
     Decoded::new(&[], block)
@@ -193,7 +192,6 @@ pub fn is_block(block: &[u8]) -> bool {
 }
 
 /// An input that [`is_block`] accepts.
-#[cfg(feature = "sim")]
 pub fn sample_block() -> Vec<u8> {
     let rows =
         ["", "row 1", "row 2"].map(|key| (key, format!(r#"{{"name":"{key}","done":false}}"#)));

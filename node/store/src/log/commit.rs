@@ -8,7 +8,7 @@ use super::tail::{self, Changes};
 use crate::{
     backend::OpenFile,
     record::LogRecord,
-    sabotage::{CoreBug, has_bug},
+    sabotage::{Bug, has_bug},
     tables::{FORMAT, JOURNALED_FORMAT, LOG, OWN, own},
 };
 
@@ -27,7 +27,7 @@ pub(super) fn write(
 ) -> Result<u64, redb::Error> {
     let mut bytes = changes.disk_bytes;
     let mut txn = open.db.begin_write()?;
-    txn.set_durability(match has_bug(CoreBug::NoFlush) {
+    txn.set_durability(match has_bug(Bug::NoFlush) {
         false => Durability::Immediate,
         true => Durability::None,
     })?;

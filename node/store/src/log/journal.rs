@@ -16,7 +16,7 @@ use crate::{
     disk::{Disk, FileName},
     error::OpenError,
     record::LogRecord,
-    sabotage::{CoreBug, has_bug},
+    sabotage::{Bug, has_bug},
 };
 
 const FILE: FileName = FileName::Journal;
@@ -101,7 +101,7 @@ impl Journal {
             ]
             .concat(),
         )?;
-        if !has_bug(CoreBug::NoFlush) {
+        if !has_bug(Bug::NoFlush) {
             self.file.sync_data()?;
         }
         (self.next_index, self.offset) = (last.position.index + 1, end);

@@ -11,7 +11,7 @@ use crate::{
     error::Fatal,
     log::Flushed,
     record::LogPosition,
-    sabotage::{CoreBug, has_bug},
+    sabotage::{Bug, has_bug},
     sizes::Sizes,
 };
 
@@ -72,7 +72,7 @@ impl State {
             return Ok(None);
         };
         assert!(
-            log.covers(position) || has_bug(CoreBug::CheckpointAheadOfLog),
+            log.covers(position) || has_bug(Bug::CheckpointAheadOfLog),
             "a checkpoint at {position} with a log flushed up to {:?}",
             log.position()
         );

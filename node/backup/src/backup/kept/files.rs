@@ -11,7 +11,7 @@ use flower_engine::{
     admin::files::{self, sweep::created_ms},
     partition::{Partition, restore},
 };
-use flower_store::sabotage::{FeatureBug, is_injected};
+use flower_store::sabotage::{Bug, has_bug};
 use serde::{Deserialize, Serialize};
 
 use super::{index::Entry, lists};
@@ -139,7 +139,7 @@ impl Backups {
         let leader = self.leader().context("this node no longer leads")?;
         let folder = archive.kept().await?;
         let mut entries = leader.keeper.ledger.index().await?.entries;
-        entries.retain(|_| !is_injected(FeatureBug::SweepIgnoresPins));
+        entries.retain(|_| !has_bug(Bug::SweepIgnoresPins));
         let groups = entries.iter().flat_map(Entry::groups);
         let mut files = KeptFiles::new(groups.map(|group| group.files).sum(), salt);
         for entry in &entries {

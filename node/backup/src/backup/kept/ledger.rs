@@ -12,7 +12,7 @@ use flower_api::{
 };
 use flower_engine::{Space, View, key::meta};
 use flower_runtime::env::ThreadId;
-use flower_store::sabotage::{FeatureBug, is_injected};
+use flower_store::sabotage::{Bug, has_bug};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
@@ -89,7 +89,7 @@ impl Notes {
                 entry.is_sound() && entry.time_ms() == id.0 && entry.name() == note.name
             };
             if (note.pins.is_empty() && index.entries.iter().any(replaces))
-                || is_injected(FeatureBug::MissingPinForgotten)
+                || has_bug(Bug::MissingPinForgotten)
             {
                 return false;
             }

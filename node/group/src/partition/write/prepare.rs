@@ -13,7 +13,7 @@ use flower_engine::{
     receipt,
     sequencer::{Command, CommandStamp, Prepared, Reply},
 };
-use flower_store::sabotage::{CoreBug, has_bug};
+use flower_store::sabotage::{Bug, has_bug};
 
 use crate::workers::Isolates;
 use backfill::BatchRunner;
@@ -185,9 +185,9 @@ fn application(
         .ok_or_else(no_application))
 }
 
-/// Returns `patch` unchanged, except under [`CoreBug::ReaderRecordNotWritten`].
+/// Returns `patch` unchanged, except under [`Bug::ReaderRecordNotWritten`].
 fn with_readers(mut patch: PatchBuilder) -> PatchBuilder {
-    if has_bug(CoreBug::ReaderRecordNotWritten) {
+    if has_bug(Bug::ReaderRecordNotWritten) {
         let written = patch.range(Space::Readers, Bound::Unbounded, Bound::Unbounded);
         let keys: Vec<_> = written.map(|((_, key), _)| key.clone()).collect();
         for key in keys {

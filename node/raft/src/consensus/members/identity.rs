@@ -14,7 +14,7 @@ use flower_api::{
     ClusterId, GroupId, MemberId, capacity::Compaction, features::FeatureLevel, report::Recovery,
 };
 use flower_runtime::env::Fut;
-use flower_store::sabotage::{CoreBug, has_bug};
+use flower_store::sabotage::{Bug, has_bug};
 use tokio::sync::Mutex;
 
 use crate::consensus::transport::{
@@ -205,8 +205,8 @@ impl LocalMember {
     /// Decides whether to accept an authenticated peer. Has no side effects: the caller adopts the
     /// peer's cluster if needed.
     pub(crate) fn admission(&self, hello: &Hello) -> PeerDecision {
-        let let_in = has_bug(CoreBug::WrongMemberAccepted)
-            || hello.purpose == Purpose::Control && has_bug(CoreBug::WipedNodeVotes);
+        let let_in = has_bug(Bug::WrongMemberAccepted)
+            || hello.purpose == Purpose::Control && has_bug(Bug::WipedNodeVotes);
         let mine = self.cluster().filter(|_| hello.group == self.group);
         if mine.is_some_and(|mine| mine == hello.cluster) && hello.recovery != self.recovery() {
             return other_recovery(self.recovery(), hello.recovery);

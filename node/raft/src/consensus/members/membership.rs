@@ -11,7 +11,7 @@ use flower_api::{
     report::ConfigVersion,
     wire::Problem,
 };
-use flower_store::sabotage::{CoreBug, has_bug};
+use flower_store::sabotage::{Bug, has_bug};
 use openraft::{
     EntryPayload, Precondition,
     async_runtime::watch::WatchReceiver,
@@ -154,7 +154,7 @@ impl Members {
             .fence
             .configuration
             .is_some_and(|precondition| precondition != current)
-            && !has_bug(CoreBug::StaleAdminCall)
+            && !has_bug(Bug::StaleAdminCall)
         {
             return Err(stale(current, call.fence.configuration));
         }

@@ -13,7 +13,7 @@ use flower_api::{
     wire::Problem,
 };
 
-use flower_store::sabotage::{CoreBug, has_bug};
+use flower_store::sabotage::{Bug, has_bug};
 
 use crate::consensus::types::{Membership, Peer, raw};
 
@@ -59,7 +59,7 @@ pub(crate) fn plan(
     step: &MemberChange,
 ) -> Result<Option<Membership>, Problem> {
     if precondition.is_some_and(|precondition| precondition != seen.version)
-        && !has_bug(CoreBug::StaleAdminCall)
+        && !has_bug(Bug::StaleAdminCall)
     {
         return Err(stale(seen.version, precondition));
     }

@@ -14,7 +14,7 @@ use flower_api::ids::MemberId;
 use flower_runtime::env::{Env, Fatal, ThreadId};
 use flower_store::{
     Bounds, Flushed, Log, LogPosition, LogReader, LogRecord,
-    sabotage::{self, CoreBug, Fix, has_bug, is_reverted},
+    sabotage::{self, Bug, Fix, has_bug, is_reverted},
 };
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::{
@@ -102,7 +102,7 @@ impl FlushedLog {
     /// Flushes any pending writes, and returns the durable position.
     pub(crate) async fn flush(&self) -> io::Result<Flushed> {
         let known = *self.0.flushed.borrow();
-        if let Some(known) = known.filter(|_| has_bug(CoreBug::CheckpointAheadOfLog)) {
+        if let Some(known) = known.filter(|_| has_bug(Bug::CheckpointAheadOfLog)) {
             return Ok(known);
         }
         let done = self.0.wait_for_flush();
@@ -289,7 +289,7 @@ impl RaftLogStorage<Types> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let vote = WireVote::from(vote);
         self.shared.log.save_vote(encode(&vote));
-        if !has_bug(CoreBug::VoteAfterLog) {
+        if !has_bug(Bug::VoteAfterLog) {
             let flushed = self.shared.wait_for_flush().await;
             flushed.map_err(|_| gone(&self.shared.env))?;
         }

@@ -15,7 +15,7 @@ use flower_runtime::env::{Env, Fatal, ThreadId, ThreadLocal};
 use flower_store::{
     Applied, Checkpointed, LogPosition, Payload, ScrubProgress, State, StateStats, StateView,
     Verified, Views,
-    sabotage::{CoreBug, has_bug},
+    sabotage::{Bug, has_bug},
 };
 use futures::{Stream, StreamExt};
 use openraft::{
@@ -340,7 +340,7 @@ impl StateStore {
         }
         let log = loop {
             let flushed = self.0.log.flush().await?;
-            if flushed.position() >= applied || has_bug(CoreBug::CheckpointAheadOfLog) {
+            if flushed.position() >= applied || has_bug(Bug::CheckpointAheadOfLog) {
                 break flushed;
             }
             self.0.env.sleep(LOG_WAIT).await;
@@ -393,7 +393,7 @@ impl StateStore {
         let mut applied = self.applied();
         loop {
             let current = *self.0.checkpointed.borrow();
-            let past = has_bug(CoreBug::PurgePastCheckpoint);
+            let past = has_bug(Bug::PurgePastCheckpoint);
             if let Some(current) =
                 current.filter(|c| past || c.position().map(|p| p.index) >= Some(index))
             {
@@ -669,7 +669,7 @@ impl RaftSnapshotBuilder<Types> for StateStore {
 
     /// Writes only a checkpoint and metadata. The snapshot's contents are produced when it is sent.
     async fn build_snapshot(&mut self) -> io::Result<SmSnapshotOf<Types, Self>> {
-        if !has_bug(CoreBug::PurgePastCheckpoint) {
+        if !has_bug(Bug::PurgePastCheckpoint) {
             self.checkpoint().await?;
         }
         self.snapshot()

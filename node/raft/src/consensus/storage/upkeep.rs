@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use flower_api::report::Disk;
 use flower_runtime::env::{Env, Fatal};
-use flower_store::sabotage::{CoreBug, has_bug};
+use flower_store::sabotage::{Bug, has_bug};
 use openraft::{RaftMetrics, async_runtime::watch::WatchReceiver};
 
 use crate::consensus::{
@@ -256,7 +256,7 @@ pub(crate) async fn purge(local: &LocalRaft, upto: u64, after_bytes: u64) {
 pub(crate) fn compaction_point(local: &LocalRaft) -> Option<u64> {
     let snapshot = local.raft.metrics().borrow_watched().snapshot;
     let index = snapshot.map(|id| id.index);
-    match has_bug(CoreBug::PurgePastCheckpoint) {
+    match has_bug(Bug::PurgePastCheckpoint) {
         false => index.min(local.state.checkpoint_position().map(|at| at.index)),
         true => index,
     }

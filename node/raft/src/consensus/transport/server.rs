@@ -14,7 +14,7 @@ use flower_api::{limits, tls::Mode};
 use flower_runtime::env::{Env, Fatal, Listener, Mono, tls::Accepted};
 use flower_store::{
     LogRecord,
-    sabotage::{CoreBug, Fix, has_bug, is_reverted},
+    sabotage::{Bug, Fix, has_bug, is_reverted},
 };
 use openraft::{
     ReadPolicy,
@@ -441,7 +441,7 @@ impl Server {
     }
 
     async fn read_index(&self) -> PeerResponse {
-        if has_bug(CoreBug::FenceBeforeCommit)
+        if has_bug(Bug::FenceBeforeCommit)
             && let Some(read_index) = crate::consensus::read_index::unconfirmed(&self.raft)
         {
             return PeerResponse::ReadIndex(read_index.index);

@@ -18,7 +18,7 @@ use flower_group::{
     },
 };
 use flower_runtime::{config::UserSettings, env::Env};
-use flower_store::sabotage::{FeatureBug, is_injected};
+use flower_store::sabotage::{Bug, has_bug};
 use http::{HeaderMap, HeaderName, HeaderValue, header::AUTHORIZATION, request::Parts};
 
 use super::{
@@ -137,7 +137,7 @@ impl Identity {
             Some((Role::Token(_) | Role::AsUser(..), _)) => "admin",
             Some((Role::Action(_), _)) => "action",
             Some((Role::Anonymous, _)) => "anonymous",
-            Some(_) if is_injected(FeatureBug::ReceiptsShared) => "user",
+            Some(_) if has_bug(Bug::ReceiptsShared) => "user",
             Some((Role::User(_, user), _)) => &user.subject,
         }
     }

@@ -99,7 +99,6 @@ async fn metrics(State(port): State<Arc<AdminPort>>) -> Response {
                 .context
                 .metrics
                 .exposition_with(&report, &observed, clocks, &tenants);
-            #[cfg(feature = "count-allocations")]
             let exposition = exposition + &flower_runtime::host::allocations::metric();
             *response.body_mut() = Body::from(exposition);
             let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");

@@ -6,7 +6,7 @@ use flower_engine::{
     key::meta,
     sequencer::{Mark, Prepared, Reply},
 };
-use flower_store::sabotage::{CoreBug, has_bug};
+use flower_store::sabotage::{Bug, has_bug};
 
 use super::{commit, features, import, refuse};
 
@@ -22,7 +22,7 @@ pub fn not_to_deploy(
     if let Some(problem) = owned_by_another(view, managed_by)? {
         return Ok(Some(problem));
     }
-    let newest = deploy::newest(view)?.filter(|_| !has_bug(CoreBug::StaleAdminCall));
+    let newest = deploy::newest(view)?.filter(|_| !has_bug(Bug::StaleAdminCall));
     Ok(match (newest, seen) {
         (Some(newest), Some(seen)) if newest > seen => {
             Some(errors::STALE_DEPLOYMENT.problem(format!(

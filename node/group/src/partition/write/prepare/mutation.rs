@@ -8,7 +8,7 @@ use flower_engine::{
     receipt::{self, Ended, Receipt, ReceiptCheck},
     sequencer::{CommandStamp, Mutation, Prepared, Reply},
 };
-use flower_store::sabotage::{CoreBug, FeatureBug, has_bug, is_injected};
+use flower_store::sabotage::{Bug, has_bug};
 
 use super::{Outcome, application, cancel, commit, refuse, with_readers};
 use crate::workers::{Call, Isolates, Purpose};
@@ -75,7 +75,7 @@ pub(super) fn mutate(
         created_ms: assigned.now_ms,
         until_ms: receipt::until_ms(key, assigned.now_ms, declared_ms.unwrap_or(retention_ms)),
     };
-    if !has_bug(CoreBug::ReceiptOutsidePatch) {
+    if !has_bug(Bug::ReceiptOutsidePatch) {
         match is_repeatable(call) {
             true => receipt::record_with_fields(&mut patch, scope, key, &receipt, &call.args),
             false => receipt::record(&mut patch, scope, key, &receipt),
@@ -132,7 +132,7 @@ fn run_handler(
     mut assigned: CommandStamp,
     deadline: &Deadline,
 ) -> (Result<Evaluated, CallError>, Option<ReadSet>) {
-    if is_injected(FeatureBug::TimestampFollowsClock) {
+    if has_bug(Bug::TimestampFollowsClock) {
         assigned.now_ms = assigned.wall_ms;
     }
     let evaluation = Call {
@@ -149,9 +149,9 @@ fn run_handler(
 
 /// Returns `reads` unchanged, unless an injected bug drops some of them.
 fn with_injected_bugs(reads: ReadSet, call: &Mutation) -> ReadSet {
-    let drops_ranges = has_bug(CoreBug::CertificateForgetsRange)
-        || is_injected(FeatureBug::UniqueNotValidated) && matches!(call.caller, Caller::User(_));
-    let drops_totals = is_injected(FeatureBug::TotalsNotValidated);
+    let drops_ranges = has_bug(Bug::CertificateForgetsRange)
+        || has_bug(Bug::UniqueNotValidated) && matches!(call.caller, Caller::User(_));
+    let drops_totals = has_bug(Bug::TotalsNotValidated);
     if !drops_ranges && !drops_totals {
         return reads;
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use flower_api::Revision;
 use flower_raft::consensus::storage::recent::{Ring, Touched, Written};
-use flower_store::sabotage::{CoreBug, has_bug};
+use flower_store::sabotage::{Bug, has_bug};
 
 use super::{Hub, Id, Number};
 use crate::partition::read::shared::key::{Key, QueryOutcome};
@@ -36,7 +36,7 @@ impl Hub {
             None => {}
             Some(written) => {
                 let marked = self.marked;
-                let skips = |w: &Written| has_bug(CoreBug::WatchSkips) && w.index.is_multiple_of(8);
+                let skips = |w: &Written| has_bug(Bug::WatchSkips) && w.index.is_multiple_of(8);
                 let mut latest = None;
                 for one in written.iter().filter(|w| w.index > marked && !skips(w)) {
                     latest = Some(one.index);
