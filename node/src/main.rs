@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 #[cfg(feature = "mimalloc")]
-use flower_runtime::host::allocator::internal::Metered as Allocator;
+use flower_runtime::host::allocator::Metered as Allocator;
 
 #[cfg(all(feature = "mimalloc", debug_assertions))]
 #[global_allocator]
@@ -29,7 +29,7 @@ static CONFIGURE_MEMORY: extern "C" fn() = {
         #[cfg(feature = "mimalloc")]
         // SAFETY: constructors run before any thread starts.
         unsafe {
-            flower_runtime::host::allocator::internal::purge_eagerly();
+            flower_runtime::host::allocator::purge_eagerly();
         }
     }
     configure

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, fmt::Write as _, fs, path::PathBuf};
 
-use flower_api::internal::errors;
+use flower_api::errors;
 use flower_group::metrics;
 use flower_runtime::config;
 
@@ -67,7 +67,7 @@ fn no_error_states_its_own_status() {
         let source = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
         for arguments in source.split("Problem::new(").skip(1) {
             let has_status = arguments.trim_start().starts_with(char::is_numeric);
-            assert!(!has_status, "{path:?}: use flower_api::internal::errors");
+            assert!(!has_status, "{path:?}: use flower_api::errors");
         }
     }
 }

@@ -11,7 +11,6 @@
 mod archive;
 mod features;
 mod level_five;
-mod paths;
 mod sample;
 
 use std::{collections::BTreeMap, ops::Bound::Unbounded, path::Path, sync::Arc};

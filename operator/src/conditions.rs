@@ -3,14 +3,11 @@
 
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{Condition, Time},
-    k8s_openapi::jiff::Timestamp,
+    jiff::Timestamp,
 };
 
 pub(crate) mod hold;
 pub(crate) mod kstatus;
-
-#[doc(hidden)]
-pub use DesiredCondition as Wanted;
 
 /// Types of conditions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -16,9 +16,6 @@ use parking_lot::Mutex;
 
 use crate::{backoff::Backoff, events::Events, metrics::Metrics};
 
-#[doc(hidden)]
-pub use DeferredBundle as PutOff;
-
 /// Creates admin clients that present the given tokens, newest first.
 pub trait Connect: Send + Sync {
     /// Creates a plaintext client.

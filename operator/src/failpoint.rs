@@ -38,7 +38,9 @@ pub fn reach(name: &'static str) {
 /// # Errors
 /// A message with the name and the valid ones.
 pub fn check() -> Result<(), String> {
-if !cfg!(debug_assertions) { return Ok(()); }
+    if !cfg!(debug_assertions) {
+        return Ok(());
+    }
     match std::env::var(VARIABLE) {
         Ok(name) if !NAMES.contains(&name.as_str()) => Err(format!(
             "{VARIABLE}='{name}' is not a failpoint; expected one of: {}",

@@ -14,6 +14,7 @@
 pub mod admin;
 pub mod amount;
 pub mod backoff;
+pub mod catch_up_text;
 pub mod conditions;
 pub mod context;
 pub mod controller;
@@ -22,20 +23,8 @@ pub mod error;
 pub mod events;
 pub mod failpoint;
 mod health;
-#[doc(hidden)]
-pub mod internal;
 pub mod labels;
 pub mod metrics;
 pub mod names;
 pub mod pki;
 pub mod runtime;
-
-// Module paths of earlier releases.
-#[doc(hidden)]
-pub use controller::resources::partitions;
-#[doc(hidden)]
-pub use runtime::{run, web};
-
-/// For the simulator. It may change in any release.
-#[doc(hidden)]
-pub use controller::plan::withdrawal::due as withdrawals;

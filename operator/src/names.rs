@@ -12,7 +12,6 @@ pub const CLUSTER_NAME_CHARS: usize = 40;
 /// Claim template; claims are `data-<pod>`.
 pub const CLAIM_TEMPLATE: &str = "data";
 /// Name of the node's container.
-#[doc(hidden)]
 pub const CONTAINER: &str = "flower";
 
 /// A pod's number within its StatefulSet. A number, so that 10 sorts after 9.

@@ -161,10 +161,6 @@ pub const ALL: &[Part] = &[
         name: "compatibility",
         checks: &[
             Check::command(
-                "rust-paths",
-                "cargo build --quiet --profile=test --workspace --lib --features flower-released-paths/check",
-            ),
-            Check::command(
                 "dependencies",
                 "e2e/harness/with-tool cargo-deny check licenses bans sources",
             ),

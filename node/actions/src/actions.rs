@@ -28,7 +28,7 @@ use std::{
 use axum::{body::Body, response::Response};
 use flower_api::{
     access::{Caller, forbidden},
-    internal::errors,
+    errors,
     limits::MIB,
     logs::Kind,
     sizing::{self, ActionPlan, CachePolicy, Workload},

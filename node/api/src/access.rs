@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{internal::errors, manifest::Function, wire::Problem};
+use crate::{errors, manifest::Function, wire::Problem};
 
 /// Error code: the user's token has expired.
 pub const TOKEN_EXPIRED: &str = "token-expired";

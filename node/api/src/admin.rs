@@ -5,18 +5,14 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    backup::{self, Job, Restore, TakeBackup},
+    backup::{self, Job, Restore, TakeBackup, moved},
     capacity::{Compact, LowerMemory, Tune},
     ids::{ClusterId, GroupId, MemberId, Revision},
-    internal::moved,
     manifest::Manifest,
     partitions::{self, SetGroups},
     report::{BuildInfo, ConfigVersion, FailedBuildInfo, Identity, Report},
     wire::Problem,
 };
-
-#[doc(hidden)]
-pub use Preconditions as Fence;
 
 /// Paths of the admin API under port 7702. `GET` for identity and report, `POST` otherwise.
 pub mod path {
@@ -420,7 +416,6 @@ pub trait AdminApi: Send + Sync {
         Err(unsupported(at, backup::path::SCHEDULES))
     }
     /// Marks the leader's archive as one that the cluster leaves, or clears that mark.
-    #[doc(hidden)]
     async fn mark_moved(
         &self,
         at: &Endpoint,

@@ -4,6 +4,8 @@ mod copy;
 pub mod encryption;
 pub mod kept;
 mod lineage;
+pub mod moved;
+pub mod periods;
 pub mod standby;
 
 use serde::{Deserialize, Serialize};
@@ -12,8 +14,8 @@ pub use self::copy::CopyStatus;
 pub use self::lineage::{Archive, Archives, Lineage, ListArchives, Source};
 use crate::{
     admin::Bootstrap,
+    backup::moved::Moved,
     ids::{ClusterId, Revision},
-    internal::moved::Moved,
 };
 
 /// Longest backup name, in bytes.

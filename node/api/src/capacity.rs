@@ -91,13 +91,11 @@ pub struct Resources {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume: Option<crate::partitions::Volume>,
     /// The memory that the node needs. Absent in its first half minute, and in older versions.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub memory_advice: Option<crate::internal::memory::MemoryAdvice>,
+    pub memory_advice: Option<crate::report::memory::MemoryAdvice>,
     /// The memory account, if the node enforces one.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub memory_account: Option<crate::internal::memory::AccountUsage>,
+    pub memory_account: Option<crate::report::memory::AccountUsage>,
 }
 
 /// Compaction of the state file, which runs when the node starts.

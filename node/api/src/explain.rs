@@ -120,11 +120,11 @@ pub struct CellExplained {
 pub struct CellContent {
     /// Its value, when it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "crate::internal::wrapped::field")]
+    #[serde(deserialize_with = "crate::plain::wrapped::field")]
     pub value: Option<Value>,
     /// Its error, when it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "crate::internal::wrapped::field")]
+    #[serde(deserialize_with = "crate::plain::wrapped::field")]
     pub error: Option<Value>,
     /// Whether it is stored even without a reader.
     pub root: bool,

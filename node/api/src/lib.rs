@@ -3,6 +3,15 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+pub mod ending;
+pub mod errors;
+pub mod expiry;
+pub mod growth;
+pub mod human;
+pub mod request;
+// A table, in which `rustfmt` would give each attribute of a route a line.
+#[rustfmt::skip]
+pub mod requests;
 pub mod actions;
 pub mod admin;
 pub mod backup;
@@ -14,12 +23,9 @@ pub mod explain;
 pub mod export;
 pub mod features;
 pub mod files;
-#[doc(hidden)]
 pub mod formation;
 pub mod ids;
 pub mod integrity;
-#[doc(hidden)]
-pub mod internal;
 pub mod jobs;
 pub mod limits;
 pub mod logs;
@@ -39,9 +45,6 @@ pub mod watch;
 pub mod wire;
 
 pub use ids::{ClusterId, GroupId, MemberId, PartitionId, Revision};
-
-#[doc(hidden)]
-pub use HEADER_LOG_TARGETS as TELL_HEADERS;
 
 /// Log targets whose verbose levels print request headers, and therefore tokens. Nodes and the
 /// operator never log them below `info`, regardless of the configured filter.

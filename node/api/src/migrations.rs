@@ -135,10 +135,10 @@ pub struct Sample {
     /// The row's id.
     pub id: String,
     /// The stored row.
-    #[serde(default, deserialize_with = "crate::internal::wrapped::field")]
+    #[serde(default, deserialize_with = "crate::plain::wrapped::field")]
     pub before: Option<Value>,
     /// The row afterwards; `None` if it would be deleted, or the migration failed.
-    #[serde(default, deserialize_with = "crate::internal::wrapped::field")]
+    #[serde(default, deserialize_with = "crate::plain::wrapped::field")]
     pub after: Option<Value>,
     /// Why the migration failed.
     pub error: Option<String>,

@@ -1,8 +1,6 @@
 //! Admin API for partitions and for clusters of several Raft groups.
 
 mod canary;
-#[doc(hidden)]
-pub mod internal;
 mod quota;
 mod restore;
 mod shrink;
@@ -279,4 +277,18 @@ mod tests {
             assert!(check_name(name).is_err(), "{name}");
         }
     }
+}
+
+/// Takes the names of all partitions that FlowerPartitions declare. Applications cannot delete those.
+pub const DECLARED_PATH: &str = "/v1/admin/partitions/declared";
+
+/// A [`Placement`] with the warning that a creation can have.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PlacementReport {
+    /// The partition and its group.
+    #[serde(flatten)]
+    pub placement: Placement,
+    /// Present if the name belonged to a deleted partition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }

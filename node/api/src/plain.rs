@@ -5,6 +5,8 @@
 //! a different value from the one that was validated. All JSON from clients and applications must
 //! therefore be parsed here.
 
+pub mod wrapped;
+
 use std::{cell::Cell, fmt};
 
 use serde::{

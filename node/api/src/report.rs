@@ -2,15 +2,17 @@
 //! metrics, operator and benchmarks all use it. A value that cannot be measured on this host is
 //! absent rather than 0.
 
+pub mod catch_up;
+pub mod health;
+pub mod memory;
+pub mod parts;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{ClusterId, GroupId, MemberId, Revision};
 use crate::staging::StageState;
-
-#[doc(hidden)]
-pub use SnapshotProgress as ImageProgress;
 
 /// Life cycle of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -405,16 +407,16 @@ pub struct Report {
     pub variables: Option<VariableStatus>,
     /// The file store; absent until the node has used one, and before version 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub files: Option<crate::internal::files::FileStoreStatus>,
+    pub files: Option<crate::files::FileStoreStatus>,
     /// Retained log and lagging members; absent before version 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub catch_up: Option<crate::internal::catch_up::CatchUpReport>,
+    pub catch_up: Option<crate::report::catch_up::CatchUpReport>,
     /// Disk use by file and part; absent before version 0.6.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub storage: Option<crate::internal::parts::StorageUse>,
+    pub storage: Option<crate::report::parts::StorageUse>,
     /// The result of its health check; absent from version 0.5.0 and earlier ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub health: Option<crate::internal::health::Health>,
+    pub health: Option<crate::report::health::Health>,
 }
 
 /// The names of the variables and secrets that a group's active and backfilling bundles require.
@@ -438,8 +440,7 @@ pub struct FeatureLevels {
 
 impl Report {
     /// The node's health, if it reports that.
-    #[doc(hidden)]
-    pub fn fault(&self) -> Option<&crate::internal::health::Fault> {
+    pub fn fault(&self) -> Option<&crate::report::health::Fault> {
         self.health.as_ref()?.fault.as_ref()
     }
 
@@ -483,7 +484,6 @@ impl Report {
 
     /// The disk space of `state.redb` and of `raft.redb`. A file's length is often far more, because
     /// redb doubles it as it grows, and the new half takes no space until it is written.
-    #[doc(hidden)]
     pub fn disk_bytes(&self) -> [u64; 2] {
         if let Some(storage) = &self.storage {
             return [storage.state_disk_bytes, storage.log_disk_bytes];

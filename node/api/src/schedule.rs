@@ -75,7 +75,7 @@ impl Schedule {
         let next = if self.has_fixed_times() {
             self.next_fixed(after)?
         } else {
-            let after = after.to_zoned(self.zone.clone());
+            let after = after.to_zoned_datetime(self.zone.clone());
             let next = self.cron.find_next_occurrence(&after, false);
             next.ok()?.timestamp()
         };
@@ -117,16 +117,15 @@ impl Schedule {
 impl std::str::FromStr for Schedule {
     type Err = String;
 
-fn from_str(text: &str) -> Result<Self, String> {
-    Self::parse(text, Fields::FiveOrSix).map_err(|why| match why {
-        BadSchedule::NoDate => format!("the schedule '{text:.64}' matches no date"),
-        BadSchedule::Invalid(why) => format!(
-            "invalid schedule '{text:.64}' ({why}); expected 'minute hour day month \
+    fn from_str(text: &str) -> Result<Self, String> {
+        Self::parse(text, Fields::FiveOrSix).map_err(|why| match why {
+            BadSchedule::NoDate => format!("the schedule '{text:.64}' matches no date"),
+            BadSchedule::Invalid(why) => format!(
+                "invalid schedule '{text:.64}' ({why}); expected 'minute hour day month \
              weekday', as in '0 2 * * *'"
-        ),
-    })
-}
-
+            ),
+        })
+    }
 }
 
 /// The meaning of an expression that is probably mistyped, such as `0 0 * * 1` for `0 0 * * jan`.
@@ -154,9 +153,19 @@ fn unsupported_spelling(expression: &str) -> Option<&'static str> {
     let mut weekdays = text.split_whitespace().last()?.split(',');
     if text.trim() == "@MIDNIGHT" {
         Some("@midnight")
+    } else if text
+        .split_whitespace()
+        .any(|field| field.rfind('+') > Some(0))
+    {
+        Some("+ within a field")
     } else if listed.any(|entry| ["*", "?"].contains(&entry)) {
         Some("a wildcard in a list")
-    } else if weekdays.any(|day| day.contains(['-', '/']) && !day.contains('#') && day.ends_with('L') && !day.ends_with("JUL")) {
+    } else if weekdays.any(|day| {
+        day.contains(['-', '/'])
+            && !day.contains('#')
+            && day.ends_with('L')
+            && !day.ends_with("JUL")
+    }) {
         Some("L after a range, without #,")
     } else {
         None
@@ -178,25 +187,37 @@ fn plain_spelling(expression: &str) -> String {
     let [.., _, _, days, _, weekdays] = &mut fields[..] else {
         return expression.to_owned();
     };
-    for day in days.iter_mut() {
+    for day in days
+        .iter_mut()
+        .filter(|day| !day.contains(['-', '/', '#', '+']))
+    {
         day.truncate(day.find('W').map_or(day.len(), |at| at + 1));
     }
     if days.iter().any(|day| day == "LW") {
         days.retain(|day| day != "L");
     }
     // A leading `+` requires both the day and the weekday to match.
-    let needs_both = text.split_whitespace().last().is_some_and(|field| field.starts_with('+'));
+    let needs_both = text
+        .split_whitespace()
+        .last()
+        .is_some_and(|field| field.starts_with('+'));
     if needs_both {
         weekdays[0].remove(0);
     }
     weekdays.retain(|weekday| !["", "L"].contains(&weekday.as_str()));
-    for weekday in weekdays.iter_mut().filter(|weekday| weekday.ends_with('L')) {
-        weekday.truncate(weekday.find(['#', 'L']).unwrap_or_default());
+    for weekday in weekdays
+        .iter_mut()
+        .filter(|weekday| weekday.ends_with('L') && !weekday.contains('W'))
+    {
+        weekday.truncate(weekday.find('#').or(weekday.find('L')).unwrap_or_default());
         weekday.push_str("#L");
     }
     let is_restricted = |field: &[String]| !matches!(field.join(",").as_str(), "" | "*" | "?");
     if needs_both {
-        weekdays.iter_mut().take(1).for_each(|first| first.insert(0, '+'));
+        weekdays
+            .iter_mut()
+            .take(1)
+            .for_each(|first| first.insert(0, '+'));
     } else if days.is_empty() && is_restricted(weekdays) {
         days.push("*".into());
     } else if weekdays.is_empty() && is_restricted(days) {
@@ -244,12 +265,34 @@ mod tests {
             assert_eq!(found, Some(ms(&format!("{next}T00:00Z"))), "{expression}");
             assert_eq!(meaning_of_typo(expression).as_deref(), Some(meaning));
         }
-        for expression in ["0 3 * * mon-fri", "0 0 1 JAN,jul ?", "0 0 * * FRIL", "0 0 * * SAT-SUN", "@monthly"] {
-            assert!(Schedule::parse(expression, Fields::Five).is_ok(), "{expression}");
+        for expression in [
+            "0 3 * * mon-fri",
+            "0 0 1 JAN,jul ?",
+            "0 0 * * FRIL",
+            "0 0 * * SAT-SUN",
+            "@monthly",
+        ] {
+            assert!(
+                Schedule::parse(expression, Fields::Five).is_ok(),
+                "{expression}"
+            );
             assert_eq!(meaning_of_typo(expression), None, "{expression}");
         }
-        for expression in ["0 0 * * L", "0 , * * *", "0 0 0 , * *", "0 0 30 2 *", "0 0 5 * +", "", "@midnight", "*,5 * * * *", "0 0 * * 1-5L"] {
-            assert!(Schedule::parse(expression, Fields::FiveOrSix).is_err(), "{expression}");
+        for expression in [
+            "0 0 * * L",
+            "0 , * * *",
+            "0 0 0 , * *",
+            "0 0 30 2 *",
+            "0 0 5 * +",
+            "",
+            "@midnight",
+            "*,5 * * * *",
+            "0 0 * * 1-5L",
+        ] {
+            assert!(
+                Schedule::parse(expression, Fields::FiveOrSix).is_err(),
+                "{expression}"
+            );
         }
     }
 

@@ -10,13 +10,14 @@ use crate::{
         OfMember, Preconditions,
     },
     backup::{
-        self, Job, Restore, TakeBackup,
+        self, Job, Restore, TakeBackup, moved,
         standby::{Follow, FollowerStatus},
     },
     capacity::{Compact, LowerMemory, Tune},
-    internal::{moved, request::Request, requests},
     partitions::SetGroups,
     report::{Identity, Report},
+    request::Request,
+    requests,
     wire::Problem,
 };
 
@@ -91,9 +92,6 @@ pub struct AdminResponse {
     /// Body.
     pub body: Vec<u8>,
 }
-
-#[doc(hidden)]
-pub use self::{AdminResponse as AdminAnswer, TimeoutClass as Patience};
 
 impl AdminResponse {
     /// The body of a successful response.

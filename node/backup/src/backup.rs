@@ -47,7 +47,7 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use flower_api::{
     backup::{BackupStatus, Job, MAX_NAME_BYTES, Restore, Schedules, TakeBackup},
-    internal::errors,
+    errors,
     wire::Problem,
 };
 use flower_engine::{View, partition::Successor};

@@ -10,9 +10,10 @@ use anyhow::{Context, Result, anyhow, bail};
 use flower_api::{GroupId, MemberId, Revision, limits};
 use flower_engine::{
     Cost, Deadline, Deployment, Entry, EntryKind, Isolate, Limits, Patch, PatchBuilder, Space,
-    Stamp, View, deploy, inspect,
-    key::meta,
-    receipt::{self, Fingerprint, IdempotencyKey, Receipt, Scope},
+    Stamp, View,
+    data::key::meta,
+    deploy, inspect,
+    txn::receipt::{self, Fingerprint, IdempotencyKey, Receipt, Scope},
 };
 use flower_store::{
     DataDir, DirSettings, Log, LogPosition, LogRecord, OpenDir, Opened, Payload, RealDisk, State,

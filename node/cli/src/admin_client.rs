@@ -9,9 +9,10 @@ use flower_api::{
     admin::{ActiveDeployment, AdminError, Done, Endpoint, Recover, Survey, path},
     explain::{AskCell, AskQuery, CellExplained, QueryExplained},
     export::{Import, Imported},
-    internal::{request::Request, requests},
     logs,
     partitions::path::scoped,
+    request::Request,
+    requests,
     transport::{AdminRequest, AdminResponse, AdminTransport, TimeoutClass},
     wire::ReadClass,
 };

@@ -15,8 +15,9 @@ use flower_api::{
     backup::{
         Job, Phase, Snapshot, Source, TakeBackup, Window, encryption::NeededKey, kept::KeptSnapshot,
     },
-    internal::{request::Request, requests},
     report::Role,
+    request::Request,
+    requests,
 };
 use flower_backup::backup::{
     catalog::{self, Catalog, format_time, format_window},

@@ -15,8 +15,8 @@ use flower_api::{
     partitions::WARNING,
 };
 use flower_engine::{
+    admin::lint::{self, LintReport},
     js,
-    lint::{self, LintReport},
 };
 use flower_runtime::config::CallLimits;
 

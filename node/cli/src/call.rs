@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use clap::Args;
 use flower_api::{
-    internal::wrapped,
+    plain::wrapped,
     wire::{Outcome, Problem, ReadClass, code, header},
 };
 use http::Method;

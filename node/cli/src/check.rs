@@ -7,12 +7,12 @@ use std::{
 };
 
 use clap::Args;
-use flower_api::{internal::growth::Growth, manifest::Manifest, partitions::WARNING};
+use flower_api::{growth::Growth, manifest::Manifest, partitions::WARNING};
 use flower_engine::{
     Deployment, Isolate,
+    admin::lint::{self, LintReport},
     deploy::{Difference, Impact, Inputs, compare_with},
     jobs, js,
-    lint::{self, LintReport},
 };
 use flower_runtime::config::CallLimits;
 use serde::Serialize;

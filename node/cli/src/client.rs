@@ -12,8 +12,6 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 
 pub use flower_runtime::net::dial::BufferedResponse;
-#[doc(hidden)]
-pub use flower_runtime::net::dial::BufferedResponse as Answer;
 pub use tls::{Connector, TlsArgs};
 
 /// The response size limit.

@@ -3,7 +3,8 @@
 use clap::{Args, Subcommand};
 use flower_api::{
     clock::{ClockRequest, ClockStatus},
-    internal::{request::Request, requests},
+    request::Request,
+    requests,
 };
 use flower_backup::backup::catalog::format_time;
 

@@ -8,10 +8,12 @@ use clap::Args;
 use flower_api::{
     Revision,
     admin::{ActiveDeployment, AdminApi, AdminError, Deploy, Deployed, Endpoint, code},
-    internal::{expiry::Candidate, request::Request, requests},
+    expiry::Candidate,
     manifest::Manifest,
     partitions::WARNING,
     report::BuildInfo,
+    request::Request,
+    requests,
 };
 use flower_engine::{
     deploy::{Difference, Impact, compare},

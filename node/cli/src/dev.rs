@@ -13,9 +13,9 @@ use std::{
 use flower_api::{
     ClusterId,
     admin::{AdminApi, AdminError, Bootstrap, Deploy, Deployed, Endpoint},
-    internal::requests,
     limits::MIB,
     report::{BuildInfo, Lifecycle, Report},
+    requests,
 };
 use flower_runtime::{
     config::{BadSettings, Config, RawSettings, Settings, unknown_variables},

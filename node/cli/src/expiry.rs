@@ -3,10 +3,8 @@
 use clap::Args;
 use flower_api::{
     admin::{AdminError, Endpoint},
-    internal::{
-        expiry::{Candidate, CountExpired, ExpiredRows},
-        requests,
-    },
+    expiry::{Candidate, CountExpired, ExpiredRows},
+    requests,
     wire::code::NOT_FOUND,
 };
 

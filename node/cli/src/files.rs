@@ -6,7 +6,8 @@ use clap::{Args, Subcommand};
 use flower_api::{
     admin::Endpoint,
     files::{Maintain, Outcome, Task},
-    internal::{request::Request, requests},
+    request::Request,
+    requests,
 };
 use flower_engine::partition::Partition;
 use indicatif::ProgressBar;

@@ -3,14 +3,14 @@
 use clap::Args;
 use flower_api::{
     admin::{AdminApi, AdminError, Endpoint},
-    internal::{
-        human::{duration_text, time_until_full},
-        parts::{MeasurePartition, Part, PartKind, Parts},
-        request::Request,
-        requests,
-    },
+    human::{duration_text, time_until_full},
     limits,
-    report::Report,
+    report::{
+        Report,
+        parts::{MeasurePartition, Part, PartKind, Parts},
+    },
+    request::Request,
+    requests,
     sizing::MemoryPlan,
 };
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! `flower grant`.
 
 use clap::Args;
-use flower_group::users::internal::issue_token;
+use flower_group::users::issue_token;
 use serde_json::json;
 
 use super::{Failure, Output, print};

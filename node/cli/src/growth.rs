@@ -2,10 +2,8 @@
 
 use flower_api::{
     admin::{AdminError, Endpoint},
-    internal::{
-        growth::{Growth, PredictGrowth},
-        requests,
-    },
+    growth::{Growth, PredictGrowth},
+    requests,
     wire::code,
 };
 

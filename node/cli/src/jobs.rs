@@ -5,8 +5,9 @@ mod all_partitions;
 use clap::{Args, Subcommand};
 use flower_api::{
     admin::Endpoint,
-    internal::{request::Request, requests},
     jobs::{Changed, Filter, Job, Kind, MAX_PAGE, Page, Selection, Summary},
+    request::Request,
+    requests,
 };
 
 use crate::{

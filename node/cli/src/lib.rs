@@ -5,7 +5,6 @@ pub mod admin_client;
 pub mod client;
 pub mod dev;
 pub mod serve;
-#[doc(hidden)]
 pub mod table;
 
 use std::{path::PathBuf, process::ExitCode};

@@ -7,8 +7,9 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use flower_api::{
     admin::Endpoint,
-    internal::{request::Request, requests},
     migrations::{NOT_STARTED, Progress, Status},
+    request::Request,
+    requests,
 };
 use flower_engine::partition::Partition;
 use serde::Serialize;

@@ -10,10 +10,9 @@ use clap::{Args, Subcommand};
 use flower_api::{
     GroupId,
     admin::{AdminError, Endpoint},
-    internal::{request::Request, requests},
-    partitions::{
-        Create, Delete, Move, TenantInfo, TenantList, code, internal::PlacementReport, path,
-    },
+    partitions::{Create, Delete, Move, PlacementReport, TenantInfo, TenantList, code, path},
+    request::Request,
+    requests,
     transport::AdminTransport,
 };
 use flower_engine::partition::Partition;

@@ -16,7 +16,7 @@ use flower_api::{
     limits::MIB,
 };
 use flower_backup::backup::{catalog, kept, lineage, plan::Plan, rejoin_timeline, store::Folder};
-use flower_engine::{internal::expired_in_group, partition::Partition};
+use flower_engine::{admin::expired::expired_in_group, partition::Partition};
 use flower_raft::consensus::{Detached, Founder};
 use flower_runtime::env::{Clock, Env, RealClock};
 use flower_store::{DataDir, DirSettings, FileName, OpenDir, Opened, RealDisk};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flower_api::{admin::Endpoint, manifest::Manifest};
-use flower_engine::lint;
+use flower_engine::admin::lint;
 use flower_runtime::config::CallLimits;
 
 use crate::{admin_client::AdminClient, bundle, print};

@@ -22,8 +22,8 @@ mod upload;
 use std::sync::Arc;
 
 use flower_api::{
-    ClusterId,
-    internal::{errors, files::FileStoreStatus},
+    ClusterId, errors,
+    files::FileStoreStatus,
     limits::MIB,
     sizing::{self, MemoryPlan},
     wire::Problem,

@@ -8,7 +8,7 @@ pub(crate) mod index;
 pub(crate) mod jobs;
 pub mod key;
 pub(crate) mod partition;
-pub(crate) mod parts;
+pub mod parts;
 pub(crate) mod range;
 pub mod reads;
 pub(crate) mod record;

@@ -28,7 +28,6 @@ pub use batch::{
 pub use compare::{Difference, Impact, compare, compare_with};
 pub use duplicates::DuplicateSearch;
 pub use history::previous;
-#[doc(hidden)]
 pub use injected_bugs::InjectedBug;
 pub use kept::{Inputs, inputs};
 pub use layout::Layout;
@@ -274,7 +273,7 @@ mod compare;
 mod diff;
 mod duplicates;
 pub(crate) mod fill;
-pub(crate) mod growth;
+pub mod growth;
 mod history;
 mod injected_bugs;
 mod jobs;
@@ -291,10 +290,3 @@ mod tests;
 pub(crate) mod tokenizers;
 mod unlink;
 pub(crate) mod walk;
-
-#[doc(hidden)]
-pub use self::{
-    Backfill as Build, BackfillAbort as Hopeless, BackfillBatch as Page, BatchEnd as PageEnd,
-    BatchError as PageError, BatchTask as PageTask, EvaluatedBatch as Evaluated,
-    FailedBackfill as FailedBuild, run_batch as page,
-};

@@ -58,7 +58,6 @@ impl Account {
     }
 
     /// The account of an endpoint. Its callers are unknown, so it takes turns like one user.
-    #[doc(hidden)]
     pub fn of_endpoint(partition: &str, name: &str) -> Self {
         Self {
             user: Some(!xxh3_64(name.as_bytes())),

@@ -20,7 +20,7 @@ mod timer;
 use std::sync::Arc;
 
 use flower_api::{
-    internal::errors,
+    errors,
     jobs::{Changed, Selection},
 };
 

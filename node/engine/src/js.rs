@@ -2,7 +2,7 @@
 //! against a view under limits. It holds no application state and has no clock.
 
 pub mod action;
-pub(crate) mod attachments;
+pub mod attachments;
 mod builtin;
 mod bundle;
 mod callee;
@@ -13,7 +13,7 @@ mod context;
 mod derived;
 mod engine;
 mod globals;
-pub(crate) mod heap;
+pub mod heap;
 mod host;
 mod integers;
 mod interrupt;
@@ -38,7 +38,6 @@ pub use crate::{
     limits::{Cost, Deadline, Limits, Stamp},
 };
 pub use console::emit_held;
-#[doc(hidden)]
 pub use globals::multipart;
 use isolate::Inspection;
 pub use isolate::Isolate;
@@ -138,7 +137,6 @@ pub fn inspect_with_warning(
 ///
 /// # Errors
 /// If the bundle does not load or its declarations are invalid.
-#[doc(hidden)]
 pub fn inspect_for_deployment(
     source: &str,
     limits: &Limits,

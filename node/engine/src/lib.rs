@@ -35,32 +35,3 @@ pub use error::{CallError, ViewError};
 pub use js::{BundleError, Evaluated, Isolate, inspect};
 pub use limits::{Cost, Deadline, Limits, Stamp};
 pub use log_scope::{LogScope, TraceContext};
-
-/// Items that only Flower's own crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::admin::{
-        expired::{
-            ExpiryPage, ExpiryPosition, ExpiryRule, ExpiryRules, count_newly_expired,
-            expired_after_restore, expired_in_group,
-        },
-        export::table::TableScan,
-        files::inventory::{FileInventory, FilePosition, ListedFile},
-        footprint::{MeasuredUpTo, measure_partition},
-    };
-    pub use crate::data::parts::{Count, PartSizes, Tenants};
-    pub use crate::deploy::growth::{Predicted, Prediction};
-    pub use crate::js::attachments::{Attachments, attach_to_outcome, take_attachments};
-    pub use crate::js::heap::{shared_heap_bytes, tracks_heap_pages};
-    pub use crate::partition::restore::{rollbacks::is_table_import, swap::expiry_holds};
-    pub use crate::txn::memory::{ORDINARY_WRITE_BYTES, WriteMemory};
-}
-
-// Module paths of the first release.
-#[doc(hidden)]
-pub use self::{
-    admin::{explain, export, import, lint},
-    data::{entry, key, reads, view},
-    sequencer as lane,
-    txn::receipt,
-};

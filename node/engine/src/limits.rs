@@ -8,9 +8,6 @@ use std::sync::{
 
 use flower_api::{Revision, limits};
 
-#[doc(hidden)]
-pub use CommandStamp as Drawn;
-
 /// The names of the settings behind the limits, for error messages.
 pub mod setting {
     macro_rules! settings {

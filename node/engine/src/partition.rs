@@ -29,10 +29,6 @@ pub use records::{Cursor, Records};
 pub use rollout::{bundles_in_use, is_outdated, shared_bundles};
 pub use successor::Successor;
 
-/// For Flower's own crates. Not part of the public API.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::names::{Deletion, Provision, is_declared, predecessor_ms};
-    pub use super::rollout::is_bundle_in_use;
-    pub use crate::deploy::walk::rows_from;
-}
+pub use crate::deploy::walk::rows_from;
+pub use names::{Deletion, Provision, is_declared, predecessor_ms};
+pub use rollout::is_bundle_in_use;

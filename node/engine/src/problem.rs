@@ -1,7 +1,7 @@
 //! Constructors for the errors that evaluations return to clients.
 
 use flower_api::{
-    internal::errors,
+    errors,
     wire::{Problem, code},
 };
 

@@ -5,12 +5,9 @@ pub(crate) mod cursor;
 pub(crate) mod derived;
 mod files;
 pub(crate) mod indexes;
-pub(crate) mod memory;
+pub mod memory;
 pub mod receipt;
 pub(crate) mod references;
 pub(crate) mod search;
 pub(crate) mod transaction;
 pub(crate) mod versions;
-
-#[doc(hidden)]
-pub use crate::data::reads;

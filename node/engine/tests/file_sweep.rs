@@ -9,7 +9,7 @@ use flower_engine::admin::files::{
 };
 use rand_chacha::{
     ChaCha8Rng,
-    rand_core::{RngExt, SeedableRng},
+    rand_core::{Rng, SeedableRng},
 };
 
 const SEEDS: u64 = 150;

@@ -8,13 +8,12 @@ use std::sync::Arc;
 use flower_api::{Revision, wire::Outcome, wire::Problem};
 use flower_engine::{
     Entry, EntryKind, PatchBuilder, ReadSet, ReadSetBuilder, Space, View,
-    key::meta,
-    receipt::{self, Ended, Fingerprint, Receipt, Scope},
+    data::{key::meta, view::MemoryView},
     sequencer::{
         BatchFailure, BatchId, Command, CommandStamp, Effect, Event, JobId, Mark, Mutation, Now,
         Prepared, Refusal, Reply, Sequencer, SequencerSettings, Ticket,
     },
-    view::MemoryView,
+    txn::receipt::{self, Ended, Fingerprint, Receipt, Scope},
 };
 
 use crate::sequencer::batching::replicating;

@@ -11,13 +11,12 @@ use bytes::Bytes;
 use flower_api::Revision;
 use flower_engine::{
     Entry, Overlay, PatchBuilder, ReadSet, ReadSetBuilder, Space, View,
-    key::meta,
-    receipt::{self, Ended, Fingerprint, Receipt, ReceiptCheck, Scope},
+    data::{key::meta, view::MemoryView},
     sequencer::{
         BatchFailure, BatchId, Command, CommandStamp, Effect, Event, JobId, Mutation, Now,
         Prepared, Refusal, Reply, Sequencer, SequencerSettings, Ticket,
     },
-    view::MemoryView,
+    txn::receipt::{self, Ended, Fingerprint, Receipt, ReceiptCheck, Scope},
 };
 use proptest::prelude::*;
 

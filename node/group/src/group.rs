@@ -12,25 +12,21 @@ mod salvage;
 mod tenant;
 pub mod variables;
 
-/// Items that only Flower's own crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::export::tables::{TableLine, TableSnapshot};
-}
+pub use export::tables::{TableLine, TableSnapshot};
 
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{
     GroupId,
     admin::{self, Bootstrap, Done, Preconditions},
-    internal::errors,
+    errors,
     report::{Identity, Lifecycle},
     wire::{Problem, ReadClass},
 };
 use flower_engine::{
     partition::{Successor, restore::Rollbacks},
-    receipt::{self, IdempotencyKey, Receipt, Scope},
     sequencer::{Command, Mark, Reply, SequencerSettings},
+    txn::receipt::{self, IdempotencyKey, Receipt, Scope},
 };
 use flower_raft::consensus::Consensus;
 use flower_runtime::{
@@ -56,9 +52,6 @@ use crate::{
 pub use export::Contents;
 pub use export::Pages;
 pub use tenant::{Tenant, builds};
-
-#[doc(hidden)]
-pub use KeyLookup as Found;
 
 /// How long an action waits on a node that has just restarted.
 const STARTUP_WAIT: Duration = Duration::from_secs(10);

@@ -68,7 +68,6 @@ impl CallKind {
 }
 
 impl CallOutcome {
-    #[doc(hidden)]
     pub fn of_problem(problem: &Problem) -> Self {
         match problem {
             p if p.outcome == Outcome::Unknown => Self::Unknown,
@@ -140,24 +139,16 @@ impl CallMetrics {
 pub struct Metrics {
     registry: Registry,
     pub(crate) timers: timers::TimerMetrics,
-    #[doc(hidden)]
     pub functions: functions::FunctionMetrics,
-    #[doc(hidden)]
     pub mapped_bytes: prometheus::IntGauge,
-    #[doc(hidden)]
     pub memory: memory::MemoryMetrics,
-    #[doc(hidden)]
     pub waits: waits::WaitMetrics,
     pub(crate) files: FileMetrics,
-    #[doc(hidden)]
     pub revocations: RevocationMetrics,
     calls: CallMetrics,
     /// Only the calls that did not come from another node.
-    #[doc(hidden)]
     pub client_calls: CallMetrics,
-    #[doc(hidden)]
     pub address_fallbacks: IntCounter,
-    #[doc(hidden)]
     pub overloaded: IntCounter,
     pub(crate) writes_held: prometheus::Counter,
     batch_mutations: Histogram,
@@ -299,7 +290,6 @@ impl Metrics {
         self.exposition_with(report, observed, Clocks::default(), &Tenants::default())
     }
 
-    #[doc(hidden)]
     pub fn exposition_with(
         &self,
         report: &Report,

@@ -4,7 +4,7 @@ pub(crate) mod quota;
 pub mod read;
 pub mod write;
 
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 use flower_engine::partition::Partition;
 
 /// The partition that a request names. An invalid name is `unknown-partition`.

@@ -15,7 +15,4 @@ pub use claims::ClaimRules;
 pub use source::Issuer;
 pub use verify::{User, outdated};
 
-#[doc(hidden)]
-pub mod internal {
-    pub use super::grants::issue_token;
-}
+pub use grants::issue_token;

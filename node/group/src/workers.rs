@@ -202,28 +202,23 @@ impl Workers {
         }
     }
 
-    #[doc(hidden)]
     pub fn tell_errors(&self, enabled: bool) {
         self.set_error_details(enabled);
     }
 
-    #[doc(hidden)]
     pub fn meters(&self) -> &Meters {
         &self.0.meters
     }
 
-    #[doc(hidden)]
     pub fn observer(&self) -> &Observer {
         &self.0.observer
     }
 
-    #[doc(hidden)]
     pub fn bundles(&self) -> &Bundles {
         &self.0.bundles
     }
 
     /// The number of JavaScript heaps.
-    #[doc(hidden)]
     pub fn heaps(&self) -> u64 {
         let states = self.0.states.iter();
         states

@@ -16,9 +16,6 @@ use std::collections::BTreeSet;
 
 use crate::history::Op;
 
-#[doc(hidden)]
-pub use self::{FinishedHistory as Ending, find_violation as judge};
-
 /// The inputs for checking a finished history.
 pub struct FinishedHistory<'a> {
     /// All calls.

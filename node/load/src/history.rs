@@ -7,9 +7,6 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use StoredReceipt as Kept;
-
 /// A call and its outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Op {

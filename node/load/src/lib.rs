@@ -14,8 +14,5 @@ pub mod target;
 pub mod watcher;
 pub mod workload;
 
-#[doc(hidden)]
-pub use responses as answers;
-
 /// The application that the clients call.
 pub const APP: &str = include_str!("app.js");

@@ -16,9 +16,6 @@ use serde_json::Value;
 
 use crate::target::{AttemptResult, NoAnswer, Target};
 
-#[doc(hidden)]
-pub use LatencySummary as Took;
-
 /// Timeout for one attempt.
 const CALL_LIMIT: Duration = Duration::from_secs(12);
 /// Maximum latency samples of each kind. Later attempts are only counted.

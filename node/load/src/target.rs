@@ -9,9 +9,6 @@ use flower_runtime::net::dial::BufferedResponse;
 use http::Method;
 use serde_json::{Value, json};
 
-#[doc(hidden)]
-pub use AttemptResult as Ended;
-
 /// Delay between attempts of a call that must succeed.
 const AGAIN: Duration = Duration::from_millis(50);
 

@@ -77,9 +77,6 @@ use transport::links::Links;
 use transport::server::Server;
 use types::Types;
 
-#[doc(hidden)]
-pub use self::{LocalMember as Me, ReadIndexError as FenceError};
-
 pub(crate) type Raft = openraft::Raft<Types, StateStore>;
 
 /// This node's handle on its Raft group. Cheap to clone.
@@ -295,52 +292,42 @@ impl Consensus {
         );
     }
 
-    #[doc(hidden)]
     pub fn pacer(&self) -> &Pacer {
         &self.0.pacer
     }
 
-    #[doc(hidden)]
     pub fn snapshots(&self) -> &Snapshots {
         &self.0.snapshots
     }
 
-    #[doc(hidden)]
     pub fn retention(&self) -> &LogRetention {
         &self.0.retention
     }
 
-    #[doc(hidden)]
     pub fn retained_log(&self) -> &RetainedLog {
         &self.0.volume.retained
     }
 
-    #[doc(hidden)]
     pub fn catch_ups(&self) -> &CatchUps {
         &self.0.snapshots.catch_ups
     }
 
-    #[doc(hidden)]
     pub fn volume(&self) -> &LocalVolume {
         &self.0.volume
     }
 
-    #[doc(hidden)]
     pub fn clocks(&self) -> &ClockMonitor {
         &self.0.clocks
     }
 
-    #[doc(hidden)]
     pub fn damage(&self) -> &DamageMonitor {
         &self.0.damage
     }
 
-    #[doc(hidden)]
     pub fn health(&self) -> &HealthMonitor {
         &self.0.health
     }
 
-    #[doc(hidden)]
     pub fn reporter(&self) -> &Reporter {
         &self.0.reporter
     }
@@ -367,7 +354,6 @@ impl Consensus {
         Ok(read_index.index)
     }
 
-    #[doc(hidden)]
     pub async fn fence(&self, deadline: Mono) -> Result<u64, ReadIndexError> {
         self.read_index(deadline).await
     }
@@ -403,7 +389,6 @@ impl Consensus {
     }
 
     /// The index of the latest entry that may change the deployment, sent before it is applied.
-    #[doc(hidden)]
     pub fn deployments(&self) -> watch::Receiver<u64> {
         self.0.local.state.deployments()
     }
@@ -425,7 +410,6 @@ impl Consensus {
 
     /// The newest view, with its totals computed on the state thread because that may read the
     /// disk. If that thread is busy, the view has no [`StateView::known_totals`].
-    #[doc(hidden)]
     pub async fn counted_view(&self) -> Arc<StateView> {
         self.0.local.state.counted_view().await
     }
@@ -436,7 +420,6 @@ impl Consensus {
     }
 
     /// Like [`Self::state_stats`], but the sums exclude the write buffer and need no reads.
-    #[doc(hidden)]
     pub fn committed_stats(&self) -> StateStats {
         self.0.local.state.stats()
     }
@@ -501,13 +484,11 @@ impl Consensus {
     }
 
     /// A client for relaying requests to other members.
-    #[doc(hidden)]
     pub fn relay(&self) -> Relay {
         Relay::new(&self.0.local.links)
     }
 
     /// Serves relayed requests for as long as `handler` lives.
-    #[doc(hidden)]
     pub fn serve_relays(&self, handler: &Arc<RelayHandler>) {
         *self.0.local.links.relay_handler.lock() = Arc::downgrade(handler);
     }

@@ -41,9 +41,6 @@ pub use users::{JwtSettings, KeySource, ProviderOptions, UserSettings};
 
 use value::Reader;
 
-#[doc(hidden)]
-pub use RawSettings as Given;
-
 /// Validation errors, one human-readable line each.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.join("\n"))]

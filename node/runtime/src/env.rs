@@ -36,12 +36,6 @@ pub use seeds::SeedTree;
 pub use tasks::{Fatal, Tasks};
 pub use threads::{Job, ThreadGone, ThreadId, ThreadLocal, Threads};
 
-#[doc(hidden)]
-pub use self::{
-    RealThreads as RealLanes, ThreadGone as LaneGone, ThreadId as LaneId, ThreadLocal as LaneLocal,
-    Threads as Lanes,
-};
-
 /// A boxed future that can cross threads.
 pub type Fut<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
@@ -110,7 +104,6 @@ impl Env {
     }
 
     /// Pauses background work whose read has hit damage. Any other failed read is fatal.
-    #[doc(hidden)]
     pub async fn pause_after(&self, error: flower_engine::ViewError) -> Result<(), Fatal> {
         const PAUSE: Duration = Duration::from_secs(10);
         self.tasks.tolerate(&error)?;

@@ -74,7 +74,6 @@ impl Host {
     }
 
     /// Like [`Self::read`], but replaces invalid bytes.
-    #[doc(hidden)]
     pub fn read_lossy(&self, path: &Path) -> io::Result<String> {
         let bytes = self.read_bytes(path)?;
         let (encoding, _) = text::detect(&bytes);

@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use flower_api::{access::Caller, internal::errors, wire::Problem};
+use flower_api::{access::Caller, errors, wire::Problem};
 use flower_engine::partition::Partition;
 use parking_lot::Mutex;
 

@@ -20,8 +20,8 @@ use flower_api::{
 use flower_cluster::cluster::DeployScope;
 use flower_engine::{
     partition::Partition,
-    receipt::{IdempotencyKey, Scope},
     sequencer::Mark,
+    txn::receipt::{IdempotencyKey, Scope},
 };
 use flower_group::{
     group::{Group, KeyLookup, Pages, Tenant},

@@ -6,9 +6,8 @@
 use std::{cell::Cell, ops::Range, rc::Rc, time::Duration};
 
 use flower_api::{
-    internal::catch_up::Method,
     limits::{KIB, MIB},
-    report::Report,
+    report::{Report, catch_up::Method},
 };
 use flower_store::{Disk, FileName};
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};

@@ -60,20 +60,17 @@ fn texts(bug: Bug) -> (&'static str, &'static str) {
     (name, description)
 }
 
-    /// Whether a seed's plan has the backups or clock jumps that could expose the bug.
-    pub fn may_show_in(bug: Bug, seed: u64, seconds: u64) -> bool {
-        let features = Features::of(&Plan::from_seed(seed, seconds));
-        let mut events = features.events.iter();
-        let jumps = !features.outvoted && events.any(|(_, event)| matches!(event, Event::Clock(_)));
-        let backs_up = features.backup.is_some();
-        match bug {
-            Bug::ClockNotCompared => features.outvoted,
-            Bug::TimestampFollowsClock => jumps,
-            Bug::WrongClockTrusted => jumps && backs_up,
-            Bug::UploadErrorIgnored | Bug::RestoreOvershoots => {
-                backs_up
-            }
-            _ => true,
-        }
+/// Whether a seed's plan has the backups or clock jumps that could expose the bug.
+pub fn may_show_in(bug: Bug, seed: u64, seconds: u64) -> bool {
+    let features = Features::of(&Plan::from_seed(seed, seconds));
+    let mut events = features.events.iter();
+    let jumps = !features.outvoted && events.any(|(_, event)| matches!(event, Event::Clock(_)));
+    let backs_up = features.backup.is_some();
+    match bug {
+        Bug::ClockNotCompared => features.outvoted,
+        Bug::TimestampFollowsClock => jumps,
+        Bug::WrongClockTrusted => jumps && backs_up,
+        Bug::UploadErrorIgnored | Bug::RestoreOvershoots => backs_up,
+        _ => true,
     }
-
+}

@@ -34,7 +34,6 @@ fn scenario(bug: Bug) -> Option<Scenario> {
     }
 }
 
-
 /// Whether an injected bug has a directed scenario.
 pub fn covers(bug: Bug) -> bool {
     scenario(bug).is_some()

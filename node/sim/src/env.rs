@@ -18,7 +18,7 @@ use flower_runtime::config::{Options, ServeSettings};
 use flower_runtime::env::{
     ByteStream, Clock, Env, External, Fut, Listener, Mono, Net, NoProbe, SeedTree, Tasks, ThreadId,
 };
-use flower_store::{FileName, SimDisk, internal::Access};
+use flower_store::{Access, FileName, SimDisk};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::{TcpListener, TcpStream};
 

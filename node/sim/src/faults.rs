@@ -8,7 +8,7 @@ use std::{
 
 use flower_operator::names::Ordinal;
 use flower_store::{FileName, sabotage, sim_disk::Fault as DiskFault};
-use rand::{RngExt, Rng, rngs::StdRng};
+use rand::{Rng, RngExt, rngs::StdRng};
 
 use crate::{
     bundle::bundle,

@@ -15,8 +15,6 @@ use hyper_util::{
 
 pub use flower_load::target::NoAnswer;
 pub use flower_runtime::net::dial::BufferedResponse;
-#[doc(hidden)]
-pub use flower_runtime::net::dial::BufferedResponse as Answer;
 
 use crate::{
     audit::Audit,

@@ -64,5 +64,4 @@ mod workflows;
 #[cfg(test)]
 mod wrong_clock;
 
-
 pub use flower_load::APP;

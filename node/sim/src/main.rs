@@ -193,7 +193,6 @@ fn scenario(bug: Bug) -> Option<Bug> {
     directed::covers(bug).then_some(bug)
 }
 
-
 /// Runs seeds with one injected bug until one fails.
 fn find_detecting_seed(args: &Args, broken: Bug) -> io::Result<BugResult> {
     let first = if args.breaks {

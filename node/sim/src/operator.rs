@@ -6,18 +6,20 @@ use std::{cmp::Ordering, time::Duration};
 use flower_api::{
     ClusterId, GroupId,
     admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, OfMember, Preconditions},
-    internal::{request::Request, requests},
+    request::Request,
+    requests,
 };
 use flower_operator::{
     controller::{
-        observed::{AppView, AuthView, ClaimView, NodeView, Observed, PodView},
-        plan::{Facts, Plan, Step, plan},
-        raft_view::RaftView,
+        observe::{
+            observed::{AppView, AuthView, ClaimView, NodeView, Observed, PodView},
+            raft_view::RaftView,
+        },
+        plan::{Facts, Plan, Step, plan, withdrawal::due},
         validate::{ValidatedCluster, validate},
     },
     crd::status::GroupStatus,
     names::{ClusterName, Ordinal},
-    withdrawals,
 };
 use flower_store::sabotage;
 use serde_json::json;
@@ -75,7 +77,7 @@ async fn reconcile(admin: &SimAdmin, kube: &Kube, audit: &Audit) {
     if planned.apply {
         scale(kube, planned.statefulset_replicas);
     }
-    for (ordinal, request) in view.iter().flat_map(|view| withdrawals(facts, view)) {
+    for (ordinal, request) in view.iter().flat_map(|view| due(facts, view)) {
         // The next reconciliation repeats it.
         let _ = (requests::Withdraw.send(admin, &endpoint(&host(ordinal)), &request)).await;
     }

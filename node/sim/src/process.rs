@@ -7,8 +7,8 @@ use std::{
     process::{Command, Stdio},
 };
 
-use flower_store::sabotage::Bug;
 use crate::campaign::{RunResult, Settings};
+use flower_store::sabotage::Bug;
 
 /// Runs one simulation in a child process. `program` is flower-sim.
 ///
@@ -17,7 +17,6 @@ use crate::campaign::{RunResult, Settings};
 pub fn run(program: &Path, settings: &Settings) -> io::Result<RunResult> {
     run_child(program, settings, settings.broken, None)
 }
-
 
 /// Runs a simulation twice, and reports the first difference as a failure.
 ///
@@ -51,7 +50,7 @@ fn run_child(
     let mut command = Command::new(program);
     command.args(["--seconds", &settings.seconds.to_string()]);
     if let Some(bug) = bug {
-        command.args(["--break", bug::name(bug)]);
+        command.args(["--break", crate::bug::name(bug)]);
     }
     if let Some(trace) = trace {
         command.arg("--trace").arg(trace);

@@ -11,7 +11,7 @@ use std::{
 use flower_api::MemberId;
 use flower_runtime::config::{Options, RawSettings};
 use flower_runtime::{config::BackupSettings, env::SeedTree};
-use flower_store::internal::Latency;
+use flower_store::Latency;
 use flower_store::{Disk, FileName, SimDisk, sabotage};
 use rand::Rng;
 use turmoil::Sim;

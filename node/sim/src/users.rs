@@ -8,13 +8,13 @@ use std::{
     time::Duration,
 };
 
+use aws_lc_rs::hmac;
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use flower_api::wire::header;
 use flower_load::target::AttemptResult;
 use flower_runtime::config::{JwtSettings, KeySource, UserSettings};
 use http::Method;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use aws_lc_rs::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::sleep;

@@ -1,9 +1,8 @@
 //! Injected bugs with a dedicated scenario, which must pass for every seed without the bug and fail
 //! with it.
 
-use flower_store::sabotage::Bug;
 use flower_sim::{bug, directed};
-use flower_store::sabotage::{Bug, Bug};
+use flower_store::sabotage::Bug;
 
 use crate::searches;
 

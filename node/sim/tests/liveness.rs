@@ -17,7 +17,7 @@ use flower_sim::{
     plan::NODES_MAX,
     simulation::{Shape, Simulation},
 };
-use flower_store::{FileName, internal::Access, sabotage::Fix};
+use flower_store::{Access, FileName, sabotage::Fix};
 
 const HANG: Duration = Duration::from_secs(3_600);
 const SILENT: Barrier = Barrier {

@@ -4,7 +4,7 @@ use std::{ops::Range, time::Duration};
 
 use flower_api::{
     admin::{AdminApi, Deploy, OfMember},
-    internal::catch_up::Rebuild,
+    report::catch_up::Rebuild,
 };
 use flower_runtime::env::ThreadId;
 use flower_sim::{

@@ -9,8 +9,8 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use flower_store::sabotage::Bug;
 use flower_sim::{bug, campaign::RunResult, process, seeds};
+use flower_store::sabotage::Bug;
 
 use crate::{
     campaign::{assert_passed, program, settings},
@@ -55,7 +55,14 @@ fn search(
 }
 
 fn run(seed: u64, bug: Option<Bug>) -> RunResult {
-    process::run(program(), &flower_sim::campaign::Settings { broken: bug, ..settings(seed) }).unwrap()
+    process::run(
+        program(),
+        &flower_sim::campaign::Settings {
+            broken: bug,
+            ..settings(seed)
+        },
+    )
+    .unwrap()
 }
 
 #[test]

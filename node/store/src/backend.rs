@@ -14,7 +14,7 @@ use std::{
 };
 
 use flower_api::capacity::StorageFormat;
-use flower_engine::{Space, View, key::meta};
+use flower_engine::{Space, View, data::key::meta};
 use parking_lot::Mutex;
 use redb::{Builder, ReadableDatabase, ReadableTable, TableHandle, WriteTransaction};
 
@@ -25,8 +25,7 @@ use crate::{
     error::OpenError,
     pages::PageFile,
     scrub::Scrub,
-    tables::{self, FIRST_FORMAT, FORMAT, JOURNALED_FORMAT, OWN, WITH_CHECKSUMS, own},
-    upgrade,
+    tables::{self, FORMAT, JOURNALED_FORMAT, OWN, WITH_CHECKSUMS, own},
     view::stored,
 };
 
@@ -159,9 +158,6 @@ pub(crate) fn open(
         initialize(&db, init).map_err(|e| OpenError::from_redb(file, e))?;
         disk.sync_dir().map_err(|e| OpenError::io(file, &e))?;
     }
-    if let Some(old) = stored.filter(|format| *format < FORMAT) {
-        upgrade::from_old(&db, file, old).map_err(|e| OpenError::from_redb(file, e))?;
-    }
     Ok(OpenedFile {
         open: OpenFile {
             db,
@@ -238,7 +234,7 @@ fn probe(disk: &dyn Disk, file: FileName) -> Result<Option<u64>, OpenError> {
         .map_err(|e| OpenError::from_redb(file, e.into()))?;
     match stored_format(&db).map_err(|e| OpenError::from_redb(file, e))? {
         Stored::Nothing => Ok(None),
-        Stored::Format(known @ FIRST_FORMAT..=FORMAT) => Ok(Some(known)),
+        Stored::Format(FORMAT) => Ok(Some(FORMAT)),
         Stored::Format(JOURNALED_FORMAT) if file == FileName::Log => Ok(Some(FORMAT)),
         Stored::Format(known) if file != FileName::Log && tables::additions(known).is_some() => {
             Ok(Some(known))

@@ -75,7 +75,9 @@ fn check(view: &dyn View, model: &Model) {
             for to in bounds(&keys) {
                 let expected: Rows = model
                     .iter()
-                    .filter(|((s, k), _)| *s == space && flower_engine::view::within(k, from, to))
+                    .filter(|((s, k), _)| {
+                        *s == space && flower_engine::data::view::within(k, from, to)
+                    })
                     .map(|((_, k), v)| (k.clone(), v.clone()))
                     .collect();
                 assert_eq!(rows(view, space, (from, to)), expected, "{from:?} {to:?}");

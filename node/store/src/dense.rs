@@ -13,7 +13,7 @@ mod tests;
 mod write;
 
 use flower_api::capacity::StorageFormat;
-use flower_engine::{Space, key::meta};
+use flower_engine::{Space, data::key::meta};
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::{

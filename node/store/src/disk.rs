@@ -85,7 +85,6 @@ pub struct DiskSpace {
 }
 
 /// An open file, and its cache if that can be asked and told what to read.
-#[doc(hidden)]
 pub struct CachedFile {
     /// The file.
     pub file: Box<dyn StorageBackend>,
@@ -106,7 +105,6 @@ pub trait Disk: Send + Sync {
     ///
     /// # Errors
     /// When the system refuses.
-    #[doc(hidden)]
     fn open_cached(&self, file: FileName) -> io::Result<CachedFile> {
         let file = self.open(file)?;
         Ok(CachedFile { file, cache: None })
@@ -195,13 +193,11 @@ pub trait Disk: Send + Sync {
     fn evict_cache(&self) {}
 
     /// What calls read from the state file, if this disk measures that.
-    #[doc(hidden)]
     fn call_reads(&self) -> Option<&CallReads> {
         None
     }
 
     /// The unfinished reads and writes, if this disk counts them.
-    #[doc(hidden)]
     fn pending_io(&self) -> Option<&PendingIo> {
         None
     }

@@ -6,9 +6,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use serde_json::{Value, json};
 
-#[doc(hidden)]
-pub use SeededRng as Dice;
-
 /// How far an input got in a decoder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Depth {

@@ -35,7 +35,6 @@ mod sizes;
 pub mod snapshot;
 pub mod state;
 mod tables;
-mod upgrade;
 mod value_cache;
 mod view;
 
@@ -58,22 +57,15 @@ pub use state::{
 pub use value_cache::ValueCacheStats;
 pub use view::{Measurement, StateView, Totals, Views};
 
-/// Items that only Flower's own crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::sim_disk::latency::{Latency, ReadStats};
-    pub use crate::{
-        dense::dense_bytes,
-        disk::{
-            CachedFile,
-            cache::{Cached, FileCache},
-            call_reads::{CallReads, CallScope},
-            pending::{Access, Activity, PendingIo},
-            reuse::Distances,
-        },
-        misses::{PendingRead, Scheduled, Scheduler, deferrable},
-    };
-}
-
-#[doc(hidden)]
-pub use self::{SnapshotError as ImageError, SnapshotReader as ImageReader, snapshot as image};
+pub use self::{
+    dense::dense_bytes,
+    disk::{
+        CachedFile,
+        cache::{Cached, FileCache},
+        call_reads::{CallReads, CallScope},
+        pending::{Access, Activity, PendingIo},
+        reuse::Distances,
+    },
+    misses::{PendingRead, Scheduled, Scheduler, deferrable},
+};
+pub use sim_disk::latency::{Latency, ReadStats};

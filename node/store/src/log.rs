@@ -162,7 +162,6 @@ impl Log {
     }
 
     /// The limit on the flushed records that are kept in memory.
-    #[doc(hidden)]
     pub fn max_tail_bytes(&self) -> u64 {
         self.tail_bytes
     }
@@ -203,7 +202,6 @@ impl Log {
     ///
     /// # Errors
     /// Never.
-    #[doc(hidden)]
     pub fn truncate_to(&self, last: LogPosition) -> Result<(), Fatal> {
         self.truncate(Some(last.index), |_| Ok(last))
     }
@@ -339,9 +337,16 @@ impl Log {
     ///
     /// # Errors
     /// As [`Log::flush`].
-    #[doc(hidden)]
     pub fn shrink(&self) -> Result<(), Fatal> {
-        self.write(|_| Ok(self.shared.open.write().db.compact(redb::CompactionMode::Balanced).map(drop)?))
+        self.write(|_| {
+            Ok(self
+                .shared
+                .open
+                .write()
+                .db
+                .compact(redb::CompactionMode::Balanced)
+                .map(drop)?)
+        })
     }
 
     /// Runs one write at a time, and none after a failure.

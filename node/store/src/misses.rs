@@ -115,7 +115,7 @@ impl<'a> Read<'a> {
                 set_reading(true);
                 let read = file.read(offset, out);
                 set_reading(false);
-                read
+                Ok(read?)
             }
         }
     }

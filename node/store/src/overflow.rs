@@ -8,7 +8,7 @@ use std::{cmp::Ordering, ops::Bound};
 
 use bytes::Bytes;
 use flower_engine::{Direction, Space, Write};
-use redb::{ReadOnlyTable, ReadTransaction, TableError, WriteTransaction};
+use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, TableError, WriteTransaction};
 
 use crate::tables::{self, OVERFLOW};
 

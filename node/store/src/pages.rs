@@ -168,7 +168,7 @@ impl PageFile {
         let sums = self.sums.read();
         let sums = sums.as_ref().filter(|_| offset >= HEADER_BYTES);
         let length = sums.map_or(0, |_| out.len().div_ceil(PAGE_BYTES) * SUM_BYTES);
-        let mut stored: Sums = smallvec::from_elem(0, length);
+        let mut stored: Sums = std::iter::repeat_n(0, length).collect();
         let mut pending = PendingRead::default();
         let cache = self.cache.as_ref().filter(|_| can_abandon);
         let of_page = Read::start(&*self.file, cache, offset, out, &mut pending);
@@ -262,7 +262,11 @@ pub(crate) fn finish_install(disk: &dyn Disk) -> io::Result<()> {
     };
     // An older release removes a partial snapshot without its checksums.
     let mut mark = [0; SUM_BYTES];
-    match companions.open(FileName::Incoming)?.read(0, &mut mark) {
+    match companions
+        .open(FileName::Incoming)?
+        .read(0, &mut mark)
+        .map_err(io::Error::from)
+    {
         Err(e) if e.kind() != io::ErrorKind::UnexpectedEof => return Err(e),
         _ if mark != COMPLETE || disk.len(FileName::Incoming)?.is_some() => return Ok(()),
         _ => {}

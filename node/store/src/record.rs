@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-pub(crate) use flower_engine::view::last_writes;
-use flower_engine::{Entry, Patch, entry::BadEntry};
+pub(crate) use flower_engine::data::view::last_writes;
+use flower_engine::{Entry, Patch, data::entry::BadEntry};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 

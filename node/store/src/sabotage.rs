@@ -7,7 +7,12 @@
 //! - A record of the votes that members may have sent, which only the members can observe.
 //! - Substitutes for services that a node reaches without its `Env`, such as the backup store.
 
-use std::{any::Any, cell::{Cell, RefCell}, cmp::Ordering, collections::BTreeMap};
+use std::{
+    any::Any,
+    cell::{Cell, RefCell},
+    cmp::Ordering,
+    collections::BTreeMap,
+};
 
 /// A bug that can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -133,7 +138,9 @@ thread_local! {
 /// Whether this thread's simulation has this bug injected.
 #[inline]
 pub fn has_bug(what: Bug) -> bool {
-    if !ENABLED { return false; }
+    if !ENABLED {
+        return false;
+    }
     // The release build checks that its binaries lack this string.
     std::hint::black_box("flower-simulator-hooks");
     BROKEN.get() == Some(what)
@@ -146,12 +153,10 @@ pub fn inject(what: Option<Bug>) {
     FORGOTTEN.take();
 }
 
-
-
 /// Whether this thread's simulation runs without this fix.
 #[inline]
 pub fn is_reverted(fix: Fix) -> bool {
- ENABLED &&     REVERTED.get() == Some(fix)
+    ENABLED && REVERTED.get() == Some(fix)
 }
 
 /// Sets or clears the reverted fix of this thread's simulation.
@@ -161,7 +166,9 @@ pub fn revert(fix: Option<Fix>) {
 
 /// The substitute that this thread's simulation has set, if it has type `T`.
 pub fn substitute<T: Clone + 'static>() -> Option<T> {
-if !ENABLED { return None; }
+    if !ENABLED {
+        return None;
+    }
     SUBSTITUTE.with_borrow(|service| service.as_ref()?.downcast_ref().cloned())
 }
 
@@ -173,13 +180,17 @@ pub fn set_substitute<T: 'static>(service: T) {
 /// Records that this thread's simulation reached a state.
 #[inline]
 pub fn reach(state: &'static str) {
-if !ENABLED { return; }
+    if !ENABLED {
+        return;
+    }
     REACHED.with_borrow_mut(|all| *all.entry(state).or_default() += 1);
 }
 
 /// Records that a member may send this vote from now on.
 pub fn vote_sent(member: u64, (term, candidate, leads): (u64, u64, bool)) {
-if !ENABLED { return; }
+    if !ENABLED {
+        return;
+    }
     let reported = SentVote {
         term,
         candidate,
@@ -200,8 +211,7 @@ pub fn vote_found(member: u64, found: Option<(u64, u64, bool)>) {
         Ordering::Greater => true,
     };
     if !known {
-        let why =
-            format!("member {member:016x} told {reported:?}, and found {found:?} afterwards");
+        let why = format!("member {member:016x} told {reported:?}, and found {found:?} afterwards");
         FORGOTTEN.with_borrow_mut(|first| first.get_or_insert(why).truncate(400));
     }
 }

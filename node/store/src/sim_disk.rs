@@ -289,7 +289,6 @@ impl SimDisk {
     }
 
     /// Takes up this much space beside the files, until the disk is wiped.
-    #[doc(hidden)]
     pub fn set_ballast(&self, bytes: u64) {
         self.device.lock().ballast = bytes;
     }

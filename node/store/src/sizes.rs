@@ -14,7 +14,7 @@ use std::{
 };
 
 use flower_engine::{
-    Direction, Space, View, ViewError, Write, internal::Count, partition::quota::COUNTED,
+    Direction, Space, View, ViewError, Write, data::parts::Count, partition::quota::COUNTED,
 };
 use redb::{ReadTransaction, WriteTransaction};
 use serde::{Deserialize, Serialize};
@@ -36,7 +36,7 @@ pub(crate) struct Sizes {
 #[derive(Default)]
 pub(crate) struct Changes {
     partitions: partitions::Changes,
-    parts: flower_engine::internal::PartSizes,
+    parts: flower_engine::data::parts::PartSizes,
 }
 
 impl Sizes {

@@ -17,9 +17,6 @@ pub use self::{
 };
 use crate::{error::Fatal, record::LogPosition, view::Totals};
 
-#[doc(hidden)]
-pub use self::{SnapshotError as ImageError, SnapshotReader as ImageReader};
-
 const MAGIC: &[u8; 8] = b"flwimage";
 /// The format version of snapshots.
 const FORMAT: u8 = 2;

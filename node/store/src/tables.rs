@@ -13,8 +13,6 @@ pub(crate) const JOURNALED_FORMAT: u64 = 100 + FORMAT;
 pub(crate) const WITH_BLOCKS: u64 = 200;
 pub(crate) const WITH_CHECKSUMS: u64 = 1_000;
 pub(crate) const WITH_OVERFLOW: u64 = 2_000;
-/// The oldest format. Files of this and later formats are upgraded when opened.
-pub(crate) const FIRST_FORMAT: u64 = 1;
 
 /// A table with byte keys and values.
 pub(crate) type ByteTable = TableDefinition<'static, &'static [u8], &'static [u8]>;

@@ -10,9 +10,9 @@ use std::{
 
 use bytes::Bytes;
 use flower_api::{Revision, capacity::StorageFormat};
-use flower_engine::{Direction, Patch, Space, View, ViewError, Write, view::Layers};
+use flower_engine::{Direction, Patch, Space, View, ViewError, Write, data::view::Layers};
 use parking_lot::{Mutex, RwLock};
-use redb::ReadableDatabase;
+use redb::{ReadableDatabase, ReadableTable};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
@@ -332,7 +332,6 @@ impl StateView {
         (self.stored.file.iter()).for_each(|file| file.damage.record(why));
     }
     /// The operating system's cache of the file, if the disk offers it.
-    #[doc(hidden)]
     pub fn file_cache(&self) -> Option<Arc<dyn FileCache>> {
         self.stored.pages.as_ref()?.cache().cloned()
     }
@@ -353,7 +352,6 @@ impl StateView {
     }
 
     /// The hits of the value cache on rows and cells.
-    #[doc(hidden)]
     pub fn row_cache_hits(&self) -> u64 {
         self.cache.row_hits()
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flower_api::Revision;
-use flower_engine::{Entry, EntryKind, Overlay, Patch, View, view::MemoryView};
+use flower_engine::{Entry, EntryKind, Overlay, Patch, View, data::view::MemoryView};
 use flower_store::{
     Disk, FileName, Payload, RealDisk, SimDisk,
     contract::{disk_contract, view_contract},

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
 use flower_api::capacity::StorageFormat::{Dense, Plain};
-use flower_engine::{Direction, PatchBuilder, Space, View, key::meta};
+use flower_engine::{Direction, PatchBuilder, Space, View, data::key::meta};
 use flower_store::{
     DataDir, Disk, FileName, OpenDir, Opened, ScrubProgress, SimDisk, SnapshotReader, Verified,
     is_damage, sim_disk::Fault,

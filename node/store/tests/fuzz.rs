@@ -8,7 +8,7 @@ use std::{
 
 use flower_api::capacity::StorageFormat;
 use flower_api::{ClusterId, MemberId, report::Recovery};
-use flower_engine::{Entry, entry::BadEntry};
+use flower_engine::{Entry, data::entry::BadEntry};
 use flower_store::{
     Accepted, BadRecord, DataDir, Disk, FileName, LogRecord, OpenError, Opened, Payload, Received,
     Receiving, SimDisk, SnapshotError, SnapshotReader,

@@ -8,14 +8,13 @@ use flower_api::{
 };
 use flower_engine::{
     Deadline, Deployment, Direction, Isolate, Limits, PatchBuilder, Space, Stamp, View, ViewError,
-    deploy::{self},
-    derived,
-    export::{Exporter, Source},
-    import::{self, Mark},
-    inspect,
-    key::meta,
-    receipt::{self, Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
-    view::MemoryView,
+    admin::{
+        export::{Exporter, Source},
+        import::{self, Mark},
+    },
+    data::{key::meta, view::MemoryView},
+    deploy, derived, inspect,
+    txn::receipt::{self, Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
 };
 use flower_store::fuzz::{Depth, SeededRng, another_leaf, fuzz, json_depth};
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flower_store::{Disk, FileName, Log, LogRecord, SimDisk};
 use redb::ReadableDatabase;
+use redb::ReadableTable;
 
 use crate::common::{SeededRng, open_log, padded};
 

@@ -10,9 +10,8 @@ use bytes::Bytes;
 use flower_api::capacity::StorageFormat::{self, Dense, Plain};
 use flower_engine::{Direction, PatchBuilder, Space, View};
 use flower_store::{
-    Disk, FileName, OpenDir, RealDisk, ScrubProgress, SimDisk, SnapshotReader,
-    internal::{Latency, ReadStats, Scheduled, Scheduler, deferrable},
-    is_damage,
+    Disk, FileName, Latency, OpenDir, ReadStats, RealDisk, Scheduled, Scheduler, ScrubProgress,
+    SimDisk, SnapshotReader, deferrable, is_damage,
 };
 
 use crate::common::{SeededRng, entry, open_dir, record, scrub};

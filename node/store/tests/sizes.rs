@@ -5,10 +5,12 @@ use std::sync::Arc;
 use flower_api::features::FeatureLevel;
 use flower_engine::{
     PatchBuilder, Space,
-    internal::{PartSizes, Tenants},
-    key::meta,
+    data::{
+        key::meta,
+        parts::{PartSizes, Tenants},
+        view::MemoryView,
+    },
     partition::Partition,
-    view::MemoryView,
 };
 use flower_store::{Disk, Log, RealDisk, State, Verified};
 

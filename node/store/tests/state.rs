@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flower_api::Revision;
-use flower_engine::{PatchBuilder, Space, View, view::MemoryView};
+use flower_engine::{PatchBuilder, Space, View, data::view::MemoryView};
 use flower_store::{Disk, FileName, Payload, SimDisk, Totals};
 
 use crate::common::{self, at, committed, entry, open_dir, open_log, open_state, padded, put};

@@ -2,7 +2,7 @@
 
 use std::{ops::Bound, sync::Arc};
 
-use flower_engine::{Direction, PatchBuilder, Space, View, view::MemoryView};
+use flower_engine::{Direction, PatchBuilder, Space, View, data::view::MemoryView};
 use flower_store::{Disk, Payload, SimDisk, State};
 use xxhash_rust::xxh3::xxh3_128;
 

@@ -142,7 +142,7 @@ fn plaintext_get(port: u16, path: &str) -> String {
 fn dial_peer_port(node: &Node, ca: &Ca, identity: Option<Identity>) {
     let mut roots = RootCertStore::empty();
     roots.add(ca.der().clone()).unwrap();
-    let builder = rustls::ClientConfig::builder().with_root_certificates(roots);
+    let builder = flower_runtime::env::tls::files::client_builder().with_root_certificates(roots);
     let config = match identity {
         Some((certificate, key)) => {
             let key = key.serialize_der().try_into().unwrap();

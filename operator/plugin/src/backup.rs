@@ -1,7 +1,7 @@
 //! `backup`: creates a FlowerBackup and waits for it.
 
 use anyhow::{Result, bail, ensure};
-use flower_api::internal::periods::minutes_warning;
+use flower_api::backup::periods::minutes_warning;
 use serde_json::json;
 
 use crate::{cluster::Cluster, kubectl::text, status, wait::Wait};

@@ -1,9 +1,12 @@
 //! Describes the members that are behind their leaders, and the time to rebuild a lost one.
 
-use flower_api::{internal::catch_up::FollowerCatchUp, report::Report};
+use flower_api::{
+    human::{duration_text, size_text},
+    report::{Report, catch_up::FollowerCatchUp},
+};
 use flower_operator::{
+    catch_up_text::{method_text, percent_done},
     controller::observe::raft_view::CONTACT_MS,
-    internal::{duration_text, method_text, percent_done, size_text},
 };
 
 use crate::cluster::Cluster;
@@ -89,8 +92,10 @@ fn time_left(seconds: Option<u64>) -> String {
 mod tests {
     use flower_api::{
         GroupId, MemberId,
-        internal::catch_up::{CatchUpReport, Rebuild},
-        report::{Identity, Lifecycle},
+        report::{
+            Identity, Lifecycle,
+            catch_up::{CatchUpReport, Rebuild},
+        },
     };
 
     use super::*;

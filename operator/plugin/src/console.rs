@@ -139,9 +139,11 @@ fn tls_client((bundle, name): (&str, &str)) -> Result<(TlsConnector, ServerName<
     for certificate in CertificateDer::pem_slice_iter(bundle.as_bytes()) {
         roots.add(certificate?)?;
     }
-    let config = ClientConfig::builder()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
+    let config =
+        ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
     Ok((Arc::new(config).into(), name.to_owned().try_into()?))
 }
 

@@ -158,7 +158,8 @@ mod tests {
 
     /// Each pod has a template, an age in seconds, and a container's status. The update began a minute ago.
     fn headline_of(pods: [(&str, i64, Value); 3], conditions: &str) -> String {
-        let ago = |seconds| Timestamp::now() - k8s_openapi::jiff::SignedDuration::from_secs(seconds);
+        let ago =
+            |seconds| Timestamp::now() - k8s_openapi::jiff::SignedDuration::from_secs(seconds);
         let pod = |(at, (hash, age, container)): (usize, (&str, i64, Value))| {
             let ready = if container.is_null() { "True" } else { "False" };
             Pod::parse(&json!({

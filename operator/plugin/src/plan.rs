@@ -193,7 +193,10 @@ fn change(
     }
     let effects = match text(&wanted["kind"]) {
         "FlowerCluster" => {
-            let (live, now) = (from_value::<Option<_>>(old)?, k8s_openapi::jiff::Timestamp::now());
+            let (live, now) = (
+                from_value::<Option<_>>(old)?,
+                k8s_openapi::jiff::Timestamp::now(),
+            );
             preview::observed_cluster(live.as_ref(), &from_value(new)?, children, now)
         }
         "FlowerPartition" => {

@@ -82,7 +82,7 @@ fn check_clock(target: &Report) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use flower_api::internal::health::Health;
+    use flower_api::report::health::Health;
     use serde_json::json;
 
     use super::*;

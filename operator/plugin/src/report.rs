@@ -90,7 +90,11 @@ impl Bundle<'_> {
         let mut header = tar::Header::new_gnu();
         header.set_size(contents.len() as u64);
         header.set_mode(0o644);
-        header.set_mtime(k8s_openapi::jiff::Timestamp::now().as_second().unsigned_abs());
+        header.set_mtime(
+            k8s_openapi::jiff::Timestamp::now()
+                .as_second()
+                .unsigned_abs(),
+        );
         let path = format!("{}-report/{file}", self.cluster.name);
         Ok(self
             .archive

@@ -7,10 +7,12 @@ mod verdict;
 use anyhow::{Context, Result, bail, ensure};
 use flower_api::{
     admin::AdminApi,
-    internal::memory::{Estimate, MemoryAdvice},
-    report::Lifecycle,
+    human::duration_text,
+    report::{
+        Lifecycle,
+        memory::{Estimate, MemoryAdvice},
+    },
 };
-use flower_operator::internal::duration_text;
 use serde_json::{Value, json};
 
 use crate::{

@@ -1,7 +1,7 @@
 //! `promote-standby`, and the lag that it and `status` show.
 
 use anyhow::{Context, Result, ensure};
-use flower_api::{admin::AdminApi, internal::moved::Moved};
+use flower_api::{admin::AdminApi, backup::moved::Moved};
 use serde_json::json;
 
 use crate::{

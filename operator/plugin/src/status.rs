@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use comfy_table::{Table, presets};
-use flower_api::report::Report;
-use flower_operator::{
-    amount::Amount,
-    internal::{size_text, time_until_full},
+use flower_api::{
+    human::{size_text, time_until_full},
+    report::Report,
 };
+use flower_operator::amount::Amount;
 use serde_json::{Value, json};
 
 use crate::{

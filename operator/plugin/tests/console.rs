@@ -30,10 +30,13 @@ esac
 async fn start_pod(dir: &Path, name: &'static str) -> (String, JoinHandle<()>) {
     let key = rcgen::generate_simple_self_signed([SERVER_NAME.to_owned()]).unwrap();
     let secret = PrivatePkcs8KeyDer::from(key.signing_key.serialize_der());
-    let config = ServerConfig::builder()
-        .with_no_client_auth()
-        .with_single_cert(vec![key.cert.der().clone()], secret.into())
-        .unwrap();
+    let config =
+        ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(vec![key.cert.der().clone()], secret.into())
+            .unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

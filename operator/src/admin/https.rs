@@ -20,9 +20,11 @@ pub(super) async fn send(
     trust: &Trust,
     mut request: Request<Full<Bytes>>,
 ) -> Result<Response<Incoming>> {
-    let config = ClientConfig::builder()
-        .with_root_certificates(verify::roots(&trust.ca_bundle)?)
-        .with_no_client_auth();
+    let config =
+        ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(verify::roots(&trust.ca_bundle)?)
+            .with_no_client_auth();
     let address = request.uri().authority().context("no address")?.to_string();
     let socket = TcpStream::connect(&address).await?;
     socket.set_nodelay(true)?;

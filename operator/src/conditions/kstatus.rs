@@ -1,7 +1,7 @@
 //! The conditions `Reconciling` and `Stalled`, which kstatus and thus Flux read. By its conventions
 //! they are present only while True, and never both. Pure.
 
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, k8s_openapi::jiff::Timestamp};
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 
 use super::{DesiredCondition, Reason, Type, set, unset};
 

@@ -61,7 +61,7 @@ pub(super) mod support;
 pub(crate) mod tasks;
 pub(super) mod template;
 pub mod volumes;
-pub(crate) mod withdrawal;
+pub mod withdrawal;
 pub(super) mod work;
 
 pub use crate::conditions::hold::Hold;

@@ -29,7 +29,6 @@ use crate::{
 
 use EffectKind::{DataAtRisk, Disruption, Info, Move, Refused, Restart};
 
-#[doc(hidden)]
 pub mod deployment;
 mod model;
 mod standby;

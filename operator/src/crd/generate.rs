@@ -79,7 +79,8 @@ fn documents(edit: impl Fn(&mut Value)) -> Result<String, serde_saphyr::Serializ
 /// # Errors
 /// None in practice: JSON values always serialize.
 pub fn to_yaml(object: &Value) -> Result<String, serde_saphyr::SerializeError> {
-    let options = serde_saphyr::ser_options! { compact_list_indent: true, folded_wrap_chars: usize::MAX };
+    let options =
+        serde_saphyr::ser_options! { compact_list_indent: true, folded_wrap_chars: usize::MAX };
     serde_saphyr::to_string_with_options(object, options)
 }
 

@@ -1,6 +1,6 @@
 //! Checks certificates as the pods and their clients will. Pure.
 
-use std::{ops::Range, sync::Arc};
+use std::ops::Range;
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::jiff::Timestamp;
@@ -16,7 +16,6 @@ use rustls::{
 use super::{Identity, Pair};
 
 const PEM_END: &str = "-----END CERTIFICATE-----";
-
 
 fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>> {
     let all: Vec<_> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>()?;
@@ -58,7 +57,7 @@ pub fn chain(leaf: &Pair, bundle: &str, now: Timestamp) -> Result<()> {
     let parsed = ParsedCertificate::try_from(&chain[0]).context("tls.crt")?;
     verify_server_cert_signed_by_trust_anchor(&parsed, &roots, &chain[1..], now, algorithms)
         .context("tls.crt is not a valid server certificate under ca.crt")?;
-    WebPkiClientVerifier::builder(roots.into())
+    WebPkiClientVerifier::builder_with_provider(roots.into(), default_provider().into())
         .build()?
         .verify_client_cert(&chain[0], &chain[1..], now)
         .context("tls.crt is not valid for client authentication")?;

@@ -6,7 +6,9 @@ use flower_api::{
     backup::{Drill, Job, Phase, Snapshot, Window},
     ids::Revision,
 };
-use flower_operator::controller::{backups, build::statefulset::statefulset, validate::validate};
+use flower_operator::controller::{
+    build::statefulset::statefulset, resources::backups, validate::validate,
+};
 use serde_json::{Value, json};
 
 use super::support::{

@@ -6,9 +6,11 @@ use flower_api::{
 };
 use flower_operator::{
     controller::{
-        act::StepOutcome,
-        observed::{AppView, AuthView},
-        raft_view::RaftView,
+        execute::act::StepOutcome,
+        observe::{
+            observed::{AppView, AuthView},
+            raft_view::RaftView,
+        },
         status::{self, Inputs},
     },
     crd::FlowerClusterStatus,

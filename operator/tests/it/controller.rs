@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use flower_operator::{controller, crd::FlowerCluster, web::Health};
+use flower_operator::{controller, crd::FlowerCluster, runtime::web::Health};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};

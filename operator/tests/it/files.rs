@@ -1,6 +1,6 @@
 //! `spec.files`.
 
-use flower_api::internal::files::FileStoreStatus;
+use flower_api::files::FileStoreStatus;
 use flower_operator::controller::{
     build::statefulset::statefulset,
     preview::{self, EffectKind},

@@ -55,7 +55,9 @@ impl States {
 
     fn schema(&self) -> Value {
         let yaml = generate::yaml().expect("YAML");
-        let mut crd = serde_saphyr::from_multiple::<Value>(&yaml).expect("CRDs").into_iter()
+        let mut crd = serde_saphyr::from_multiple::<Value>(&yaml)
+            .expect("CRDs")
+            .into_iter()
             .find(|crd| crd["spec"]["names"]["kind"] == self.kind)
             .expect("the kind");
         crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"].take()

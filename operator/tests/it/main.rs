@@ -46,7 +46,6 @@ mod reconcile;
 mod recovery;
 mod reference;
 mod refused;
-mod released_paths;
 mod resize;
 mod restores;
 mod risks;

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 
 use flower_api::{
     ids::{ClusterId, Revision},
-    internal::health::Health,
     report::{
         BuildInfo, ConfigVersion, DeploymentInfo, Lifecycle, Role, SnapshotProgress, StoredOwner,
+        health::Health,
     },
 };
 use flower_operator::{
     conditions::Reason,
     controller::{
-        observed::{AppView, AuthView},
+        observe::observed::{AppView, AuthView},
         plan::{Plan, Step},
     },
     crd::status::GroupStatus,

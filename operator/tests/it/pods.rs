@@ -1,6 +1,6 @@
 //! When pods are replaced, and what admission sees of them.
 
-use flower_operator::controller::{act::evict_pod, observe::endpoint};
+use flower_operator::controller::{execute::act::evict_pod, observe::endpoint};
 use kube::Api;
 use serde_json::json;
 

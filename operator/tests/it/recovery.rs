@@ -8,7 +8,7 @@ use flower_api::{
 };
 use flower_operator::{
     conditions::Reason,
-    controller::{observed::NodeView, plan::Step},
+    controller::{observe::observed::NodeView, plan::Step},
 };
 use proptest::prelude::*;
 

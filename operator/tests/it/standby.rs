@@ -3,10 +3,10 @@
 use flower_api::{
     backup::{
         Phase,
+        moved::Moved,
         standby::{Cut, FollowerStatus, PromotionKind},
     },
     ids::{ClusterId, Revision},
-    internal::moved::Moved,
 };
 use flower_operator::{controller::preview, crd::standby::StandbyPhase};
 use serde_json::{Value, json};

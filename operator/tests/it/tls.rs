@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use flower_api::tls::{Mode, TlsStatus};
 use flower_operator::{
-    controller::{observed::PodView, reconciliation::End},
+    controller::{observe::observed::PodView, reconciliation::End},
     crd::security::TlsMode,
     pki::{
         Identity, Pair, Pki,
@@ -13,8 +13,8 @@ use flower_operator::{
         verify,
     },
 };
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use k8s_openapi::ByteString;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::support::test_env::{TestEnv, pod};

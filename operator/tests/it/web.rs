@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use flower_operator::web::{self, Health};
+use flower_operator::runtime::web::{self, Health};
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},

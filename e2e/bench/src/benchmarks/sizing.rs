@@ -8,7 +8,7 @@ use std::fs::File;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use flower_api::internal::memory::{Basis, MemoryAdvice};
+use flower_api::report::memory::{Basis, MemoryAdvice};
 use serde_json::json;
 use tokio::time::sleep;
 

@@ -79,9 +79,12 @@ fn connector(ca_file: &Path) -> Result<TlsConnector> {
         roots.add(certificate?)?;
     }
     ensure!(!roots.is_empty(), "the file contains no PEM certificate");
-    let mut config = rustls::ClientConfig::builder()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
+    let mut config = rustls::ClientConfig::builder_with_provider(
+        rustls::crypto::aws_lc_rs::default_provider().into(),
+    )
+    .with_safe_default_protocol_versions()?
+    .with_root_certificates(roots)
+    .with_no_client_auth();
     config.alpn_protocols = vec![b"h2".into()];
     Ok(Arc::new(config).into())
 }

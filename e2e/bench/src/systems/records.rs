@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::LazyLock;
 
 use anyhow::{Result, anyhow, ensure};
-use base64::{Engine, prelude::BASE64_STANDARD};
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
+use base64::{Engine, prelude::BASE64_STANDARD};
 
 use super::{Group, System, flower, postgres};
 use crate::http::{Http, Protocol, Route};

@@ -3,12 +3,7 @@
 use std::ffi::OsString;
 
 /// The packages that only the part `tools` builds.
-pub const TOOLS: [&str; 3] = [
-    "flower-bench",
-    "flower-compare",
-    "flower-fuzz",
-];
-
+pub const TOOLS: [&str; 3] = ["flower-bench", "flower-compare", "flower-fuzz"];
 
 /// The targets of the default tests. Unit tests would compile every library a second time.
 pub const DEFAULT_TARGETS: [&str; 2] = ["--bins", "--test=it"];

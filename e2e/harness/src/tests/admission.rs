@@ -1,7 +1,7 @@
 //! Pods that admission rejects, and evictions that the API server must refuse.
 
 use anyhow::{Result, ensure};
-use flower_operator::controller::act::evict_pod;
+use flower_operator::controller::execute::act::evict_pod;
 use kube::Api;
 use serde_json::{Value, json};
 

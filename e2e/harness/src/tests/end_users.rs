@@ -1,8 +1,8 @@
 //! `spec.endUsers` with keys from a Secret.
 
 use anyhow::{Result, ensure};
-use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use aws_lc_rs::hmac;
+use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use serde_json::json;
 
 use super::Test;

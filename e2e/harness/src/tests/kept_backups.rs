@@ -1,8 +1,8 @@
 //! A pinned FlowerBackup outlasts the recovery window, and the second store restores on its own.
 
 use anyhow::{Context, Result, ensure};
-use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{

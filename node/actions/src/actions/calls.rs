@@ -11,7 +11,7 @@ use bytes::Bytes;
 use flower_api::{
     access::{Caller, forbidden},
     actions::DIFFERENT_ARGUMENTS,
-    internal::errors,
+    errors,
     wire::{Outcome, Problem, code, header},
 };
 use flower_engine::{LogScope, fair::Account, js::action::Failed, partition::Partition};

@@ -12,9 +12,9 @@ mod key;
 mod random;
 mod rsa;
 
+use aws_lc_rs::{hmac, signature};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use flower_engine::Deadline;
-use aws_lc_rs::{hmac, signature};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

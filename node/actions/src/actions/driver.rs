@@ -11,14 +11,16 @@ use std::{
 };
 
 use flower_api::{
-    internal::errors,
+    errors,
     wire::{Problem, code},
 };
 use flower_engine::{
     Deadline, Deployment,
     fair::Account,
-    internal::{attach_to_outcome, take_attachments},
-    js::action::{ActionStep, Failed, Run},
+    js::{
+        action::{ActionStep, Failed, Run},
+        attachments::{attach_to_outcome, take_attachments},
+    },
 };
 use flower_group::workers::{Assignment, Isolates, Placement, Report, StepRequest, Ticket};
 use flower_runtime::env::Mono;

@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use flower_api::{
-    internal::errors,
+    errors,
     wire::{Problem, code},
 };
 use flower_engine::js::action::Failed;

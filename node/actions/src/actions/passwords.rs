@@ -7,7 +7,7 @@ use argon2::{
     ARGON2ID_IDENT, Argon2, Params, PasswordHash, PasswordHasher, PasswordVerifier,
     password_hash::Error,
 };
-use flower_api::{internal::errors, limits::KIB, sizing::ActionPlan, wire::Problem};
+use flower_api::{errors, limits::KIB, sizing::ActionPlan, wire::Problem};
 use flower_engine::partition::Partition;
 use flower_runtime::{
     env::ThreadId,

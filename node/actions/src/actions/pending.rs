@@ -7,7 +7,7 @@ use std::{
 };
 
 use flower_api::{actions::DIFFERENT_ARGUMENTS, logs::Line, wire::code};
-use flower_engine::{internal::Attachments, js::action::Failed};
+use flower_engine::js::{action::Failed, attachments::Attachments};
 use flower_runtime::env::{Fut, Mono};
 use futures::{
     StreamExt,

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use flower_api::{
-    access::forbidden, actions::Action, internal::errors, logs::Line, partitions::Quota,
-    wire::Problem,
+    access::forbidden, actions::Action, errors, logs::Line, partitions::Quota, wire::Problem,
 };
 use flower_cluster::cluster::QuotaChange;
 use flower_engine::{

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use flower_api::{
     access::Caller,
     actions::{DIFFERENT_ARGUMENTS, INVALID_STEP, LEASE_MS},
-    internal::errors,
+    errors,
     wire::Problem,
 };
 use flower_engine::{LogScope, ViewError, partition::Partition};

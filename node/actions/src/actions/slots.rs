@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 use flower_engine::partition::Partition;
 use flower_runtime::{
     memory::{Account, Owner, Reservation},

@@ -8,7 +8,7 @@ mod source;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use flower_engine::internal::Attachments;
+use flower_engine::js::attachments::Attachments;
 use flower_runtime::env::ResponseBody;
 use futures::{FutureExt, StreamExt, TryStreamExt, future::OptionFuture, stream};
 use parking_lot::Mutex;

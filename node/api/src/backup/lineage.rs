@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Store, Window};
 use crate::{
+    backup::moved::Moved,
     ids::{ClusterId, Revision},
-    internal::moved::Moved,
 };
 
 /// Lists the archives under a URL. The request fails unless the whole listing succeeds.

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use flower_api::ClusterId;
 use flower_engine::{
     Space, View,
-    key::meta,
+    data::key::meta,
     partition::{self, removal},
 };
 use flower_group::partition::write::{prepare, route::Router};

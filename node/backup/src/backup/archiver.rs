@@ -4,15 +4,18 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use anyhow::Result;
 use flower_api::limits::MIB;
-use flower_engine::internal::ORDINARY_WRITE_BYTES;
-use flower_engine::key::meta;
+use flower_engine::data::key::meta;
+use flower_engine::txn::memory::ORDINARY_WRITE_BYTES;
 use flower_group::partition::write::prepare;
 use flower_raft::consensus::storage::unarchived::ArchiveAttempt;
 use flower_runtime::{
     env::{Mono, ThreadId},
     memory::{Owner, Reservation},
 };
-use flower_store::{LogReader, Payload, sabotage::{Bug, Fix, has_bug, is_reverted}};
+use flower_store::{
+    LogReader, Payload,
+    sabotage::{Bug, Fix, has_bug, is_reverted},
+};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

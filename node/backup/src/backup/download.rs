@@ -6,13 +6,16 @@ use flower_api::{
     backup::{Restored, Target},
     limits::MIB,
 };
-use flower_engine::key::meta;
+use flower_engine::data::key::meta;
 use flower_raft::consensus::storage::space;
 use flower_runtime::{
     env::{Env, ThreadId},
     memory::Owner,
 };
-use flower_store::{LogRecord, Payload, Received, Receiving, SnapshotError, Verified, sabotage::{Bug, has_bug}};
+use flower_store::{
+    LogRecord, Payload, Received, Receiving, SnapshotError, Verified,
+    sabotage::{Bug, has_bug},
+};
 use futures::StreamExt;
 
 use super::{
@@ -214,9 +217,7 @@ fn stamp_if_after(record: &LogRecord, target: Target) -> Option<u64> {
         return None;
     };
     let after = match target {
-        Target::TimeMs(at) if has_bug(Bug::RestoreOvershoots) => {
-            entry.stamp_ms > at + 200
-        }
+        Target::TimeMs(at) if has_bug(Bug::RestoreOvershoots) => entry.stamp_ms > at + 200,
         Target::TimeMs(at) => entry.stamp_ms > at,
         Target::Revision(at) => entry.revision > at,
         Target::Latest => false,

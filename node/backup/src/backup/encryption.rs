@@ -3,15 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail};
+use aws_lc_rs::{
+    aead::{AES_256_GCM, Aad, LessSafeKey, Nonce},
+    hkdf::{HKDF_SHA256, Salt},
+};
 use bytes::Bytes;
 use flower_api::backup::encryption::{Header, HeaderError, Key, KeyId};
 use flower_runtime::{env::tls::files, host::text};
 use object_store::path::Path as ObjectPath;
 use parking_lot::Mutex;
-use aws_lc_rs::{
-    aead::{AES_256_GCM, Aad, LessSafeKey, Nonce},
-    hkdf::{HKDF_SHA256, Salt},
-};
 
 /// The segments of `CLUSTER/gGROUP/rRECOVERY/FOLDER/NAME`. The prefix before them may change.
 const AUTHENTICATED_SEGMENTS: usize = 5;

@@ -3,9 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow};
-use flower_api::{ClusterId, features::FeatureLevel, internal::errors, wire::Problem};
+use flower_api::{ClusterId, errors, features::FeatureLevel, wire::Problem};
 use flower_engine::{
-    key::meta,
+    data::key::meta,
     partition::{self, Successor},
     sequencer::{Command, Mark},
 };

@@ -4,7 +4,7 @@ use anyhow::Result;
 use flower_api::{
     ClusterId, GroupId,
     backup::{Archive, Archives, ListArchives, Source},
-    internal::errors,
+    errors,
     wire::Problem,
 };
 use flower_runtime::env::{Env, ThreadId};

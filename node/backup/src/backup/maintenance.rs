@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Result, anyhow, bail};
 use flower_api::{
     backup::{Drill, Job, Restored, TakeBackup, Target},
-    internal::errors,
+    errors,
     wire::Problem,
 };
 use flower_runtime::env::{Mono, ThreadId};

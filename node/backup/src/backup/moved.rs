@@ -8,10 +8,8 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Result, ensure};
 use flower_api::{
     ClusterId,
-    internal::{
-        errors,
-        moved::{MarkMoved, Moved},
-    },
+    backup::moved::{MarkMoved, Moved},
+    errors,
     wire::Problem,
 };
 use parking_lot::Mutex;

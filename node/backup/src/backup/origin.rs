@@ -7,7 +7,7 @@ use anyhow::{Result, bail, ensure};
 use flower_api::{GroupId, MemberId, backup::Source};
 use flower_engine::{
     Space, View,
-    key::meta,
+    data::key::meta,
     partition::{Command, removal},
     sequencer,
 };

@@ -12,7 +12,7 @@ use flower_api::{
 };
 use flower_engine::{
     admin::files,
-    key::meta,
+    data::key::meta,
     partition::{Partition, catalog::State, quota::COUNTED},
 };
 use flower_runtime::env::ThreadId;

@@ -7,11 +7,11 @@ use flower_api::{
     GroupId,
     admin::Bootstrap,
     backup::{Job, Restore, Restored, Target},
-    internal::errors::{self, ErrorKind},
+    errors::{self, ErrorKind},
     wire::Problem,
 };
 use flower_engine::{
-    internal::expired_in_group,
+    admin::expired::expired_in_group,
     partition::catalog::{CONFIG, Config},
 };
 use flower_group::group::Group;

@@ -20,12 +20,10 @@ use anyhow::Result;
 use flower_api::{
     backup::{
         Restore, Restored, Target,
+        moved::Moved,
         standby::{Follow, FollowerStatus},
     },
-    internal::{
-        errors::{self, ErrorKind},
-        moved::Moved,
-    },
+    errors::{self, ErrorKind},
     partitions::MAX_GROUPS,
     wire::Problem,
 };

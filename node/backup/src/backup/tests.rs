@@ -2,7 +2,11 @@
 
 use std::os::unix::fs::MetadataExt;
 
-use flower_api::{ClusterId, Revision, backup::{Store, Target}, schedule::Schedule};
+use flower_api::{
+    ClusterId, Revision,
+    backup::{Store, Target},
+    schedule::Schedule,
+};
 use flower_store::fuzz::{Depth, another_leaf, fuzz, json_depth};
 use tokio::{
     io::{AsyncBufReadExt, BufReader},

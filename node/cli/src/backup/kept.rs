@@ -4,7 +4,8 @@ use clap::Args;
 use flower_api::{
     admin::{AdminApi, AdminError, Endpoint},
     backup::kept::{KeptSnapshot, PinSnapshot, ReleaseSnapshot},
-    internal::{request::Request, requests},
+    request::Request,
+    requests,
 };
 use flower_backup::backup::catalog::format_time;
 use flower_runtime::env::{Clock, RealClock};

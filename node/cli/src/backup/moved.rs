@@ -3,7 +3,7 @@
 use clap::Args;
 use flower_api::{
     admin::AdminApi,
-    internal::moved::{MarkMoved, Moved},
+    backup::moved::{MarkMoved, Moved},
 };
 
 use crate::{AdminTarget, Failure, Output, print};

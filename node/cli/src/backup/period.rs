@@ -1,6 +1,6 @@
 //! The periods for which `pin` and `prune` keep backups.
 
-use flower_api::{backup::kept::parse_period, internal::periods::minutes_warning};
+use flower_api::backup::{kept::parse_period, periods::minutes_warning};
 
 use crate::print;
 

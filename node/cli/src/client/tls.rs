@@ -83,7 +83,7 @@ pub struct Connector {
 }
 
 fn trusting(roots: RootCertStore) -> Arc<ClientConfig> {
-    let builder = rustls::ClientConfig::builder().with_root_certificates(roots);
+    let builder = flower_runtime::env::tls::files::client_builder().with_root_certificates(roots);
     builder.with_no_client_auth().into()
 }
 

@@ -5,7 +5,9 @@ use std::time::Duration;
 use clap::Args;
 use flower_api::{
     admin::{AdminError, Deployed, Endpoint},
-    internal::{expiry::Candidate, request::Request, requests},
+    expiry::Candidate,
+    request::Request,
+    requests,
     staging::{Activate, Deployments, Stage, StageState},
 };
 

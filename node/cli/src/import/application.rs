@@ -3,12 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use flower_api::{
-    PartitionId,
-    admin::Endpoint,
-    internal::{request::Request, requests},
-    migrations::Gaps,
-};
+use flower_api::{PartitionId, admin::Endpoint, migrations::Gaps, request::Request, requests};
 
 use crate::admin_client::AdminClient;
 

@@ -8,11 +8,11 @@ use std::{
 
 use flower_api::{
     PartitionId,
+    expiry::{Candidate, ExpiredRows},
     export::{Bundle, Line},
-    internal::expiry::{Candidate, ExpiredRows},
     plain,
 };
-use flower_engine::internal::ExpiryRules;
+use flower_engine::admin::expired::ExpiryRules;
 use flower_runtime::{
     env::{Clock, RealClock},
     host::text,

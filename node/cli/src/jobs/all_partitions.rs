@@ -2,8 +2,9 @@
 
 use flower_api::{
     admin::Endpoint,
-    internal::{request::Request, requests},
     jobs::{Changed, Kind, Selection, Summary},
+    request::Request,
+    requests,
 };
 use serde_json::{Value, json};
 

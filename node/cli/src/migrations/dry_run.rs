@@ -4,8 +4,9 @@ use std::path::Path;
 
 use flower_api::{
     admin::Endpoint,
-    internal::{request::Request, requests},
     migrations::{DryRun, DryRunPage, Sample},
+    request::Request,
+    requests,
 };
 use flower_engine::partition::Partition;
 use serde::Serialize;

@@ -2,8 +2,10 @@
 
 use flower_api::{
     admin::{AdminError, Endpoint},
-    internal::{errors, request::Request, requests},
+    errors,
     partitions::PartitionList,
+    request::Request,
+    requests,
     transport::AdminTransport,
     wire::code,
 };

@@ -4,10 +4,12 @@ use clap::Args;
 use flower_api::{
     PartitionId,
     admin::{AdminError, Endpoint},
+    errors,
     files::SetFileQuota,
-    internal::{errors, request::Request, requests},
     limits::parse_bytes,
     partitions::{PartitionState, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, Usage},
+    request::Request,
+    requests,
 };
 use flower_engine::partition::Partition;
 use serde::Serialize;

@@ -7,11 +7,12 @@ use flower_api::{
     ClusterId,
     admin::{AdminError, Endpoint},
     backup::Store,
-    internal::{request::Request, requests},
     partitions::{
         ArchiveSearch, OfRestore, PartitionRestore, RestorePartition, RestorePartitionFrom,
         RestorePhase, RestoreReport,
     },
+    request::Request,
+    requests,
 };
 use flower_backup::backup::catalog::format_time;
 

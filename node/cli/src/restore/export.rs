@@ -11,9 +11,12 @@ use flower_api::{
 };
 use flower_backup::backup::{catalog, plan::Plan, store::Folder};
 use flower_engine::{
-    Direction, Overlay, PatchBuilder, Space, View, deploy,
-    export::{Exporter, Source},
-    internal::{ExpiryRules, expired_after_restore},
+    Direction, Overlay, PatchBuilder, Space, View,
+    admin::{
+        expired::{ExpiryRules, expired_after_restore},
+        export::{Exporter, Source},
+    },
+    deploy,
     jobs::expiry,
     partition::{
         Partition,

@@ -3,8 +3,8 @@
 use std::{collections::HashMap, fs::File, hash::BuildHasher, path::Path, time::Duration};
 
 use clap::Args;
-use flower_api::{internal::expiry::ExpiredRows, limits, manifest::Table};
-use flower_engine::internal::ExpiryRule;
+use flower_api::{expiry::ExpiredRows, limits, manifest::Table};
+use flower_engine::admin::expired::ExpiryRule;
 use flower_runtime::env::{Clock, RealClock};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};

@@ -8,8 +8,7 @@ mod ledger;
 use std::{collections::BTreeMap, time::Duration};
 
 use flower_api::{
-    GroupId, MemberId, admin,
-    internal::errors,
+    GroupId, MemberId, admin, errors,
     limits::MIB,
     partitions::{SPACE_SETTING, Volume},
     report::Report,

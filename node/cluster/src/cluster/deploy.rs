@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use flower_api::{
     admin::{Deploy, Deployed},
-    internal::errors,
+    errors,
     manifest::Manifest,
     partitions::WARNING,
     report::BuildInfo,

@@ -6,15 +6,16 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
-    GroupId, Revision,
-    internal::{errors, expiry::ExpiredRows},
+    GroupId, Revision, errors,
+    expiry::ExpiredRows,
     manifest::Manifest,
     partitions::WARNING,
     wire::{Problem, ReadClass},
 };
 use flower_engine::{
-    Deadline, deploy,
-    internal::{ExpiryPage, ExpiryPosition, ExpiryRules, count_newly_expired},
+    Deadline,
+    admin::expired::{ExpiryPage, ExpiryPosition, ExpiryRules, count_newly_expired},
+    deploy,
 };
 use flower_group::{group::Group, workers::Isolates};
 use flower_runtime::env::Mono;

@@ -5,9 +5,11 @@ use std::{collections::BTreeMap, time::Duration};
 use flower_api::{GroupId, wire::code};
 use flower_engine::{
     Space, View, ViewError,
-    admin::files::{self, Unused},
-    internal::{FileInventory, FilePosition},
-    key::meta,
+    admin::files::{
+        self, Unused,
+        inventory::{FileInventory, FilePosition},
+    },
+    data::key::meta,
     partition::{
         Command, Partition,
         catalog::{State, Tenancy},

@@ -8,9 +8,8 @@ use std::{
 
 use bytes::Bytes;
 use flower_api::{
-    GroupId,
+    GroupId, errors,
     ids::ClusterId,
-    internal::errors,
     limits,
     partitions::{GroupAddresses, NodeAddress},
     wire::Problem,

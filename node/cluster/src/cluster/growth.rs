@@ -3,17 +3,15 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use flower_api::{
-    internal::{
-        growth::{GroupGrowth, Growth, PredictGrowth},
-        parts::Parts,
-    },
+    growth::{GroupGrowth, Growth, PredictGrowth},
     manifest::Manifest,
     partitions::CopySize,
+    report::parts::Parts,
     wire::ReadClass,
 };
 use flower_engine::{
     Deadline, Stamp, ViewError,
-    internal::{Predicted, Prediction},
+    deploy::growth::{Predicted, Prediction},
     js,
 };
 use flower_group::{
@@ -82,7 +80,7 @@ pub(super) async fn own_growth(
     let partitions = Vec::from_iter(partitions.map(|(name, bytes)| (name.clone(), bytes)));
     let (source, revision) = (source.clone(), next_revision(&view));
     let begin = move |_: &mut Isolates, _: &Deadline| {
-        let encode = flower_store::internal::dense_bytes;
+        let encode = flower_store::dense_bytes;
         Prediction::begin(
             view,
             (parts, partitions),

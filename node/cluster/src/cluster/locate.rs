@@ -10,10 +10,9 @@ use flower_api::{
 use flower_engine::{
     View, deploy,
     partition::{
-        Partition,
+        Deletion, Partition,
         catalog::{self, List, Reservation, State, Tenancy},
-        internal::{Deletion, is_declared},
-        quota, removal,
+        is_declared, quota, removal,
         restore::History,
     },
 };

@@ -8,8 +8,7 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{
-    GroupId,
-    internal::errors,
+    GroupId, errors,
     partitions::{CopySize, SPACE_SETTING, code},
     wire::{self, Problem},
 };

@@ -9,8 +9,14 @@ use flower_api::{
     partitions::{CanaryInfo, RestoreReport, Volume},
 };
 use flower_engine::{
-    admin::files::{Page, Unused, page},
-    internal::{ExpiryPage, ExpiryPosition, ExpiryRules, FileInventory, FilePosition},
+    admin::{
+        expired::{ExpiryPage, ExpiryPosition, ExpiryRules},
+        files::{
+            Page, Unused,
+            inventory::{FileInventory, FilePosition},
+            page,
+        },
+    },
     jobs::migration::MigrationSurvey,
     partition::{
         Change, Command, Partition,

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use flower_api::{
     PartitionId, admin,
     backup::{Job, Phase},
-    internal::errors,
+    errors,
     migrations::Gaps,
     partitions::{
         ArchiveSearch, CopySize, PartitionRestore, RestorePartition, RestorePhase, RestoreReport,

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{
-    GroupId, admin::Deployed, internal::errors, partitions::Partitioning, staging::Deployments,
+    GroupId, admin::Deployed, errors, partitions::Partitioning, staging::Deployments,
 };
 use flower_engine::partition::{Command, Partition};
 use flower_runtime::env::Mono;

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use flower_api::{GroupId, internal::errors, jobs::Summary, partitions::Quota};
+use flower_api::{GroupId, errors, jobs::Summary, partitions::Quota};
 use flower_engine::{
     View, ViewError,
     jobs::{self, Declarations},

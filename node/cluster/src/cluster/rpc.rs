@@ -4,8 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use flower_api::{
-    GroupId, admin,
-    internal::errors,
+    GroupId, admin, errors,
     partitions::GroupAddresses,
     wire::{self, Problem},
 };

@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use flower_api::{
     admin::Deployed,
-    internal::{
-        errors,
-        expiry::{Candidate, CountExpired, ExpiredRows},
-    },
+    errors,
+    expiry::{Candidate, CountExpired, ExpiredRows},
     staging::{Activate, Deployments, Stage},
     wire::ReadClass,
 };

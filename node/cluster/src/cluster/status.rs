@@ -5,8 +5,9 @@ use flower_api::{
     partitions::{PartitionInfo, PartitionState, Partitioning, TenantInfo, Usage},
 };
 use flower_engine::{
-    Space, View, ViewError, deploy,
-    key::meta,
+    Space, View, ViewError,
+    data::key::meta,
+    deploy,
     partition::{
         Partition,
         catalog::{self, Config, List, State, Tenancy},

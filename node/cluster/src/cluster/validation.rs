@@ -10,8 +10,7 @@ mod local;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
-    GroupId,
-    internal::errors,
+    GroupId, errors,
     manifest::Manifest,
     partitions::{WARNING, code},
     wire::{self, Problem},

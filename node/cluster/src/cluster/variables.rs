@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flower_api::{GroupId, internal::errors, manifest::Manifest, wire::Problem};
+use flower_api::{GroupId, errors, manifest::Manifest, wire::Problem};
 use flower_engine::deploy;
 use flower_group::{
     group::variables::{Declarations, declarations},

@@ -6,14 +6,14 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
 };
 
+use aws_lc_rs::digest::{Context, SHA256};
 use flower_api::{GroupId, files::Outcome};
 use flower_engine::{
-    internal::{FilePosition, ListedFile},
+    admin::files::inventory::{FilePosition, ListedFile},
     partition::Partition,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use aws_lc_rs::digest::{Context, SHA256};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 

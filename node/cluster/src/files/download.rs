@@ -5,11 +5,11 @@
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
-use flower_api::{internal::errors, limits::KIB};
+use flower_api::{errors, limits::KIB};
 use flower_runtime::memory::Reservation;
 use futures::{StreamExt, stream::BoxStream};
-use aws_lc_rs::digest::{Context, SHA256};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::mpsc;

@@ -3,13 +3,13 @@
 //! A grant holds the caller's claims, so it is encrypted. Its nonce is a hash of its contents: the
 //! same grant then gives the same URL, which a browser can cache.
 
+use aws_lc_rs::{aead, hmac};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use flower_api::{access::forbidden, wire::Problem};
 use flower_engine::{Space, View, data::key::meta, partition::Partition};
 use flower_group::users::revocations::Position;
 use flower_runtime::net::problem::malformed;
 use percent_encoding::utf8_percent_encode;
-use aws_lc_rs::{aead, hmac};
 use serde::{Deserialize, Serialize};
 
 use super::{ESCAPED, FileCaller, Files, Result};

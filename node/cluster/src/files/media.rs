@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use flower_api::internal::errors;
+use flower_api::errors;
 use flower_runtime::net::problem::malformed;
 use http::{HeaderMap, HeaderValue, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};

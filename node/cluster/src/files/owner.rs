@@ -6,10 +6,7 @@
 
 use std::time::Duration;
 
-use flower_api::{
-    internal::{errors, files::FileStoreStatus},
-    wire::Problem,
-};
+use flower_api::{errors, files::FileStoreStatus, wire::Problem};
 use flower_engine::admin::files::are_enabled;
 use flower_store::sabotage::{Bug, has_bug};
 use parking_lot::Mutex;

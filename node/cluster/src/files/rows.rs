@@ -7,8 +7,7 @@ use axum::{body::Body, response::Response};
 use bytes::Bytes;
 use flower_api::{
     access::{Caller, forbidden, unauthenticated},
-    internal::errors,
-    partitions,
+    errors, partitions,
     wire::{Outcome, Problem, code, header},
 };
 use flower_engine::partition::Partition;

@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use flower_api::{backup, files::store_error, internal::errors, wire::Problem};
+use flower_api::{backup, errors, files::store_error, wire::Problem};
 use flower_backup::objects::{self, Client, Purpose};
 use flower_group::group::Group;
 use flower_runtime::env::Env;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use flower_api::{internal::errors, wire::code};
+use flower_api::{errors, wire::code};
 use serde_json::json;
 
 use super::{Result, rows::Rows};

@@ -9,16 +9,16 @@ use std::{
     time::Duration,
 };
 
+use aws_lc_rs::digest::{Context, SHA256, digest};
 use bytes::Bytes;
 use flower_api::{
+    errors::{self, ErrorKind},
     files::OBJECT,
-    internal::errors::{self, ErrorKind},
     wire::{self, Outcome, Problem},
 };
 use flower_runtime::memory::Reservation;
 use flower_runtime::net::problem::malformed;
 use futures::{StreamExt, stream::BoxStream};
-use aws_lc_rs::digest::{Context, SHA256, digest};
 use serde_json::{Map, Value, json};
 
 use super::{

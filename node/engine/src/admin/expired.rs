@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flower_api::{
-    internal::expiry::ExpiredRows,
+    expiry::ExpiredRows,
     manifest::{Manifest, Table},
     plain,
 };

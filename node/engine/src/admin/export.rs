@@ -1,7 +1,7 @@
 //! Exports a [`View`] as lines, one page at a time to bound memory. It includes rows, receipts and
 //! cells, and omits index entries and reader records, which can be rebuilt.
 
-pub(crate) mod table;
+pub mod table;
 
 use std::{ops::Bound, sync::Arc};
 

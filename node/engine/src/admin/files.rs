@@ -1,7 +1,7 @@
 //! Reads what the upkeep of the file store needs to know of a partition: the objects that its rows
 //! refer to, and those that none does.
 
-pub(crate) mod inventory;
+pub mod inventory;
 pub mod sweep;
 
 use flower_api::{features::FeatureLevel, files::OBJECT, plain};

@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use flower_api::internal::parts::Parts;
+use flower_api::report::parts::Parts;
 
 use crate::{
     Direction, Space, View, ViewError,

@@ -117,7 +117,6 @@ impl Mark {
         }
     }
 
-    #[doc(hidden)]
     pub fn told(&self, finished: bool) -> Imported {
         self.progress(finished)
     }

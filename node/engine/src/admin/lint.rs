@@ -23,9 +23,6 @@ mod source;
 mod state;
 mod trial;
 
-#[doc(hidden)]
-pub use self::{LintReport as Found, run as look};
-
 /// The findings for a bundle.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]

@@ -4,7 +4,7 @@ use std::{cmp::Ordering, sync::Arc};
 
 use flower_api::{
     PartitionId,
-    internal::parts::{Part, PartKind, Parts},
+    report::parts::{Part, PartKind, Parts},
 };
 use serde::{Deserialize, Serialize};
 

@@ -52,14 +52,12 @@ pub trait View: Send + Sync {
 
     /// Starts the reads of keys that are about to be read, and returns whether it did. While reads
     /// find their pages in memory, it takes no key, and may be asked again after the next read.
-    #[doc(hidden)]
     fn prefetch(&self, _space: Space, _keys: &mut dyn Iterator<Item = Vec<u8>>) -> bool {
         false
     }
 
     /// Bounds on the number of a table's rows in a partition, if the maintained totals give any.
     /// They may lack the latest writes.
-    #[doc(hidden)]
     fn row_bounds(
         &self,
         _partition: &crate::data::partition::Partition,

@@ -15,8 +15,8 @@ use std::{
 use bytes::Bytes;
 use flower_api::{
     Revision,
-    internal::parts::{Part, PartKind, Parts},
     manifest::Manifest,
+    report::parts::{Part, PartKind, Parts},
 };
 
 use self::{

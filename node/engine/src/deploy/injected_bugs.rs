@@ -6,7 +6,6 @@ use super::Deployment;
 const MARKER: &str = "flower-planted-bugs";
 
 /// An injected bug.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InjectedBug {
     /// The dependency of one cell on another is not recorded.

@@ -2,11 +2,13 @@
 //! cluster with a schedule still counts as empty for an import.
 
 use bytes::Bytes;
-use flower_api::{jobs::{Declaration, Job}, schedule::{BadSchedule, Fields, Schedule}};
+use flower_api::{
+    jobs::{Declaration, Job},
+    schedule::{BadSchedule, Fields, Schedule},
+};
 use serde_json::json;
 
 use crate::ViewError;
-
 
 pub(super) fn decode(record: Option<Bytes>) -> Result<Option<Job>, ViewError> {
     let job = record

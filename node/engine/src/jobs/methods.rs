@@ -1,7 +1,7 @@
 //! The methods of timers and queues that handlers call, and the validation of their arguments.
 
 use flower_api::{
-    internal::errors,
+    errors,
     jobs::{
         Job, Kind, MAX_CLAIM, MAX_KEY_BYTES, MAX_LEASE_MS, MAX_PAYLOAD_BYTES, MAX_PAYLOAD_DEPTH,
     },

@@ -2,7 +2,7 @@
 //! message becomes available again without any background work.
 
 use flower_api::{
-    internal::errors,
+    errors,
     jobs::{Job, MAX_CLAIM},
 };
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flower_api::{actions::MAX_STEPS_BYTES, features::FeatureLevel, internal::errors, jobs::Job};
+use flower_api::{actions::MAX_STEPS_BYTES, errors, features::FeatureLevel, jobs::Job};
 use serde::Deserialize;
 use serde_json::json;
 

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::{
     access::Caller,
-    internal::errors,
+    errors,
     logs::Line,
     manifest::{Function, Manifest},
     wire::Problem,
@@ -18,9 +18,6 @@ use serde_json::{Value, json};
 pub use super::redactor::Redactor;
 use super::{attachments::Attachments, calls, messages::Event};
 use crate::{CallError, Limits};
-
-#[doc(hidden)]
-pub use ActionStep as Step;
 
 /// The size limit of a variable or a secret.
 pub const MAX_VALUE_BYTES: usize = 16 << 10;

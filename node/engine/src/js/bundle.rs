@@ -63,7 +63,12 @@ pub(super) fn manifest(described: &str, origin: Origin) -> Result<Manifest, Bund
     let mut problems = described.problems;
     if origin == Origin::New {
         problems.extend(described.ignored);
-        problems.extend(described.jobs.iter().filter_map(|(name, job, _)| mistyped_schedule(name, job)));
+        problems.extend(
+            described
+                .jobs
+                .iter()
+                .filter_map(|(name, job, _)| mistyped_schedule(name, job)),
+        );
     }
     let mut manifest = Manifest::default();
     for (name, table) in described.tables {

@@ -4,10 +4,10 @@
 use std::borrow::Cow;
 
 use flower_api::{
-    internal::{errors, wrapped},
+    errors,
     limits::RECEIPT_RESULT_BYTES,
     manifest::{Function, FunctionKind, Manifest},
-    plain,
+    plain::{self, wrapped},
     wire::Problem,
 };
 use serde::Deserialize;

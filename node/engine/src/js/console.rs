@@ -26,7 +26,6 @@ pub(super) fn emit(line: &mut Line) {
 }
 
 /// Emits the output of an evaluation whose isolate [held it](super::Isolate::hold_console).
-#[doc(hidden)]
 pub fn emit_held(lines: &mut [Line]) {
     lines.iter_mut().for_each(emit);
 }

@@ -152,7 +152,6 @@ impl Isolate {
     }
 
     /// Makes all later calls ask `memory` before their writes grow large.
-    #[doc(hidden)]
     pub fn set_write_memory(&mut self, memory: Arc<dyn WriteMemory>) {
         self.write_memory = Some(memory);
     }
@@ -445,7 +444,6 @@ impl Isolate {
     }
 
     /// Keeps console output from the node's log, for an evaluation that may be dropped.
-    #[doc(hidden)]
     pub fn hold_console(&self, holds: bool) {
         self.meter.holds_console.set(holds);
     }

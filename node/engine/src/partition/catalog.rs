@@ -3,9 +3,7 @@
 
 use std::ops::Bound;
 
-use flower_api::{
-    ClusterId, GroupId, Revision, internal::errors, partitions::GroupAddresses, wire::Problem,
-};
+use flower_api::{ClusterId, GroupId, Revision, errors, partitions::GroupAddresses, wire::Problem};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::Floor;

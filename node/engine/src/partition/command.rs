@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use flower_api::{
-    ClusterId, GroupId, Revision, features::FeatureLevel, internal::errors,
-    partitions::GroupAddresses,
+    ClusterId, GroupId, Revision, errors, features::FeatureLevel, partitions::GroupAddresses,
 };
 use serde::{Deserialize, Serialize};
 
@@ -86,10 +85,8 @@ pub enum Command {
     /// Refuse all writes in favour of a promoted standby, or accept them again.
     SetSuccessor(Option<Successor>),
     /// Create a partition with its settings.
-    #[doc(hidden)]
     Provision(Partition, Provision),
     /// Group 0: replace the names that FlowerPartitions declare.
-    #[doc(hidden)]
     SetDeclared(BTreeSet<Partition>),
 }
 

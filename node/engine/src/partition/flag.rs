@@ -17,7 +17,6 @@ pub enum Flag {
     /// Runs a canary's bundle.
     Canaries,
     /// In the group of `_`: a FlowerPartition declares the name.
-    #[doc(hidden)]
     Declared,
 }
 

@@ -3,7 +3,7 @@
 //! The source coordinates a move, and [`State::Committed`] is its commit point. At most one group
 //! serves a partition at a time, and epochs make delayed requests harmless.
 
-use flower_api::{internal::errors, partitions::MAX_PER_GROUP};
+use flower_api::{errors, partitions::MAX_PER_GROUP};
 
 use super::{
     Change, Floor,

@@ -3,7 +3,7 @@
 //! A closed group accepts no partition, so once it is empty it stays so. Its tombstones say which
 //! names are deleted and which epochs are used, so group 0 inherits them before it unregisters it.
 
-use flower_api::{GroupId, internal::errors, wire::Problem};
+use flower_api::{GroupId, errors, wire::Problem};
 
 use super::{
     catalog::{self, List, Reservation, State, Tenancy},

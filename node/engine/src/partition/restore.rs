@@ -6,12 +6,12 @@
 
 mod history;
 mod overdue;
-pub(crate) mod rollbacks;
-pub(crate) mod swap;
+pub mod rollbacks;
+pub mod swap;
 #[cfg(test)]
 mod tests;
 
-use flower_api::{Revision, internal::errors, wire::Problem};
+use flower_api::{Revision, errors, wire::Problem};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -27,9 +27,6 @@ pub use overdue::{OverdueJob, overdue_jobs};
 pub use rollbacks::Rollbacks;
 pub use swap::Batch;
 pub(super) use swap::spare_feature_level;
-
-#[doc(hidden)]
-pub use PastRestore as Past;
 
 /// The key of the [`Record`] in a partition's metadata.
 pub(super) const KEY: &[u8] = crate::data::key::meta::RESTORE;

@@ -2,7 +2,7 @@
 //!
 //! It is in the log, so a standby that has applied it has every write that the group acknowledged.
 
-use flower_api::{ClusterId, internal::errors, wire::Problem};
+use flower_api::{ClusterId, errors, wire::Problem};
 use serde::{Deserialize, Serialize};
 
 use super::{catalog, command::Execution};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flower_api::{Revision, internal::errors, wire::Problem};
+use flower_api::{Revision, errors, wire::Problem};
 
 use super::{BatchId, JobId, Reply};
 use crate::data::{

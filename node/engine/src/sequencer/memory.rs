@@ -4,7 +4,6 @@ use flower_api::wire::Problem;
 
 use super::{Effect, JobId, Now, Refusal, Sequencer};
 
-#[doc(hidden)]
 impl Sequencer {
     /// Whether a command is the oldest, and no large write waits to be applied. Waiting in its place
     /// would then free no memory.

@@ -2,7 +2,7 @@
 
 use flower_api::{
     access::{Caller, forbidden},
-    internal::errors,
+    errors,
     wire::Problem,
 };
 

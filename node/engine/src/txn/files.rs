@@ -1,6 +1,6 @@
 //! The limits of a new file, and the totals of a partition's files.
 
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 use serde_json::json;
 
 use super::transaction::{DbError, Result, Transaction, declared};

@@ -10,9 +10,9 @@ use std::{fmt, ops::Bound, str::FromStr};
 
 use bytes::Bytes;
 use flower_api::{
-    PartitionId, Revision,
-    internal::{errors, wrapped},
+    PartitionId, Revision, errors,
     limits::{KEY_CHARS, RECEIPT_RESULT_BYTES},
+    plain::wrapped,
     wire::{Outcome, Problem},
 };
 use serde::{Deserialize, Serialize};
@@ -29,9 +29,6 @@ use crate::{
 
 pub use early::check_retention;
 pub use fields::{changed_fields, record_with_fields};
-
-#[doc(hidden)]
-pub use self::{ReceiptCheck as Judged, check as judge, check_retention as judge_retention};
 
 /// Format of receipts on disk; the byte after the revision.
 const FORMAT: u8 = 1;

@@ -6,7 +6,7 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
 };
 
-use super::{body, rng::RngExt};
+use super::{body, rng::Rng};
 
 /// Tables `t0`, `t1`, … with the fields `g`, `w`, `b`, `s` and `ref`.
 #[derive(Debug, Clone)]
@@ -87,7 +87,7 @@ const INDEXES: [&[&str]; 8] = [
     &["g", "s", "w"],
 ];
 
-fn random_table(rng: &mut RngExt, tables: usize) -> Table {
+fn random_table(rng: &mut Rng, tables: usize) -> Table {
     let mut indexes: Vec<Vec<&str>> = vec![vec!["g"]];
     for _ in 0..1 + rng.below(3) {
         let on = rng.pick(&INDEXES).to_vec();
@@ -101,7 +101,7 @@ fn random_table(rng: &mut RngExt, tables: usize) -> Table {
     }
 }
 
-fn random_key(rng: &mut RngExt, tables: usize) -> Key {
+fn random_key(rng: &mut Rng, tables: usize) -> Key {
     match rng.below(10) {
         0..=5 => Key::Row(rng.below(tables)),
         6..=7 => Key::Group,
@@ -125,7 +125,7 @@ const RESULT_TYPES: [ResultType; 12] = [
     ResultType::Json,
 ];
 
-fn random_derived(rng: &mut RngExt, tables: usize) -> Derived {
+fn random_derived(rng: &mut Rng, tables: usize) -> Derived {
     let key = random_key(rng, tables);
     let kept = match (rng.below(10), key) {
         (0..=4, Key::Row(_)) => Materialization::Each,

@@ -3,7 +3,7 @@
 
 use super::{
     app::{App, Key},
-    rng::RngExt,
+    rng::Rng,
 };
 
 /// The names available to a handler's statements.
@@ -18,7 +18,7 @@ struct Scope<'a> {
 
 /// Generates the statements of derived value `at`. They read earlier derived values. In a
 /// `recursive` application they also read this one and later ones, through references between rows.
-pub fn random(rng: &mut RngExt, app: &App, at: usize, recursive: bool) -> Vec<String> {
+pub fn random(rng: &mut Rng, app: &App, at: usize, recursive: bool) -> Vec<String> {
     let key = app.derived[at].key;
     let row = matches!(key, Key::Row(_)) && rng.chance(90);
     let scope = Scope {
@@ -72,7 +72,7 @@ impl Scope<'_> {
     }
 
     /// A range or a merge of an index of table X, optionally descending, with an offset or limited.
-    fn range(&self, rng: &mut RngExt, table: usize) -> String {
+    fn range(&self, rng: &mut Rng, table: usize) -> String {
         let index = rng.below(self.app.tables[table].indexes.len());
         let on = self.app.tables[table].indexes[index].clone();
         let equal = match rng.chance(30) {
@@ -97,7 +97,7 @@ impl Scope<'_> {
 
     /// An equality prefix and an optional range. This gives both windows within one index value and
     /// windows that span several.
-    fn wanted(&self, rng: &mut RngExt, table: usize, on: &[&str], equal: usize) -> String {
+    fn wanted(&self, rng: &mut Rng, table: usize, on: &[&str], equal: usize) -> String {
         let mut parts = Vec::new();
         for field in &on[..equal] {
             parts.push(format!("{field}: {}", self.value(rng, table, field)));
@@ -126,7 +126,7 @@ impl Scope<'_> {
         format!("{{ {} }}", parts.join(", "))
     }
 
-    fn value(&self, rng: &mut RngExt, table: usize, field: &str) -> String {
+    fn value(&self, rng: &mut Rng, table: usize, field: &str) -> String {
         let int = self.int(rng);
         match field {
             "g" => format!("mod({int}, 4)"),
@@ -138,7 +138,7 @@ impl Scope<'_> {
     }
 
     /// An expression for a row id of `table`, which may be absent.
-    fn id(&self, rng: &mut RngExt, table: usize) -> String {
+    fn id(&self, rng: &mut Rng, table: usize) -> String {
         let mut known = Vec::new();
         if let Key::Row(own) = self.key {
             if own == table {
@@ -228,7 +228,7 @@ impl Scope<'_> {
         })
     }
 
-    fn plain_key(&self, rng: &mut RngExt, key: Key) -> String {
+    fn plain_key(&self, rng: &mut Rng, key: Key) -> String {
         let (one, two) = (self.int(rng), self.int(rng));
         match key {
             Key::Text => format!("{{ s: [\"a\", \"b\", \"\"][mod({one}, 3)] }}"),

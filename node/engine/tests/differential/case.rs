@@ -4,14 +4,14 @@
 use std::{collections::VecDeque, ops::AddAssign, sync::Arc};
 
 use bytes::Bytes;
-use flower_engine::{Patch, Space, View, deploy::InjectedBug, view::MemoryView};
+use flower_engine::{Patch, Space, View, data::view::MemoryView, deploy::InjectedBug};
 use serde_json::Value;
 
 use super::{
     app::App,
     database::{EngineOutcome, TestDb},
     reference::{Reference, ReferenceOutcome},
-    rng::RngExt,
+    rng::Rng,
     steps::{self, Step},
     stored,
 };

@@ -7,9 +7,9 @@ use flower_api::{Revision, manifest::Manifest, wire::Problem};
 use flower_engine::{
     CallError, Deadline, Deployment, Isolate, Limits, Patch, PatchBuilder, ReadSet, Stamp, View,
     ViewError,
+    data::view::MemoryView,
     deploy::{self, BatchEnd, BatchTask, InjectedBug, Layout},
     inspect,
-    view::MemoryView,
 };
 use serde_json::{Value, json};
 

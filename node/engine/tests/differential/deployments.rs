@@ -12,7 +12,7 @@ use super::{
     case::{same_response, same_state},
     database::TestDb,
     reference::Reference,
-    rng::RngExt,
+    rng::Rng,
     steps::{self, Step},
 };
 
@@ -61,7 +61,7 @@ impl Tally {
 }
 
 /// Generates `count` calls, numbered from `from`.
-fn calls(rng: &mut RngExt, app: &App, count: u64, from: u64) -> Vec<Step> {
+fn calls(rng: &mut Rng, app: &App, count: u64, from: u64) -> Vec<Step> {
     let mut calls = steps::random(rng, app, count);
     for call in &mut calls {
         call.revision = (from + call.revision) * APART;

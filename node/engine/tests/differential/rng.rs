@@ -4,7 +4,7 @@
 #[derive(Debug, Clone)]
 pub struct Rng(u64);
 
-impl RngExt {
+impl Rng {
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }

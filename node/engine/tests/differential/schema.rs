@@ -6,11 +6,11 @@ use std::sync::Arc;
 use flower_engine::deploy::BatchEnd;
 use serde_json::{Value, json};
 
-use super::{case::same_response, database::TestDb, reference::Reference, rng::RngExt, steps::Step};
+use super::{case::same_response, database::TestDb, reference::Reference, rng::Rng, steps::Step};
 
 const BUNDLE: &str = include_str!("schema.js");
 
-fn fields(rng: &mut RngExt, percent: usize) -> Value {
+fn fields(rng: &mut Rng, percent: usize) -> Value {
     let tags: Vec<_> = (0..rng.below(4))
         .map(|_| rng.pick(&["x", "y", "z"]))
         .collect();

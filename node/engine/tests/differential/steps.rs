@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{
     app::{App, Derived, Key, Materialization, ResultType},
-    rng::RngExt,
+    rng::Rng,
 };
 
 /// One call. It keeps its revision when shrinking removes other calls.
@@ -23,7 +23,7 @@ impl Step {
 }
 
 /// `count` calls for an application.
-pub fn random(rng: &mut RngExt, app: &App, count: u64) -> Vec<Step> {
+pub fn random(rng: &mut Rng, app: &App, count: u64) -> Vec<Step> {
     (1..=count)
         .map(|revision| {
             let query = revision > 4 && rng.chance(12);
@@ -40,7 +40,7 @@ pub fn random(rng: &mut RngExt, app: &App, count: u64) -> Vec<Step> {
         .collect()
 }
 
-fn mutation(rng: &mut RngExt, app: &App, revision: u64) -> Vec<Value> {
+fn mutation(rng: &mut Rng, app: &App, revision: u64) -> Vec<Value> {
     let mut ops = Vec::new();
     let count = match revision {
         1..=4 => 4,
@@ -61,7 +61,7 @@ fn mutation(rng: &mut RngExt, app: &App, revision: u64) -> Vec<Value> {
     ops
 }
 
-fn write(rng: &mut RngExt, app: &App, early: bool) -> Value {
+fn write(rng: &mut Rng, app: &App, early: bool) -> Value {
     let table = format!("t{}", rng.below(app.tables.len()));
     let at = rng.below(12);
     match if early { 0 } else { rng.below(12) } {
@@ -91,7 +91,7 @@ fn write(rng: &mut RngExt, app: &App, early: bool) -> Value {
     }
 }
 
-fn field(rng: &mut RngExt, name: &str) -> Value {
+fn field(rng: &mut Rng, name: &str) -> Value {
     match name {
         "g" => json!(rng.below(4)),
         "w" => json!(rng.between(-20, 20)),
@@ -121,7 +121,7 @@ fn some_fields(rng: &mut Rng) -> Value {
     row
 }
 
-fn read(rng: &mut RngExt, app: &App) -> Value {
+fn read(rng: &mut Rng, app: &App) -> Value {
     let indexed: Vec<usize> = (0..app.derived.len())
         .filter(|at| app.derived[*at].indexed)
         .collect();
@@ -154,7 +154,7 @@ fn read(rng: &mut RngExt, app: &App) -> Value {
     read
 }
 
-fn ordered(rng: &mut RngExt, mut read: Value) -> Value {
+fn ordered(rng: &mut Rng, mut read: Value) -> Value {
     read["desc"] = json!(rng.chance(50));
     if rng.chance(20) {
         read["skip"] = json!(rng.below(4));
@@ -166,7 +166,7 @@ fn ordered(rng: &mut RngExt, mut read: Value) -> Value {
     read
 }
 
-fn scan(rng: &mut RngExt, app: &App) -> Value {
+fn scan(rng: &mut Rng, app: &App) -> Value {
     let table = rng.below(app.tables.len());
     let index = rng.below(app.tables[table].indexes.len());
     let first = app.tables[table].indexes[index][0];
@@ -181,7 +181,7 @@ fn scan(rng: &mut RngExt, app: &App) -> Value {
 }
 
 /// A read of the index over a derived value.
-fn top(rng: &mut RngExt, at: usize, derived: &Derived) -> Value {
+fn top(rng: &mut Rng, at: usize, derived: &Derived) -> Value {
     let value = match derived.result_type {
         ResultType::Bool => json!(rng.chance(50)),
         ResultType::Text => json!(format!("v{}", rng.below(97))),

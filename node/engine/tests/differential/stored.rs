@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::PartitionId;
-use flower_engine::{Space, view::MemoryView};
+use flower_engine::{Space, data::view::MemoryView};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 

@@ -6,7 +6,7 @@ mod model;
 
 use std::{collections::VecDeque, time::Duration};
 
-use flower_api::internal::memory::{Estimate, MemoryAdvice};
+use flower_api::report::memory::{Estimate, MemoryAdvice};
 use flower_runtime::env::Mono;
 
 use super::value_cache::Displacement;

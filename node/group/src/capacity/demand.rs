@@ -1,6 +1,6 @@
 //! Gathers the measurements behind the memory recommendation.
 
-use flower_api::internal::memory::AccountUsage;
+use flower_api::report::memory::AccountUsage;
 use flower_runtime::memory::{Limits, Owner};
 
 use super::{

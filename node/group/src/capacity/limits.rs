@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flower_api::{
-    internal::errors,
+    errors,
     limits::{KIB, MIB},
     sizing::{self, CachePolicy, MemoryPlan, Workload},
     wire::Problem,
@@ -13,7 +13,7 @@ use flower_runtime::{
     env::ThreadId,
     host::{
         Host,
-        cgroup::{Cgroup, cpu_limit, internal::sizing_limit, memory_limit},
+        cgroup::{Cgroup, cpu_limit, memory_limit, sizing_limit},
         release_free_memory,
     },
 };
@@ -111,7 +111,6 @@ impl Policy {
         }
     }
 
-    #[doc(hidden)]
     pub fn exempts_watch_connections(&self) -> bool {
         self.watches.is_some_and(|watches| watches.own_connections)
     }

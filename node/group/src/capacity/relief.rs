@@ -5,7 +5,7 @@
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use flower_api::{limits::MIB, sizing::MemoryPlan};
-use flower_engine::partition::internal::is_bundle_in_use;
+use flower_engine::partition::is_bundle_in_use;
 use flower_runtime::{
     env::Mono,
     host::release_free_memory,

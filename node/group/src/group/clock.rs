@@ -2,14 +2,14 @@
 
 use flower_api::{
     clock::{ClockRequest, ClockStatus},
-    internal::errors,
+    errors,
     jobs::Kind,
     wire::{Problem, ReadClass},
 };
 use flower_engine::{
     View, ViewError,
+    data::key::meta,
     jobs::{Declarations, Due},
-    key::meta,
     partition::{
         Command, Partition,
         catalog::{List, Tenancy},

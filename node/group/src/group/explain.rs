@@ -6,12 +6,12 @@ use std::sync::Arc;
 use flower_api::{
     Revision,
     access::Caller,
+    errors,
     explain::{AskCell, AskQuery, Budget, CellExplained, QueryExplained, class},
-    internal::errors,
     wire::Problem,
 };
 use flower_engine::{
-    CallError, Cost, Deployment, Limits, ReadSet, View, deploy, explain, limits::setting,
+    CallError, Cost, Deployment, Limits, ReadSet, View, admin::explain, deploy, limits::setting,
 };
 use flower_runtime::{env::Mono, net::problem::malformed};
 

@@ -7,13 +7,13 @@ use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use flower_api::{
+    errors,
     export::{GivenUp, Line},
-    internal::errors,
     wire::{Problem, ReadClass, code},
 };
 use flower_engine::{
     View, ViewError,
-    export::{Exporter, Source},
+    admin::export::{Exporter, Source},
     partition::Successor,
 };
 use flower_runtime::{
@@ -264,7 +264,7 @@ fn busy() -> Problem {
 mod tests {
     use std::sync::Arc;
 
-    use flower_engine::view::MemoryView;
+    use flower_engine::data::view::MemoryView;
     use flower_store::SimDisk;
 
     use super::*;

@@ -1,10 +1,13 @@
 //! The sizes of one partition's tables, indexes and derived values.
 
 use flower_api::{
-    internal::parts::{MeasurePartition, PartitionPage},
+    report::parts::{MeasurePartition, PartitionPage},
     wire::{Problem, ReadClass},
 };
-use flower_engine::internal::{MeasuredUpTo, Tenants, measure_partition};
+use flower_engine::{
+    admin::footprint::{MeasuredUpTo, measure_partition},
+    data::parts::Tenants,
+};
 use flower_runtime::{env::Mono, net::problem::malformed};
 
 use super::Tenant;

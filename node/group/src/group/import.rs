@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use flower_api::{
+    errors,
     export::{self, Bundle, Header, Import, Imported, Line, Step},
-    internal::errors,
     manifest::Manifest,
     wire::Problem,
 };
 use flower_engine::{
-    import::{Mark, is_empty},
+    admin::import::{Mark, is_empty},
     sequencer::{self, Command, Reply},
 };
 use flower_runtime::env::Mono;

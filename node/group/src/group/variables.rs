@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use flower_api::{internal::errors, manifest::Manifest};
+use flower_api::{errors, manifest::Manifest};
 use flower_engine::js::action::{Failed, MAX_VALUE_BYTES};
 use flower_runtime::{env::ThreadId, host::Host};
 

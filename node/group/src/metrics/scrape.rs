@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use flower_api::{
     capacity::StorageFormat,
-    internal::memory::CURVE_PERCENTS,
-    report::{Report, Role},
+    report::{Report, Role, memory::CURVE_PERCENTS},
 };
-use flower_engine::internal::tracks_heap_pages;
+use flower_engine::js::heap::tracks_heap_pages;
 use prometheus::proto::{self, MetricFamily, MetricType};
 
 use super::{
@@ -316,7 +315,7 @@ fn raft(scrape: &mut Scrape, report: &Report) {
     scrape.flag("flower_ready", report.ready);
     if let Some(health) = &report.health {
         let fault = health.fault.as_ref().map(|fault| fault.kind);
-        for (kind, label) in flower_api::internal::health::FaultKind::LABELS {
+        for (kind, label) in flower_api::report::health::FaultKind::LABELS {
             let has = f64::from(u8::from(fault == Some(kind)));
             scrape.set("flower_health_fault", &[label], has);
         }

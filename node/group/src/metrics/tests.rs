@@ -7,10 +7,10 @@ use std::{
 
 use flower_api::{
     GroupId, MemberId, Revision,
-    internal::parts::{Part, PartKind, Parts, StorageUse},
     report::{
         BuildInfo, ConfigVersion, Configuration, DeploymentInfo, Disk, FollowerLag, Footprint,
         Identity, Lifecycle, Positions, Role,
+        parts::{Part, PartKind, Parts, StorageUse},
     },
     sizing,
 };
@@ -137,8 +137,8 @@ fn integrity() -> flower_api::integrity::Integrity {
 }
 
 fn resources() -> flower_api::capacity::Resources {
-    let mut advice = flower_api::internal::memory::MemoryAdvice::default();
-    advice.recent.basis = flower_api::internal::memory::Basis::Reads;
+    let mut advice = flower_api::report::memory::MemoryAdvice::default();
+    advice.recent.basis = flower_api::report::memory::Basis::Reads;
     advice.recent.curve[3].reads_per_second = Some(7);
     flower_api::capacity::Resources {
         memory_advice: Some(advice),
@@ -147,7 +147,7 @@ fn resources() -> flower_api::capacity::Resources {
     }
 }
 
-fn catch_up() -> flower_api::internal::catch_up::CatchUpReport {
+fn catch_up() -> flower_api::report::catch_up::CatchUpReport {
     let report = serde_json::json!({ "rebuild": { "ms": 2_500, "measured": true } });
     serde_json::from_value(report).unwrap()
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flower_runtime::host::stalls::{RESOURCES, Stalls};
-use flower_store::internal::CallReads;
+use flower_store::CallReads;
 use parking_lot::Mutex;
 use prometheus::proto::MetricFamily;
 

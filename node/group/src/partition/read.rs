@@ -9,8 +9,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use flower_api::{
-    Revision,
-    internal::errors,
+    Revision, errors,
     wire::{Problem, ReadClass},
 };
 use flower_engine::partition::Partition;
@@ -50,9 +49,6 @@ pub struct QueryResult {
     /// Hash of the deployment that ran.
     pub deployment: Arc<str>,
 }
-
-#[doc(hidden)]
-pub use QueryResult as Answer;
 
 impl Reader {
     /// Creates a reader.
@@ -101,7 +97,6 @@ impl Reader {
     }
 
     /// Like [`Self::view`], but fails unless the group serves `partition` in that view.
-    #[doc(hidden)]
     pub async fn view_of(
         &self,
         partition: &Partition,
@@ -169,7 +164,6 @@ impl Reader {
     }
 
     /// The cached result of a query, if `class` can be served without waiting.
-    #[doc(hidden)]
     pub fn cached(
         &self,
         partition: &Partition,
@@ -186,7 +180,6 @@ impl Reader {
         Self::query_result(self.queries.cached(partition, key, &view)?).ok()
     }
 
-    #[doc(hidden)]
     pub async fn query_key(
         &self,
         key: &Key,

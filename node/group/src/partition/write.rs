@@ -20,11 +20,11 @@ pub mod tracker;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flower_api::{access::Caller, internal::errors, wire::Problem};
+use flower_api::{access::Caller, errors, wire::Problem};
 use flower_engine::{
     PatchBuilder, Space,
-    internal::is_table_import,
-    key::meta,
+    data::key::meta,
+    partition::restore::rollbacks::is_table_import,
     sequencer::{Command, Event, Refusal, Reply, Sequencer, SequencerSettings},
 };
 use flower_raft::consensus::Consensus;
@@ -144,7 +144,6 @@ impl Writer {
         &self.0.gate
     }
 
-    #[doc(hidden)]
     pub fn startup(&self) -> &StartupGate {
         &self.0.startup
     }

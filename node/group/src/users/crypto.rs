@@ -1,17 +1,17 @@
-//! Connects `jsonwebtoken` to `ring`, which TLS already uses.
+//! Connects `jsonwebtoken` to AWS-LC, which TLS already uses.
 
-use jsonwebtoken::{
-    Algorithm, DecodingKey, DecodingKeyKind,
-    crypto::{CryptoProvider, JwtVerifier, KeyUtils},
-    errors::ErrorKind,
-    signature::{Error, Verifier},
-};
 use aws_lc_rs::{
     hmac,
     signature::{
         self as sig, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,
         VerificationAlgorithm,
     },
+};
+use jsonwebtoken::{
+    Algorithm, DecodingKey, DecodingKeyKind,
+    crypto::{CryptoProvider, JwtVerifier, KeyUtils},
+    errors::ErrorKind,
+    signature::{Error, Verifier},
 };
 
 static PROVIDER: CryptoProvider = CryptoProvider {

@@ -1,9 +1,9 @@
 //! Test tokens. Their HMAC secret is publicly known, so only a node without authentication accepts
 //! them; there they can only reduce a caller's access.
 
+use aws_lc_rs::hmac;
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use flower_api::wire::Problem;
-use aws_lc_rs::hmac;
 use serde_json::{Map, Value, json};
 
 use super::{ClaimRules, keys, verify::Verifier};

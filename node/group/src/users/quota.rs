@@ -2,7 +2,7 @@
 
 use std::{convert::Infallible, sync::Arc};
 
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 use flower_runtime::{config::UserSettings, net::token_bucket::TokenBucket};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use flower_engine::{View, ViewError, partition::internal::rows_from};
+use flower_engine::{View, ViewError, partition::rows_from};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 

@@ -3,10 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 use flower_runtime::{
     config::{JwtSettings, KeySource},
-    env::{Env},
+    env::Env,
     host::Host,
 };
 use tokio::sync::{Notify, watch};

@@ -126,7 +126,6 @@ impl Tokens {
         self.provider.store(Arc::new(options));
     }
 
-    #[doc(hidden)]
     pub fn provider(&self) -> Arc<ProviderOptions> {
         self.provider.load_full()
     }
@@ -193,7 +192,6 @@ impl Tokens {
     }
 
     /// The grant of a named token, or that of the shared admin token on its own port.
-    #[doc(hidden)]
     pub fn grant(&self, port: Api, header: Option<&[u8]>) -> Result<Arc<Grant>, Unauthenticated> {
         if port == Api::Admin && self.authenticate(port, header).is_ok() {
             return Ok(Arc::new(Grant::shared()));
@@ -206,7 +204,6 @@ impl Tokens {
     }
 
     /// One of the admin tokens; `index` wraps around.
-    #[doc(hidden)]
     pub fn admin_token(&self, index: usize) -> Option<String> {
         self.sets.load().own.iter().cycle().nth(index).cloned()
     }

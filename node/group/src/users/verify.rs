@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flower_api::{access::unauthenticated, internal::errors, wire::Problem};
+use flower_api::{access::unauthenticated, errors, wire::Problem};
 use flower_store::sabotage::{Bug, has_bug};
 use jsonwebtoken::{
     Validation,

@@ -11,7 +11,7 @@ use std::{
 };
 
 use flower_runtime::env::{Fatal, Mono, ThreadId, ThreadLocal};
-use flower_store::internal::{PendingRead, Scheduler};
+use flower_store::{PendingRead, Scheduler};
 use parking_lot::MutexGuard;
 
 use super::{

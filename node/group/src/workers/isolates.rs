@@ -12,8 +12,8 @@ use flower_api::{Revision, access::Caller, wire::code};
 use flower_engine::{
     BundleError, CallError, Cost, Deadline, Deployment, Evaluated, Isolate, Limits, PatchBuilder,
     ReadSet, Stamp, View, ViewError,
+    admin::import::Roots,
     deploy::{self, ActiveCache, BatchTask, Layout},
-    import::Roots,
     jobs::{Due, Executed},
     js,
 };
@@ -165,7 +165,7 @@ impl Isolates {
     /// been read; its console output is then dropped.
     pub(crate) fn deferrable<T>(&mut self, evaluate: impl FnOnce(&mut Self) -> T) -> Option<T> {
         self.is_deferrable = true;
-        let result = flower_store::internal::deferrable(|| evaluate(self));
+        let result = flower_store::deferrable(|| evaluate(self));
         self.is_deferrable = false;
         match (&result, &mut self.report) {
             (Some(_), Some(report)) => js::emit_held(&mut report.console),
@@ -302,7 +302,6 @@ impl Isolates {
     }
 
     /// Runs `work` with a deployment that is not active, beside the one that is.
-    #[doc(hidden)]
     pub fn with_next<T>(
         &mut self,
         deployment: &Arc<Deployment>,

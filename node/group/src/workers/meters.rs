@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
     actions,
-    internal::errors::{self, ErrorKind},
+    errors::{self, ErrorKind},
     partitions::MAX_PER_GROUP,
     wire::{self, Problem},
 };

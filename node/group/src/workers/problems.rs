@@ -1,6 +1,6 @@
 //! Errors of calls that a worker could not start or finish.
 
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 
 use super::LOAD_FACTOR;
 

@@ -12,7 +12,6 @@ impl Workers {
         self.0.count.load(Ordering::Relaxed)
     }
 
-    #[doc(hidden)]
     pub fn extra(&self) -> usize {
         self.count() - self.0.initial
     }

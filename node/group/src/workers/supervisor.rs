@@ -12,7 +12,7 @@ use flower_runtime::{
     memory::Owner,
 };
 use flower_store::{
-    internal::{PendingIo, PendingRead, Scheduled, Scheduler},
+    PendingIo, PendingRead, Scheduled, Scheduler,
     sabotage::{Fix, is_reverted},
 };
 

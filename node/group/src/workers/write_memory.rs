@@ -1,7 +1,7 @@
 //! The reservation of a large mutation, which grows with its writes.
 
 use flower_api::limits::MIB;
-use flower_engine::internal::WriteMemory;
+use flower_engine::txn::memory::WriteMemory;
 use flower_runtime::memory::{Account, Owner, Reservation, WRITE_COPIES};
 use parking_lot::Mutex;
 

@@ -3,9 +3,6 @@
 
 use crate::history::{Class, Op};
 
-#[doc(hidden)]
-pub use find_violation as judge;
-
 /// Nodes measure staleness by their own clocks, which may run at half the clients' rate.
 const CLOCKS: u64 = 2;
 /// Allowed error of a leader's clock between two responses of a follower, in milliseconds.

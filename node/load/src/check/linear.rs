@@ -13,9 +13,6 @@ use std::collections::BTreeMap;
 use super::registers::{reads, written};
 use crate::history::{Call, Class, Op, Outcome};
 
-#[doc(hidden)]
-pub use find_violation as judge;
-
 /// One value of a register, with the history positions of its calls.
 #[derive(Clone, Copy)]
 struct Value {

@@ -7,9 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::order::{Placed, ordered};
 use crate::history::{Call, Class, List, Op, Outcome};
 
-#[doc(hidden)]
-pub use find_violation as judge;
-
 /// The application's constant for combining a list's length and sum into its derived value.
 const LONG: u64 = 1_000_000;
 

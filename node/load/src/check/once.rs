@@ -7,9 +7,6 @@ use std::collections::BTreeSet;
 use super::few;
 use crate::history::{Call, Op, Outcome, StoredReceipt};
 
-#[doc(hidden)]
-pub use find_violation as judge;
-
 /// Compares the calls with the traces in the final state.
 pub fn find_violation(ops: &[Op], traces: &[u64]) -> Option<String> {
     let found: BTreeSet<u64> = traces.iter().copied().collect();

@@ -4,9 +4,6 @@ use std::collections::BTreeMap;
 
 use crate::history::{Call, Op, Outcome, StoredReceipt};
 
-#[doc(hidden)]
-pub use find_violation as judge;
-
 /// The first violation. A client looks up a receipt after it knows the outcome or has given up.
 pub fn find_violation(ops: &[Op]) -> Option<String> {
     let writes = ops.iter().filter_map(|op| Some((op.call.serial()?, op)));

@@ -10,9 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::order::{Placed, ordered};
 use crate::history::{Call, Class, Op, Outcome};
 
-#[doc(hidden)]
-pub use find_violation as judge;
-
 /// The first violation.
 pub fn find_violation(ops: &[Op]) -> Option<String> {
     let all = written(ops);

@@ -6,9 +6,6 @@ use std::collections::BTreeMap;
 
 use crate::history::{Call, Op, Outcome};
 
-#[doc(hidden)]
-pub use find_violation as judge;
-
 /// Acknowledged writes of one register or list: position by revision.
 type Writes = BTreeMap<u64, u64>;
 

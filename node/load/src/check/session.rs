@@ -5,9 +5,6 @@ use std::collections::BTreeMap;
 
 use crate::history::{Call, Class, Op, Outcome};
 
-#[doc(hidden)]
-pub use find_violation as judge;
-
 /// The first violation. Each client's calls are sequential, so the history has them in order.
 pub fn find_violation(ops: &[Op]) -> Option<String> {
     let mut seen: BTreeMap<(u32, &str), u64> = BTreeMap::new();

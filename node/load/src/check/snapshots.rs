@@ -6,9 +6,6 @@ use std::collections::BTreeMap;
 
 use crate::history::{Call, Class, Op, Outcome, Snapshot};
 
-#[doc(hidden)]
-pub use find_violation as judge;
-
 /// The first violation. `each` is the initial balance of an account.
 pub fn find_violation(ops: &[Op], each: i64) -> Option<String> {
     let mut known: BTreeMap<u64, (&Snapshot, &str)> = BTreeMap::new();

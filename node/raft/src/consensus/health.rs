@@ -23,15 +23,14 @@ use std::{
 use arc_swap::ArcSwap;
 use flower_api::{
     MemberId,
-    internal::health::{FaultKind, Health, WithdrawalReason},
     limits::READY_LAG_MS,
-    report::Lifecycle,
+    report::{
+        Lifecycle,
+        health::{FaultKind, Health, WithdrawalReason},
+    },
 };
 use flower_runtime::env::{Fatal, Mono};
-use flower_store::{
-    FileName,
-    internal::{Access, Activity},
-};
+use flower_store::{Access, Activity, FileName};
 use parking_lot::Mutex;
 
 pub use gauges::Lag;

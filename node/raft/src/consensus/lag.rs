@@ -10,9 +10,11 @@ use std::{
 
 use flower_api::{
     MemberId,
-    internal::catch_up::{CatchUpReport, FollowerCatchUp, Method, Rebuild},
     limits::MIB,
-    report::{FollowerLag, SnapshotProgress},
+    report::{
+        FollowerLag, SnapshotProgress,
+        catch_up::{CatchUpReport, FollowerCatchUp, Method, Rebuild},
+    },
 };
 use flower_runtime::env::{Fatal, Mono};
 use flower_store::{StateView, compaction};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flower_api::{MemberId, admin::Done, internal::errors, report::FollowerLag, wire::Problem};
+use flower_api::{MemberId, admin::Done, errors, report::FollowerLag, wire::Problem};
 use flower_runtime::env::{Env, Fatal, Mono};
 use flower_store::{LogPosition, StateView};
 use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};

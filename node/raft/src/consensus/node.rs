@@ -101,7 +101,6 @@ impl Node {
     }
 
     /// The data directory, if it is a copy that waits to be forked.
-    #[doc(hidden)]
     pub fn copied(&self) -> Option<&Arc<Copied>> {
         match &self.stage {
             Stage::Copied(copied) => Some(copied),

@@ -25,18 +25,15 @@ pub struct BackupSettings {
 
 impl BackupSettings {
     /// How often an idle group rewrites its head, to extend the window.
-    #[doc(hidden)]
     pub fn heartbeat(&self) -> Duration {
         Duration::from_secs(60).clamp(5 * self.interval, 30 * self.interval)
     }
 
     /// How often the leader checks that the archive is still there.
-    #[doc(hidden)]
     pub fn probe_interval(&self) -> Duration {
         Duration::from_secs(20).min(10 * self.interval)
     }
 }
-
 
 pub(super) fn store(read: &mut Reader<'_>) -> Store {
     Store {

@@ -19,7 +19,6 @@ pub(super) enum Source {
 
 impl RawSettings {
     /// Whether a flag or variable sets this setting.
-    #[doc(hidden)]
     pub fn has(&self, flag: &str) -> bool {
         self.0.contains_key(flag)
     }

@@ -22,17 +22,12 @@ pub struct Options {
     pub write: WriteOptions,
     /// Those of actions and traces.
     pub app: AppOptions,
-    #[doc(hidden)]
     pub files: Option<FileSettings>,
-    #[doc(hidden)]
     pub archive: ArchiveOptions,
     /// The most log to retain for lagging voters; `None` follows the size of the data.
-    #[doc(hidden)]
     pub log_retention_bytes: Option<u64>,
     /// The age by which clients are asked to reconnect, if any.
-    #[doc(hidden)]
     pub connection_age: Option<Duration>,
-    #[doc(hidden)]
     pub rebalances_http2: bool,
 }
 
@@ -75,17 +70,12 @@ pub struct AppOptions {
     /// For tests of an application: the server that receives every `fetch` in place of its target.
     pub fetch_mock: Option<Url>,
     /// The origin at which clients reach the cluster.
-    #[doc(hidden)]
     pub public_url: Option<Url>,
-    #[doc(hidden)]
     pub variables: Option<PathBuf>,
-    #[doc(hidden)]
     pub dev_secrets: bool,
     pub(crate) egress: egress::Policy,
     pub(crate) egress_ca: Option<PathBuf>,
-    #[doc(hidden)]
     pub actions: usize,
-    #[doc(hidden)]
     pub body_bytes: usize,
     pub(crate) traces: TraceOptions,
 }

@@ -52,7 +52,6 @@ pub struct ServeSettings {
 
 impl ServeSettings {
     /// The size limit of a response, which holds a result, or a problem with its data.
-    #[doc(hidden)]
     pub fn response_bytes(&self) -> u64 {
         self.limits.result_bytes + limits::MIB
     }

@@ -42,7 +42,6 @@ pub trait External: Send + Sync {
 
 impl Env {
     /// The network's own [`External`], or else the host's network and files.
-    #[doc(hidden)]
     pub fn external(&self, options: &AppOptions) -> Arc<dyn External> {
         self.net.external().unwrap_or_else(|| {
             Arc::new(RealExternal {

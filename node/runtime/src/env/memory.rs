@@ -15,13 +15,11 @@ const ROOM_WAIT: Duration = Duration::from_secs(2);
 const ROOM_POLL: Duration = Duration::from_millis(50);
 
 impl Env {
-    #[doc(hidden)]
     pub fn memory(&self) -> &Account {
         &self.tasks.memory
     }
 
     /// Reserves memory for new work, or refuses it after a short wait.
-    #[doc(hidden)]
     pub async fn reserve_memory(
         &self,
         owner: Owner,
@@ -35,7 +33,6 @@ impl Env {
 
     /// Reserves memory for work that must make progress, such as a backup. If the account is
     /// exhausted, other work first gets a moment to end.
-    #[doc(hidden)]
     pub async fn claim_memory(&self, owner: Owner, bytes: u64) -> Reservation {
         let reservation = self.memory().charge(owner, bytes);
         let deadline = self.clock.mono() + ROOM_WAIT;

@@ -15,7 +15,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use flower_store::internal::CallScope;
+use flower_store::CallScope;
 use parking_lot::{Condvar, Mutex};
 use tokio::net::{TcpListener, TcpStream};
 

@@ -41,7 +41,6 @@ impl SeedTree {
     }
 
     /// One random number, without the cost of a generator. Use the seed for nothing else.
-    #[doc(hidden)]
     pub fn into_number(self) -> u64 {
         u64::from_be_bytes(std::array::from_fn(|at| self.0[at]))
     }

@@ -77,7 +77,6 @@ impl Tasks {
     }
 
     /// A figure that grows while any request thread finishes tasks. `None` if Raft shares them.
-    #[doc(hidden)]
     pub fn request_progress(&self) -> Option<std::time::Duration> {
         let metrics = self.requests.as_ref()?.metrics();
         let threads = 0..metrics.num_workers();
@@ -89,7 +88,6 @@ impl Tasks {
     }
 
     /// The same set of tasks, spawning on the consensus runtime if there is one.
-    #[doc(hidden)]
     pub fn for_consensus(&self) -> Self {
         Self {
             home: self.consensus.clone(),
@@ -98,7 +96,6 @@ impl Tasks {
     }
 
     /// Runs `future` where tasks are spawned, so that its own tasks and sockets stay there too.
-    #[doc(hidden)]
     pub async fn run<T: Send + 'static>(
         &self,
         future: impl Future<Output = Result<T, Fatal>> + Send + 'static,
@@ -171,12 +168,10 @@ impl Tasks {
         });
     }
 
-    #[doc(hidden)]
     pub fn set_damaged(&self, damaged: bool) {
         self.damaged.store(damaged, Ordering::Relaxed);
     }
 
-    #[doc(hidden)]
     pub fn set_last_resort(&self, is_last_resort: bool) {
         self.last_resort.store(is_last_resort, Ordering::Relaxed);
     }
@@ -187,7 +182,6 @@ impl Tasks {
 
     /// Fails unless a damaged state file explains a failed read. The node outlives damage, because
     /// the group may need its vote.
-    #[doc(hidden)]
     pub fn tolerate(&self, error: &ViewError) -> Result<(), Fatal> {
         match flower_store::is_damage(error) || self.damaged.load(Ordering::Relaxed) {
             true => Ok(()),

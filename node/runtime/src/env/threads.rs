@@ -24,10 +24,8 @@ pub enum ThreadId {
 impl ThreadId {
     // Their numbers are above those of the threads that run JavaScript.
     /// Hashes passwords.
-    #[doc(hidden)]
     pub const PASSWORDS: Self = Self::Worker(200);
     /// Waits for the pages of parked calls.
-    #[doc(hidden)]
     pub const DISK_WAITS: Self = Self::Worker(201);
 }
 
@@ -70,7 +68,6 @@ impl ThreadLocal {
             .expect("just checked or made")
     }
 
-    #[doc(hidden)]
     pub fn get_mut<T: 'static>(&mut self) -> Option<&mut T> {
         self.0.as_mut()?.downcast_mut()
     }
@@ -94,16 +91,13 @@ pub trait Threads: Send + Sync {
 
     /// Queues `job` on every dedicated thread that has been started, and on the threads of the
     /// caller's runtime.
-    #[doc(hidden)]
     fn broadcast(&self, _job: fn()) {}
 
     /// Lets a thread exit after its queued jobs. A later job starts a new one.
-    #[doc(hidden)]
     fn retire(&self, _thread: ThreadId) {}
 
     /// Whether the current job has yet to wait for a read that it has made. Only a simulated thread,
     /// which cannot block, waits after its job.
-    #[doc(hidden)]
     fn owes_wait(&self) -> bool {
         false
     }

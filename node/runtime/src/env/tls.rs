@@ -101,7 +101,6 @@ impl Tls {
         Ok(())
     }
 
-    #[doc(hidden)]
     pub fn status(&self) -> TlsStatus {
         TlsStatus {
             error: self.0.error.lock().clone(),
@@ -110,26 +109,22 @@ impl Tls {
         }
     }
 
-    #[doc(hidden)]
     pub fn mode(&self) -> Mode {
         self.0.loaded.borrow().status.mode
     }
 
     /// Resolves once the mode is `mode` or stricter.
-    #[doc(hidden)]
     pub async fn reaches(&self, mode: Mode) {
         let mut loaded = self.0.loaded.subscribe();
         let _ = loaded.wait_for(|now| now.status.mode >= mode).await;
     }
 
     /// The network without TLS.
-    #[doc(hidden)]
     pub fn underlying(&self) -> &dyn Net {
         &*self.0.env.net
     }
 
     /// Starts TLS on a connection to `address`, if the mode calls for it.
-    #[doc(hidden)]
     pub async fn secure(&self, stream: Stream, address: &str) -> io::Result<Stream> {
         if self.mode() < Mode::Dial {
             return Ok(stream);
@@ -140,7 +135,6 @@ impl Tls {
 
     /// Completes the handshake if the client starts one. `mutual` requires its certificate.
     /// The future is boxed to keep its state out of every connection's task.
-    #[doc(hidden)]
     pub fn accept(&self, stream: Stream, mutual: bool) -> Fut<'_, io::Result<Accepted>> {
         let handshake = async move {
             let mut stream = BufReader::with_capacity(1, stream);

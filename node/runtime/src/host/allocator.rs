@@ -58,7 +58,7 @@ fn counted(block: *mut u8, change: isize) -> *mut u8 {
     block
 }
 
-/// The size of all live allocations; `None` unless [`internal::Metered`] is the global allocator.
+/// The size of all live allocations; `None` unless [`Metered`] is the global allocator.
 pub(super) fn live_bytes() -> Option<u64> {
     let bytes = LIVE_BYTES.load(Relaxed);
     (bytes > 0).then_some(bytes as u64)
@@ -68,28 +68,24 @@ pub(super) fn collect() {
     mi_collect(true);
 }
 
-/// Items that only Flower's own crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    /// mimalloc, with a count of the live bytes.
-    pub struct Metered;
+/// mimalloc, with a count of the live bytes.
+pub struct Metered;
 
-    /// Makes the allocator return free pages promptly, unless `MIMALLOC_PURGE_DELAY` is set.
-    ///
-    /// # Safety
-    /// No other thread is running.
-    pub unsafe fn purge_eagerly() {
-        // SAFETY: by the contract, nothing reads the options meanwhile.
-        unsafe {
-            super::mi_option_set_default(super::PURGE_DELAY, super::PURGE_DELAY_MS);
-            super::mi_option_set_default(super::PURGE_FACTOR, 1);
-        }
+/// Makes the allocator return free pages promptly, unless `MIMALLOC_PURGE_DELAY` is set.
+///
+/// # Safety
+/// No other thread is running.
+pub unsafe fn purge_eagerly() {
+    // SAFETY: by the contract, nothing reads the options meanwhile.
+    unsafe {
+        mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS);
+        mi_option_set_default(PURGE_FACTOR, 1);
     }
 }
 
 // SAFETY: every method passes its arguments on unchanged, under the caller's own contract. Counting
 // neither allocates nor panics.
-unsafe impl GlobalAlloc for internal::Metered {
+unsafe impl GlobalAlloc for Metered {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: see above.

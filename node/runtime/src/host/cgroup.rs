@@ -67,17 +67,13 @@ pub struct Cgroup {
     hard_limit: Option<u64>,
 }
 
-/// Items that only Flower's own crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    /// The limit to plan for, given the cgroup's lowest one and the `least` that the node needs.
-    /// The kernel only throttles a process above `memory.high`, so that shrinks the caches as far as
-    /// they go, but never keeps a node from running.
-    pub fn sizing_limit(cgroup: &super::Cgroup, lowest: u64, least: u64) -> u64 {
-        match cgroup.limit == Some(lowest) {
-            true => lowest.max(least).min(cgroup.hard_limit.unwrap_or(u64::MAX)),
-            false => lowest,
-        }
+/// The limit to plan for, given the cgroup's lowest one and the `least` that the node needs.
+/// The kernel only throttles a process above `memory.high`, so that shrinks the caches as far as
+/// they go, but never keeps a node from running.
+pub fn sizing_limit(cgroup: &Cgroup, lowest: u64, least: u64) -> u64 {
+    match cgroup.limit == Some(lowest) {
+        true => lowest.max(least).min(cgroup.hard_limit.unwrap_or(u64::MAX)),
+        false => lowest,
     }
 }
 
@@ -141,7 +137,6 @@ impl Cgroup {
     }
 
     /// The hard limit, if there is a lower `memory.high`.
-    #[doc(hidden)]
     pub fn hard_limit_above_high(&self) -> Option<u64> {
         self.hard_limit.filter(|_| self.hard_limit > self.limit)
     }

@@ -3,7 +3,7 @@
 mod mappings;
 
 use flower_api::{limits::GIB, report::Footprint};
-use flower_engine::internal::shared_heap_bytes;
+use flower_engine::js::heap::shared_heap_bytes;
 
 use super::{
     cgroup::Cgroup,
@@ -48,7 +48,6 @@ impl Meter {
 
     /// A meter that leaves out the JavaScript heaps. Their size depends on which pages the real
     /// kernel has copied, and so differs between two runs of one seed.
-    #[doc(hidden)]
     pub fn simulated(host: Host) -> Self {
         Self {
             is_simulated: true,
@@ -74,7 +73,6 @@ impl Meter {
     }
 
     /// The part of the resident set that maps files, which the kernel can reclaim.
-    #[doc(hidden)]
     pub fn mapped_bytes(&self) -> Option<u64> {
         Some(self.host.field("/proc/self/status", "RssFile:")? * 1024)
     }
@@ -87,7 +85,6 @@ impl Meter {
         self.mapped_shared_bytes().min(shared_heap_bytes())
     }
 
-    #[doc(hidden)]
     pub fn own_memory(&self) -> Option<OwnMemory> {
         let anonymous = self.anonymous_bytes()?;
         let (arena_bytes, stack_bytes) = match anonymous <= MAX_LISTED_BYTES {
@@ -104,7 +101,6 @@ impl Meter {
 
     /// The memory that counts towards `limit` and cannot be reclaimed. If `limit` is the cgroup's,
     /// that includes its other processes.
-    #[doc(hidden)]
     pub fn unreclaimable_bytes(&self, limit: u64) -> Option<u64> {
         let own = self.anonymous_bytes()? + self.saved_heap_bytes();
         let cgroup = self
@@ -116,12 +112,10 @@ impl Meter {
     }
 
     /// Bytes that the process has read from disk, rather than from the kernel's cache.
-    #[doc(hidden)]
     pub fn disk_read_bytes(&self) -> Option<u64> {
         self.host.field("/proc/self/io", "read_bytes:")
     }
 
-    #[doc(hidden)]
     pub fn stalls(&self) -> Stalls {
         self.stall_files.read(&self.host)
     }
@@ -136,7 +130,6 @@ impl Meter {
         self.cgroup.as_ref()?.usage_bytes(&self.host)
     }
 
-    #[doc(hidden)]
     pub fn working_set_bytes(&self) -> Option<u64> {
         self.cgroup.as_ref()?.working_set_bytes(&self.host)
     }

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use flower_api::{internal::errors, limits::MIB, wire::Problem};
+use flower_api::{errors, limits::MIB, wire::Problem};
 
 use super::{Balance, Denial, Owner};
 

@@ -33,9 +33,6 @@ pub struct BufferedResponse {
     pub body: Bytes,
 }
 
-#[doc(hidden)]
-pub use BufferedResponse as Answer;
-
 impl BufferedResponse {
     /// A header's value, if it is present and valid text.
     pub fn header(&self, name: &str) -> Option<&str> {

@@ -13,7 +13,6 @@ use crate::memory::Reservation;
 pub struct MemoryPermit(#[allow(dead_code)] Option<Arc<dyn Debug + Send + Sync>>);
 
 impl MemoryPermit {
-    #[doc(hidden)]
     pub fn of(reservation: Reservation) -> Self {
         Self(Some(Arc::new(reservation)))
     }

@@ -1,6 +1,6 @@
 //! Errors that several layers report about a request.
 
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 
 use crate::env::Tasks;
 

@@ -1,4 +1,4 @@
-//! The handlers of the admin API. `flower_api::internal::requests` declares their requests.
+//! The handlers of the admin API. `flower_api::requests` declares their requests.
 //!
 //! Every request that changes something has two preconditions (in `fence`): the FlowerCluster that
 //! it acts for, which the sequencer stores, and the configuration that it was planned against,

@@ -10,7 +10,7 @@ use axum::{
     response::Response,
     routing,
 };
-use flower_api::internal::request::{
+use flower_api::request::{
     Allowed::{AllRoles, Clients},
     Logged::IfDenied,
     Route, post,

@@ -6,8 +6,8 @@ use axum::{
     routing::{MethodFilter, get, on},
 };
 use flower_api::{
-    internal::request::{Route, Scope},
     partitions::path::scoped,
+    request::{Route, Scope},
 };
 
 use super::access::policy::Policy;

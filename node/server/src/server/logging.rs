@@ -1,8 +1,7 @@
 //! Log output: JSON in a cluster, and text for terminals. Spans use the field names `request_id`,
 //! `member` and `revision`.
 
-#[doc(hidden)]
-pub mod internal;
+pub mod queued;
 mod text;
 mod throttle;
 

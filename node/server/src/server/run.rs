@@ -4,7 +4,7 @@
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use flower_api::sizing::MemoryPlan;
-use flower_engine::internal::tracks_heap_pages;
+use flower_engine::js::heap::tracks_heap_pages;
 use flower_group::{
     capacity::limits::{self, Policy},
     group::Group,
@@ -79,7 +79,6 @@ impl Running {
     }
 
     /// Like [`Self::start_with`], and keeps the revocations of logins in the directory `data`.
-    #[doc(hidden)]
     pub async fn start_in(parts: Parts, options: Options, data: PathBuf) -> Result<Self, Fatal> {
         Self::open_boxed(parts, options, Some(data)).await
     }
@@ -159,7 +158,6 @@ impl Running {
         &self.frontend
     }
 
-    #[doc(hidden)]
     pub fn front(&self) -> &Frontend {
         self.frontend()
     }

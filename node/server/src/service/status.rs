@@ -7,14 +7,16 @@ use std::sync::{Arc, atomic::Ordering};
 use flower_api::{
     backup::BackupStatus,
     features::FeatureLevel,
-    internal::parts::{Parts, StorageUse},
     jobs::Summary,
     partitions::Partitioning,
-    report::{DeploymentInfo, FeatureLevels, Footprint, Report, StoredOwner},
+    report::{
+        DeploymentInfo, FeatureLevels, Footprint, Report, StoredOwner,
+        parts::{Parts, StorageUse},
+    },
 };
 use flower_backup::backup::Backups;
 use flower_cluster::{cluster::Coordinator, files::Files};
-use flower_engine::{Space, View, ViewError, deploy, jobs, key::meta};
+use flower_engine::{Space, View, ViewError, data::key::meta, deploy, jobs};
 use flower_group::{
     capacity::Monitor,
     group::{Group, builds, clock::commit_lead_ms},

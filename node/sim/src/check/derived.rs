@@ -9,8 +9,9 @@ use flower_api::{
     export::{Cell, Line, Row},
 };
 use flower_engine::{
-    View, ViewError, deploy, derived,
-    export::{Exporter, Source},
+    View, ViewError,
+    admin::export::{Exporter, Source},
+    deploy, derived,
 };
 use serde_json::Value;
 
@@ -116,7 +117,7 @@ fn text(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use flower_engine::{
-        Deadline, Isolate, Limits, PatchBuilder, Space, Stamp, inspect, view::MemoryView,
+        Deadline, Isolate, Limits, PatchBuilder, Space, Stamp, data::view::MemoryView, inspect,
     };
     use serde_json::json;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flower_runtime::env::SeedTree;
-use flower_store::{FileName, internal::Access};
+use flower_store::{Access, FileName};
 use rand::{RngExt, rngs::StdRng, seq::SliceRandom};
 
 use crate::{

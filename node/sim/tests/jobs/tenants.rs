@@ -9,7 +9,7 @@ use flower_api::{
     transport::{AdminRequest, AdminTransport, TimeoutClass},
 };
 use flower_engine::{
-    import::is_empty,
+    admin::import::is_empty,
     partition::{Partition, catalog::State},
 };
 use flower_load::{

@@ -120,7 +120,7 @@ pub(super) fn read(disk: &dyn Disk, epoch: u64) -> Result<Vec<Frame>, OpenError>
     };
     let mut bytes = vec![0; length as usize];
     disk.open(FILE)
-        .and_then(|file| file.read(0, &mut bytes))
+        .and_then(|file| Ok(file.read(0, &mut bytes)?))
         .map_err(failed)?;
     let (mut offset, mut frames) = (0, Vec::new());
     while let Some(body) = frame_at(&bytes, offset, epoch) {

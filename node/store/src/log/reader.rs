@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, ops::Range, sync::Arc};
 
 use bytes::Bytes;
-use redb::{ReadTransaction, ReadableDatabase};
+use redb::{ReadTransaction, ReadableDatabase, ReadableTable};
 
 use super::{Bounds, FILE, LogStats, Shared, Tail};
 use crate::{error::Fatal, record::LogRecord, tables::LOG};

@@ -120,7 +120,6 @@ impl Cache {
 
 impl SimDisk {
     /// Gives reads a latency, with an empty cache. Files that are already open do not prefetch.
-    #[doc(hidden)]
     pub fn set_latency(&self, latency: Latency) {
         self.device.lock().cache = Some(Cache {
             latency,
@@ -132,7 +131,6 @@ impl SimDisk {
     }
 
     /// Runs reads that are not the program's own. They neither wait nor change the cache.
-    #[doc(hidden)]
     pub fn without_latency<T>(&self, read: impl FnOnce() -> T) -> T {
         let cache = self.device.lock().cache.take();
         let result = read();
@@ -141,7 +139,6 @@ impl SimDisk {
     }
 
     /// What it has read since [`Self::set_latency`].
-    #[doc(hidden)]
     pub fn read_stats(&self) -> ReadStats {
         let device = self.device.lock();
         (device.cache.as_ref()).map_or_else(ReadStats::default, |cache| cache.stats)
@@ -189,6 +186,6 @@ impl FileCache for SimFile {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        StorageBackend::read(self, offset, out)
+        Ok(StorageBackend::read(self, offset, out)?)
     }
 }

@@ -26,7 +26,6 @@ impl Device {
 
 impl SimDisk {
     /// Begins to count the operations on this file in this direction.
-    #[doc(hidden)]
     pub fn set_slow_file(&self, file: FileName, access: Access) {
         self.device.lock().slow = Some(SlowFile {
             file,
@@ -37,19 +36,16 @@ impl SimDisk {
     }
 
     /// From now on, the file system cannot tell which reads of the slow file would wait.
-    #[doc(hidden)]
     pub fn hide_cache(&self) {
         (self.device.lock().slow.iter_mut()).for_each(|slow| slow.is_opaque = true);
     }
 
     /// The number of slow operations that nobody has waited for yet.
-    #[doc(hidden)]
     pub fn slow_operations(&self) -> u32 {
         self.device.lock().slow.map_or(0, |slow| slow.operations)
     }
 
     /// Like [`Self::slow_operations`], for the caller that waits for them.
-    #[doc(hidden)]
     pub fn take_slow_operations(&self) -> u32 {
         let slow = &mut self.device.lock().slow;
         (slow.as_mut()).map_or(0, |slow| std::mem::take(&mut slow.operations))

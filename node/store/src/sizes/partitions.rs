@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use flower_api::{PartitionId, features::FeatureLevel};
 use flower_engine::{
     Space, View, ViewError,
-    key::meta,
+    data::key::meta,
     partition::{Partition, owner_of},
 };
 use redb::{ReadTransaction, ReadableTable, TableError, WriteTransaction};
@@ -62,9 +62,9 @@ impl Partitions {
         }
         let saved = match txn.open_table(SIZES) {
             Err(TableError::TableDoesNotExist(_)) => None,
-            table => table?.get(SAVED)?,
+            table => (table?.get(SAVED)?)
+                .and_then(|raw| postcard::from_bytes::<(u128, Self)>(raw.value()).ok()),
         };
-        let saved = saved.and_then(|raw| postcard::from_bytes::<(u128, Self)>(raw.value()).ok());
         Ok(match saved {
             Some((of, sizes)) if of == checksum => sizes,
             _ => Self::unmeasured(),

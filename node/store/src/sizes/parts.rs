@@ -1,8 +1,8 @@
 //! The sizes of the tables, indexes and derived values. They are saved under a key that earlier
 //! releases ignore, so they are measured again if one of those has changed the state.
 
-use flower_engine::{View, ViewError, internal::PartSizes, partition::quota::COUNTED};
-use redb::{ReadTransaction, WriteTransaction};
+use flower_engine::{View, ViewError, data::parts::PartSizes, partition::quota::COUNTED};
+use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
 use super::Cursor;
@@ -20,7 +20,8 @@ pub(crate) struct Parts {
 
 impl Parts {
     pub(super) fn load(txn: &ReadTransaction, totals: &Totals) -> Result<Self, redb::Error> {
-        let saved = txn.open_table(OWN)?.get(own::PARTS)?;
+        let table = txn.open_table(OWN)?;
+        let saved = table.get(own::PARTS)?;
         let saved = saved.and_then(|raw| postcard::from_bytes::<(u128, Self)>(raw.value()).ok());
         Ok(match saved {
             _ if COUNTED.iter().all(|space| totals.records_in(*space) == 0) => Self::default(),

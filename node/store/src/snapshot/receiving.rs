@@ -12,7 +12,7 @@ use flower_api::{
     capacity::StorageFormat,
     limits::{MIB, PEER_MESSAGE_BYTES},
 };
-use flower_engine::{Space, Write, internal::PartSizes};
+use flower_engine::{Space, Write, data::parts::PartSizes};
 use redb::{Durability, WriteTransaction};
 use xxhash_rust::xxh3::Xxh3;
 

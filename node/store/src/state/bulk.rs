@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use flower_api::capacity::StorageFormat;
-use flower_engine::{Write, internal::Count};
+use flower_engine::{Write, data::parts::Count};
 use redb::{Table, WriteTransaction};
 
 use crate::{dense, tables, view::Totals};

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use flower_api::internal::parts::{Part, PartKind, Parts};
+use flower_api::report::parts::{Part, PartKind, Parts};
 use flower_engine::{
     Patch, Space, ViewError,
-    internal::{PartSizes, Tenants},
+    data::parts::{PartSizes, Tenants},
     partition::{Partition, quota::COUNTED},
 };
 
@@ -59,14 +59,12 @@ impl StateView {
     }
 
     /// The committed sizes of the tables, indexes and derived values, once they are measured.
-    #[doc(hidden)]
     pub fn part_sizes(&self) -> Option<&PartSizes> {
         let parts = &self.sizes.parts;
         parts.next.is_at_end().then_some(&parts.sizes)
     }
 
     /// Those sizes with the receipts and the metadata, which add up to the committed bytes.
-    #[doc(hidden)]
     pub fn parts(&self) -> Option<Parts> {
         let totals = &self.metadata.totals;
         let whole = |kind, rows, spaces: [Space; 2]| Part {

@@ -13,7 +13,7 @@ use std::{
 
 use flower_engine::{Direction, Space};
 use parking_lot::Mutex;
-use redb::{ReadTransaction, TableDefinition, TableHandle, TypeName};
+use redb::{ReadTransaction, ReadableTable, TableDefinition, TableHandle, TypeName};
 
 use super::prefetch::IN_FLIGHT;
 use crate::{

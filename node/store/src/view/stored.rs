@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use flower_engine::{Direction, Space, View, ViewError};
-use redb::{ReadOnlyTable, ReadTransaction};
+use redb::{ReadOnlyTable, ReadTransaction, ReadableTable};
 
 use super::read_ahead::ReadAhead;
 use crate::{
@@ -156,10 +156,7 @@ impl Stored {
     ) -> Result<(), ViewError> {
         let mut ahead = self.read_ahead(space, (from, Bound::Unbounded), Direction::Forward);
         self.read(space, || {
-            for entry in self
-                .table(space)?
-                .range((from, Bound::Unbounded))?
-            {
+            for entry in self.table(space)?.range((from, Bound::Unbounded))? {
                 let (first, block) = entry?;
                 ahead.reach(first.value());
                 if !visit(first.value(), block.value())? {

@@ -1,7 +1,7 @@
 //! The part of `plan` that concerns a new bundle, whose growth the cluster's nodes predict.
 
 use anyhow::Result;
-use flower_api::internal::{
+use flower_api::{
     growth::{Growth, PredictGrowth},
     request::Request,
     requests,

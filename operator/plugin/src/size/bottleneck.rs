@@ -1,6 +1,6 @@
 //! Decides from a member's waits whether its CPU or its disk limits it. Pure.
 
-use flower_api::internal::memory::MemoryAdvice;
+use flower_api::report::memory::MemoryAdvice;
 
 /// Waits above this share of the time are pointed out.
 const NOTABLE_PERMILLE: u64 = 100;

@@ -1,8 +1,8 @@
 //! Turns the members' estimates into one recommendation, and explains it. Pure.
 
 use flower_api::{
-    internal::memory::{Basis, MemoryAdvice, SETTLED_SECONDS, is_worth_lowering},
     limits::{GIB, MIB, parse_bytes},
+    report::memory::{Basis, MemoryAdvice, SETTLED_SECONDS, is_worth_lowering},
 };
 
 use super::bottleneck::Bottleneck;

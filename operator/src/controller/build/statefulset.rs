@@ -16,9 +16,6 @@ use crate::{
     names::CLAIM_TEMPLATE,
 };
 
-#[doc(hidden)]
-pub use crate::controller::plan::template::equivalent_template;
-
 /// User and group of the image.
 const USER: u32 = 65_532;
 /// Seconds that a pod may take to hand over, finish its calls and checkpoint, besides its stop delay.

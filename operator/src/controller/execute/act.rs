@@ -37,9 +37,6 @@ use crate::{
     names::Ordinal,
 };
 
-#[doc(hidden)]
-pub use StepOutcome as Acted;
-
 /// The outcome of a step.
 #[derive(Debug, Clone, PartialEq)]
 pub enum StepOutcome {

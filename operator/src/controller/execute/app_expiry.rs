@@ -3,12 +3,9 @@
 
 use flower_api::{
     admin::AdminError,
-    internal::{
-        errors,
-        expiry::{Candidate, CountExpired},
-        requests,
-    },
-    wire::{self},
+    errors,
+    expiry::{Candidate, CountExpired},
+    requests, wire,
 };
 
 use super::{act::Stage, leader::Leader};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flower_api::{
     admin::{AdminError, Endpoint, Preconditions},
-    internal::request::Request,
+    request::Request,
     transport::AdminTransport,
 };
 

@@ -7,8 +7,10 @@ use flower_api::{
     backup::Schedules,
     capacity::{Compact, LowerMemory, Tune},
     ids::MemberId,
-    internal::{health::Withdraw, request::Request, requests},
     partitions::{GroupAddresses, SetGroups},
+    report::health::Withdraw,
+    request::Request,
+    requests,
 };
 use k8s_openapi::api::{
     apps::v1::StatefulSet,

@@ -9,15 +9,13 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::apply;
+use crate::controller::validate::common::Common;
 use crate::{
     context::Ctx,
     controller::{observe::observed::Observed, validate::ValidatedCluster},
     error::Error,
     labels,
 };
-
-#[doc(hidden)]
-pub use crate::controller::validate::common::Common;
 
 /// Updates pods, claims and the generated Secrets. One rejected patch does not stop the others.
 pub(in crate::controller) async fn sync(

@@ -2,9 +2,10 @@
 
 use flower_api::{
     admin::AdminError,
-    backup::{Job, TakeBackup},
-    internal::{growth::PredictGrowth, moved::MarkMoved, requests},
+    backup::{Job, TakeBackup, moved::MarkMoved},
+    growth::PredictGrowth,
     partitions::{CanaryList, InspectCanaries, Shrink, StartCanaries},
+    requests,
 };
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;

@@ -1,7 +1,7 @@
 //! Failures in the statuses of a pod's containers. Pure.
 
-use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::jiff::Timestamp;
 
 /// A sidecar that keeps restarting counts as failing until it has run this long.
 const STABLE_SECONDS: i64 = 120;

@@ -6,9 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use flower_api::{
     admin::Endpoint,
     ids::{ClusterId, GroupId, MemberId},
-    internal::catch_up::SnapshotRefusal,
     partitions::GroupAddresses,
-    report::{Disk, Lifecycle, Report},
+    report::{Disk, Lifecycle, Report, catch_up::SnapshotRefusal},
 };
 use k8s_openapi::{
     api::{
@@ -17,7 +16,7 @@ use k8s_openapi::{
         storage::v1::StorageClass,
     },
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
-    k8s_openapi::jiff::Timestamp,
+    jiff::Timestamp,
 };
 use serde_json::Value;
 
@@ -89,7 +88,6 @@ pub struct Topology {
     /// Some member runs a version without support for groups.
     pub unsupported: bool,
     /// Not used.
-    #[doc(hidden)]
     pub better_leader: Option<Ordinal>,
 }
 

@@ -5,14 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{
     ids::{GroupId, MemberId, Revision},
-    internal::{
-        catch_up::{FollowerCatchUp, Method},
-        health::FaultKind,
-    },
     limits::MIB,
     report::{
         BuildInfo, Configuration, DeploymentInfo, FailedBuildInfo, FollowerLag, Lifecycle,
         Recovery, Report, Role, StoredOwner,
+        catch_up::{FollowerCatchUp, Method},
+        health::FaultKind,
     },
 };
 

@@ -1,7 +1,7 @@
 //! Assesses a bundle by the error rates of its canaries. Pure.
 
 use flower_api::partitions::CanaryInfo;
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, k8s_openapi::jiff::Timestamp};
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
 use crate::crd::rollout::{AppPolicy, AppRolloutStatus, CanaryStatus};
 

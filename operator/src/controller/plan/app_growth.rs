@@ -2,7 +2,8 @@
 
 use flower_api::{
     admin::AdminError,
-    internal::growth::{Fit, Growth, capacity_for},
+    growth::{Fit, Growth, capacity_for},
+    human::size_text,
     limits::GIB,
     partitions::{CopySize, Volume},
 };
@@ -19,7 +20,6 @@ use crate::{
     conditions::Reason,
     controller::observe::{groups::Group, is_unsupported},
     crd::growth::{AppGrowthStatus, GroupGrowthStatus},
-    internal::size_text,
     names::Ordinal,
 };
 

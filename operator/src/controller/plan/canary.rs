@@ -6,7 +6,7 @@ use flower_api::{
     features::FeatureLevel,
     report::{Lifecycle, Report},
 };
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, k8s_openapi::jiff::Timestamp};
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
 use super::{Facts, image_rollout::live_image, replacement};
 use crate::{

@@ -1,11 +1,14 @@
 //! Snapshot catch-up for lagging followers, and the snapshot bandwidth limit. Pure.
 
-use flower_api::internal::catch_up::{FollowerCatchUp, Method};
+use flower_api::{
+    human::{duration_text, size_text},
+    report::catch_up::{FollowerCatchUp, Method},
+};
 
 use super::{Facts, space, tasks::Task};
 use crate::{
+    catch_up_text::{method_text, percent_done},
     controller::observe::raft_view::RaftView,
-    internal::{duration_text, method_text, percent_done, size_text},
     labels,
     names::Ordinal,
 };

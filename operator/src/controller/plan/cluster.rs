@@ -8,9 +8,10 @@ use flower_api::{
     admin::AdminError,
     backup::{
         Job,
+        moved::MarkMoved,
         standby::{FollowerStatus, PromotionKind},
     },
-    internal::{growth::Growth, moved::MarkMoved},
+    growth::Growth,
     partitions::{CanaryInfo, CanaryList, Shrunk},
 };
 use k8s_openapi::jiff::Timestamp;

@@ -14,9 +14,6 @@ use crate::{
     names::Ordinal,
 };
 
-#[doc(hidden)]
-pub use crate::controller::observe::groups::foreign_addresses;
-
 /// Plans for a leaderless group whose volumes may be copies.
 pub fn fork(facts: Facts<'_>) -> Verdict {
     let Facts {

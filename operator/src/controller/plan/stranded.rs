@@ -4,7 +4,7 @@
 //! is removed, and `volumes::wipe` gives its pod an empty volume. It is never emptied in place,
 //! because a voter must not forget what it has acknowledged.
 
-use flower_api::{ids::MemberId, internal::catch_up::Method};
+use flower_api::{ids::MemberId, report::catch_up::Method};
 
 use super::{
     Facts, Hold, Step, Verdict, damage, growth,

@@ -2,7 +2,7 @@
 //! delay them and their failure does not delay a repair. Each is safe to repeat. Pure.
 
 use flower_api::{
-    backup::Schedules, ids::MemberId, internal::health::Withdraw, partitions::GroupAddresses,
+    backup::Schedules, ids::MemberId, partitions::GroupAddresses, report::health::Withdraw,
 };
 
 use super::{

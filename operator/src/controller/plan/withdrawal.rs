@@ -5,7 +5,7 @@
 
 use flower_api::{
     ids::MemberId,
-    internal::health::{Withdraw, WithdrawalReason},
+    report::health::{Withdraw, WithdrawalReason},
 };
 
 use super::{Facts, scale};

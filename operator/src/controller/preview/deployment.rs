@@ -1,7 +1,7 @@
 //! What the operator would do about a bundle's predicted growth. Pure.
 
 use flower_api::{
-    internal::growth::{Fit, GroupGrowth, Growth},
+    growth::{Fit, GroupGrowth, Growth},
     partitions::Volume,
 };
 use serde_json::{Value, from_value};

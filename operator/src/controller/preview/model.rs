@@ -12,7 +12,7 @@ use flower_api::{
 };
 use k8s_openapi::{
     api::core::v1::{PersistentVolumeClaim, Pod},
-    k8s_openapi::jiff::Timestamp,
+    jiff::Timestamp,
 };
 use serde_json::{Value, from_value, json};
 

@@ -9,11 +9,11 @@ use std::{convert::Infallible, sync::Arc};
 
 use flower_api::{
     admin::AdminError,
-    internal::requests,
     partitions::{
         ArchiveSearch, OfRestore, PartitionRestore, RestorePartition, RestorePartitionFrom,
         RestorePhase, RestoreReport,
     },
+    requests,
 };
 use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::jiff::Timestamp;

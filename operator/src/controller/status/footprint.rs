@@ -1,7 +1,7 @@
 //! Memory and disk usage for the status. Values are rounded to 5% and updated at most once a
 //! minute, so that a busy database does not load the API server. Pure.
 
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, k8s_openapi::jiff::Timestamp};
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
 use crate::{controller::observe::observed::Observed, crd::status::FootprintStatus};
 
@@ -119,7 +119,7 @@ fn summary(resident: Option<i64>, stored: i64) -> String {
 }
 
 pub(crate) fn short(bytes: i64) -> String {
-    crate::internal::size_text(bytes.unsigned_abs())
+    flower_api::human::size_text(bytes.unsigned_abs())
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 
 use std::{fmt::Debug, time::Duration};
 
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, k8s_openapi::jiff::Timestamp};
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams},

@@ -14,9 +14,6 @@ use crate::{
     },
 };
 
-#[doc(hidden)]
-pub use can_be_reported as can_be_told;
-
 /// The parts of the spec that are needed to find the running cluster; `None` if its name is
 /// invalid. Fields for the pod template keep their defaults, because they may be the invalid ones,
 /// so nothing may be built from the result.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flower_api::{integrity::divergence, internal::health::FaultKind};
+use flower_api::{integrity::divergence, report::health::FaultKind};
 
 use super::Inputs;
 use crate::{

@@ -3,8 +3,8 @@
 //! and suspended backups. Pure.
 
 use flower_api::limits::MIB;
-use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::jiff::Timestamp;
 
 use crate::{
     amount::Amount,

@@ -5,7 +5,7 @@ use flower_api::{
     backup::{Store, Target},
     ids::{ClusterId, Revision},
 };
-use k8s_openapi::jiff::{Timestamp, tz::TimeZone};
+use k8s_openapi::jiff::Timestamp;
 
 use super::{Refusal, refuse, seconds_within};
 use crate::{

@@ -60,7 +60,9 @@ impl Window {
     /// The start and the end of the first window that ends after `now`.
     pub fn current_or_next(&self, now: Timestamp) -> Option<(Timestamp, Timestamp)> {
         let earliest = now.checked_sub(self.duration).ok()?;
-        let start = self.starts.next(earliest.as_millisecond().try_into().ok()?)?;
+        let start = self
+            .starts
+            .next(earliest.as_millisecond().try_into().ok()?)?;
         let start = Timestamp::from_millisecond(start.try_into().ok()?).ok()?;
         Some((start, start.checked_add(self.duration).ok()?))
     }

@@ -132,7 +132,7 @@ pub struct Group {
     /// The state of the archive.
     pub backup: BackupStatus,
     /// The state of the file store.
-    pub files: Option<flower_api::internal::files::FileStoreStatus>,
+    pub files: Option<flower_api::files::FileStoreStatus>,
     /// The response to backup and restore calls.
     pub job: Job,
     /// The promotion in the latest request to the follower.

@@ -10,7 +10,7 @@ use flower_api::{
 use flower_operator::{
     controller::{
         build::statefulset,
-        observed::{AuthView, ClaimView, NodeView, Observed, PodView},
+        observe::observed::{AuthView, ClaimView, NodeView, Observed, PodView},
         plan::{Facts, Plan, plan},
         validate::ValidatedCluster,
     },

@@ -11,11 +11,11 @@ use flower_api::{
     },
     backup::{
         self, Archives, Job, ListArchives, Phase, Restore, Schedules, Source, TakeBackup,
+        moved::MarkMoved,
         standby::{Follow, FollowerStatus},
     },
     capacity::{Compact, Tune},
     ids::Revision,
-    internal::moved::MarkMoved,
     partitions::{self, SetGroups},
     report::{ConfigVersion, Configuration, Identity, Report},
     wire::{self, Problem},

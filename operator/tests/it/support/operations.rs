@@ -5,10 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::{
     admin::AdminError,
-    internal::{
-        expiry::{self, ExpiredRows},
-        growth,
-    },
+    expiry::{self, ExpiredRows},
+    growth,
     partitions::{CopySize, code, path},
     wire,
 };

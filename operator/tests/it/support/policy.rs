@@ -21,7 +21,9 @@ impl Change<'_> {
     pub fn denial(&self) -> Option<String> {
         let lines = TEMPLATE.lines().filter(|line| !line.starts_with("{{"));
         let yaml = lines.collect::<Vec<_>>().join("\n");
-        let policy = serde_saphyr::from_multiple::<Value>(&yaml).expect("YAML").remove(0);
+        let policy = serde_saphyr::from_multiple::<Value>(&yaml)
+            .expect("YAML")
+            .remove(0);
         let validation = &policy["spec"]["validations"][0];
         (self.holds(&policy["spec"]["matchConditions"][0]) && !self.holds(validation))
             .then(|| validation["message"].as_str().expect("text").to_owned())

@@ -1,9 +1,11 @@
 //! The volumes of the fake group, and the catch-ups that they allow.
 
 use flower_api::{
-    internal::catch_up::{CatchUpReport, FollowerCatchUp, Method, SnapshotRefusal},
     limits::MIB,
-    report::{Disk, Footprint},
+    report::{
+        Disk, Footprint,
+        catch_up::{CatchUpReport, FollowerCatchUp, Method, SnapshotRefusal},
+    },
 };
 use serde_json::Value;
 

@@ -6,14 +6,14 @@ use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration}
 use async_trait::async_trait;
 use flower_api::{
     admin::{self, AdminApi, AdminError, Endpoint},
-    partitions::{Quota, SPACE_SETTING, SetQuota, Usage, code, internal::DECLARED_PATH, path},
+    partitions::{DECLARED_PATH, Quota, SPACE_SETTING, SetQuota, Usage, code, path},
     report::Disk,
     transport::{AdminRequest, AdminResponse, AdminTransport},
     wire,
 };
 use flower_operator::{
     context::{Connect, Trust},
-    partitions,
+    controller::resources::partitions,
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};

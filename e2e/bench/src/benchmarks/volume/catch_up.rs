@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use flower_api::internal::catch_up::{CatchUpReport, Method};
+use flower_api::report::catch_up::{CatchUpReport, Method};
 use serde_json::json;
 
 use super::servers::{Servers, checkpoint};

@@ -1,9 +1,9 @@
 //! An identity provider with one ES256 key.
 
 use anyhow::{Result, anyhow};
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use serde_json::json;
 
 pub const ISSUER: &str = "https://login.example";
@@ -16,7 +16,7 @@ impl Issuer {
         let random = SystemRandom::new();
         let key = EcdsaKeyPair::generate_pkcs8(&ES256, &random)
             .ok()
-            .and_then(|key| EcdsaKeyPair::from_pkcs8(&ES256, key.as_ref(), &random).ok());
+            .and_then(|key| EcdsaKeyPair::from_pkcs8(&ES256, key.as_ref()).ok());
         key.map(Self).ok_or(anyhow!("cannot generate a key"))
     }
 

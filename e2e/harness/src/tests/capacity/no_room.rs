@@ -1,7 +1,7 @@
 //! A drained member returns to a volume that cannot hold a snapshot beside its state.
 
 use anyhow::{Result, bail, ensure};
-use flower_api::internal::catch_up::Method;
+use flower_api::report::catch_up::Method;
 use serde_json::json;
 
 use super::{batches, ensure_one_expansion, event, fill_until, start};

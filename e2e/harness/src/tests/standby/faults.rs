@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use flower_api::limits::MIB;
-use flower_operator::controller::act::evict_pod;
+use flower_operator::controller::execute::act::evict_pod;
 use kube::Api;
 use serde_json::json;
 

@@ -1,6 +1,7 @@
 //! Keys on elliptic curves. A private key is its scalar or seed, and a public key its uncompressed
 //! point, or its 32 bytes on Curve25519.
 
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use p256::pkcs8::{
     AlgorithmIdentifierRef, DecodePrivateKey, DecodePublicKey, EncodePrivateKey, EncodePublicKey,
     ObjectIdentifier, PrivateKeyInfoRef, SubjectPublicKeyInfoRef,
@@ -9,7 +10,6 @@ use p256::pkcs8::{
         asn1::{BitStringRef, OctetStringRef},
     },
 };
-use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use serde::{Deserialize, Serialize};
 use x25519_dalek::{PublicKey, StaticSecret};
 

@@ -2,8 +2,8 @@
 
 use std::iter::successors;
 
-use flower_engine::Deadline;
 use aws_lc_rs::{hkdf, hmac};
+use flower_engine::Deadline;
 use serde::Deserialize;
 
 use super::{
@@ -76,7 +76,7 @@ fn with_hkdf(
     Ok(output)
 }
 
-/// Section 5.2 of RFC 8018. ring's version cannot be interrupted, so it would hang a throttled thread.
+/// Section 5.2 of RFC 8018. AWS-LC's version cannot be interrupted, so it would hang a throttled thread.
 fn with_pbkdf2(
     key: &hmac::Key,
     salt: &[u8],

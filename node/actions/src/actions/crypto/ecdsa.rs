@@ -1,8 +1,8 @@
-//! ECDSA. ring takes its nonces from the operating system and supports only the hash of a curve's
+//! ECDSA. AWS-LC takes its nonces from the operating system and supports only the hash of a curve's
 //! size, so the curves' crates do the rest, with the nonces of RFC 6979.
 
-use p256::ecdsa::signature::hazmat::{PrehashSigner, PrehashVerifier};
 use aws_lc_rs::signature;
+use p256::ecdsa::signature::hazmat::{PrehashSigner, PrehashVerifier};
 
 use super::{
     algorithm::Hash,

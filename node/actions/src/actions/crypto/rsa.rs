@@ -179,11 +179,11 @@ pub(super) fn sign_pkcs1(key: &Key, data: &[u8]) -> Result<Vec<u8>> {
     };
     let pair = aws_lc_rs::rsa::KeyPair::from_der(&key.data).map_err(|why| {
         Error::NotSupported(format!(
-            "cannot sign with this key ({why}); use 2048, 3072 or 4096 bits and an exponent of at least 65537"
+            "cannot sign with this key ({why}); use 2048 to 8192 bits"
         ))
     })?;
-    let mut signed = vec![0; pair.public().modulus_len()];
-    // This padding is deterministic, so ring does not use the generator.
+    let mut signed = vec![0; pair.public_modulus_len()];
+    // This padding is deterministic, so the generator is not used.
     (pair.sign(padding, &SystemRandom::new(), data, &mut signed)).map_err(Error::invalid_key)?;
     Ok(signed)
 }

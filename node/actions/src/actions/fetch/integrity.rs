@@ -1,7 +1,7 @@
 //! The `integrity` option of `fetch`, as Subresource Integrity defines it.
 
-use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 use aws_lc_rs::digest::{self, Algorithm};
+use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 
 /// From the strongest to the weakest.
 static ALGORITHMS: [(&str, &Algorithm); 3] = [

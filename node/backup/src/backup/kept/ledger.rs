@@ -10,7 +10,7 @@ use flower_api::{
     GroupId,
     backup::kept::{KeepPolicy, Pin},
 };
-use flower_engine::{Space, View, key::meta};
+use flower_engine::{Space, View, data::key::meta};
 use flower_runtime::env::ThreadId;
 use flower_store::sabotage::{Bug, has_bug};
 use serde::{Deserialize, Serialize};

@@ -9,7 +9,7 @@ use flower_api::{
         Job, MAX_NAME_BYTES, Phase, Snapshot,
         kept::{KeptSnapshot, MAX_PIN_MS, Pin, PinSnapshot, ReleaseSnapshot},
     },
-    internal::errors,
+    errors,
     wire::Problem,
 };
 use parking_lot::Mutex;

@@ -19,7 +19,9 @@ const CATCH_UP_DAYS: u64 = 7;
 fn civil(ms: u64) -> Date {
     let time = i64::try_from(ms).ok();
     let time = time.and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    time.map_or(Date::MAX, |time| time.to_zoned(TimeZone::UTC).date())
+    time.map_or(Date::MAX, |time| {
+        time.to_zoned_datetime(TimeZone::UTC).date()
+    })
 }
 
 /// The name of the scheduled snapshot of a day.

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use flower_api::{ClusterId, Revision, backup::Restored, features::FeatureLevel};
 use flower_engine::{
     Space,
-    key::meta,
+    data::key::meta,
     partition::{
         Successor,
         catalog::{CONFIG, Config, Tenancy},

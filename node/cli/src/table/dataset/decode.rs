@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, collections::BTreeSet};
 
-use flower_group::group::internal::{TableLine, TableSnapshot};
+use flower_group::group::{TableLine, TableSnapshot};
 
 /// Far above the size of any row.
 const LINE_BYTES: usize = 64 << 20;

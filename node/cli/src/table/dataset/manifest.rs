@@ -6,7 +6,7 @@ use std::{
 };
 
 use flower_engine::partition::Partition;
-use flower_group::group::internal::TableSnapshot;
+use flower_group::group::TableSnapshot;
 use serde::Serialize;
 
 use super::decode::Decoded;

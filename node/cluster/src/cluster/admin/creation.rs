@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use flower_api::{
     GroupId, Revision,
-    partitions::{Create, Quota, code, internal::PlacementReport},
+    partitions::{Create, PlacementReport, Quota, code},
     wire,
 };
 use flower_engine::partition::{
-    Change, Command, Partition,
+    Change, Command, Partition, Provision,
     catalog::Reservation,
-    internal::Provision,
     removal,
     restore::{self, Recreation},
 };

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Error, Result, ensure};
-use flower_api::{internal::expiry::ExpiredRows, migrations::Gaps};
+use flower_api::{expiry::ExpiredRows, migrations::Gaps};
 use flower_engine::{
     View,
-    internal::{ExpiryRules, expired_after_restore, expiry_holds},
+    admin::expired::{ExpiryRules, expired_after_restore},
     jobs::expiry,
     partition::{
         catch_up,
-        restore::{Batch, overdue_jobs},
+        restore::{Batch, overdue_jobs, swap::expiry_holds},
     },
 };
 

@@ -3,17 +3,15 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{
-    Revision,
-    internal::errors,
+    Revision, errors,
     wire::{Problem, code},
 };
 use flower_engine::{
     CallError, Deadline, DeployError, Deployment, Overlay, Patch, PatchBuilder, Space, Stamp, View,
     ViewError,
+    data::{key::meta, view::Layers},
     deploy::{self, BatchEnd, BatchError, DuplicateSearch},
-    key::meta,
     partition::{Partition, catch_up},
-    view::Layers,
 };
 use flower_group::{partition::read::shared::evaluation::read_stamp, workers::Isolates};
 use flower_store::StateView;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use flower_api::{Revision, internal::parts::PartKind, manifest::Materialize};
+use flower_api::{Revision, manifest::Materialize, report::parts::PartKind};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{

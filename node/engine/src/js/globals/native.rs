@@ -6,7 +6,7 @@ use std::{cell::RefCell, rc::Rc};
 use encoding_rs::Encoding;
 use rand_chacha::{
     ChaCha20Rng,
-    rand_core::{RngExt, SeedableRng},
+    rand_core::{Rng, SeedableRng},
 };
 use rquickjs::{ArrayBuffer, Ctx, Error, Exception, Function, Object};
 use url::{Url, form_urlencoded, quirks};

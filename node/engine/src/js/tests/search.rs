@@ -2,7 +2,7 @@
 
 use rand_chacha::{
     ChaCha8Rng,
-    rand_core::{RngExt, SeedableRng},
+    rand_core::{Rng, SeedableRng},
 };
 use serde_json::{Value, json};
 

@@ -6,8 +6,10 @@ use serde_json::json;
 use super::database;
 use crate::{
     Deadline, Isolate, Limits,
-    internal::{attach_to_outcome, take_attachments},
-    js::action::{Run, Start},
+    js::{
+        action::{Run, Start},
+        attachments::{attach_to_outcome, take_attachments},
+    },
 };
 
 const APP: &str = r#"

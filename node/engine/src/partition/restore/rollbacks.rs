@@ -7,7 +7,7 @@
 
 use std::{collections::BTreeMap, ops::Bound};
 
-use flower_api::{Revision, internal::errors};
+use flower_api::{Revision, errors};
 use serde::{Deserialize, Serialize};
 
 use super::{KEY, remember};

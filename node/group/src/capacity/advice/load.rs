@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use flower_api::internal::memory::Waits;
+use flower_api::report::memory::Waits;
 use flower_runtime::{env::Mono, host::stalls::Stalls};
-use flower_store::internal::Distances;
+use flower_store::Distances;
 
 /// The time constant of the averages. A new node uses a quarter of its age, and so soon forgets that
 /// its caches were cold.

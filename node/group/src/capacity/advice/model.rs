@@ -5,8 +5,8 @@
 //! not their time, because a backup or a busy neighbor slows the disk without changing the load.
 
 use flower_api::{
-    internal::memory::{Basis, CURVE_PERCENTS, CurvePoint, Estimate},
     limits::MIB,
+    report::memory::{Basis, CURVE_PERCENTS, CurvePoint, Estimate},
     sizing::{MemoryPlan, actions_bytes},
 };
 

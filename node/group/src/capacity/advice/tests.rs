@@ -1,4 +1,4 @@
-use flower_api::{internal::memory::Basis, limits::MIB};
+use flower_api::{limits::MIB, report::memory::Basis};
 use flower_runtime::config::{Config, RawSettings};
 
 use super::*;

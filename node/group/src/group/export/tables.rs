@@ -10,10 +10,11 @@ use bytes::Bytes;
 use flower_api::{GroupId, Revision, export::GivenUp};
 use flower_engine::{
     View, ViewError,
-    admin::import::Mark,
+    admin::{
+        export::{Source, table::TableScan},
+        import::Mark,
+    },
     deploy,
-    export::Source,
-    internal::TableScan,
     partition::{Partition, catch_up},
 };
 use serde::{Deserialize, Serialize};

@@ -19,7 +19,7 @@ use std::{
 use flower_api::{
     PartitionId,
     access::Caller,
-    internal::errors,
+    errors,
     wire::{Problem, code},
 };
 use flower_engine::{Stamp, deploy::ActiveCache, fair::Account, partition::Partition};
@@ -45,19 +45,12 @@ use super::shared::{
 
 pub use super::shared::cache::CacheStats;
 pub use super::shared::key::{Etag, Key, QueryOutcome, is_named};
-#[doc(hidden)]
-pub use super::shared::registry::QueryRegistry as Board;
 pub use super::shared::registry::{FinishedEvaluation, QueryRegistry, VersionedOutcome};
 pub use canonical::canonical;
 pub use canonical::is_canonical;
 use evaluate::Evaluation;
 use pace::Pace;
 use personal::PersonalQueries;
-
-#[doc(hidden)]
-pub use self::{
-    FinishedEvaluation as Landed, QueryOutcome as Outcome, VersionedOutcome as Answered,
-};
 
 /// Evaluates and caches queries. Cheap to clone.
 #[derive(Clone)]
@@ -102,12 +95,10 @@ impl Queries {
     }
 
     /// Locks the query registry. Hold the lock only briefly.
-    #[doc(hidden)]
     pub fn registry(&self) -> MutexGuard<'_, QueryRegistry> {
         self.0.registry.lock()
     }
 
-    #[doc(hidden)]
     pub fn board(&self) -> MutexGuard<'_, QueryRegistry> {
         self.registry()
     }
@@ -162,7 +153,6 @@ impl Queries {
             .await
     }
 
-    #[doc(hidden)]
     pub async fn answer(
         &self,
         key: &Key,
@@ -404,7 +394,6 @@ impl Queries {
     }
 
     /// The active deployment of a partition. Every query calls this, so it checks ownership too.
-    #[doc(hidden)]
     pub fn deployment_of(
         &self,
         partition: &Partition,

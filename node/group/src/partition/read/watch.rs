@@ -23,7 +23,7 @@ use std::{
 use flower_api::{
     Revision,
     access::Caller,
-    internal::errors,
+    errors,
     limits::{KIB, MIB},
     watch::WatchId,
     wire::Problem,
@@ -38,7 +38,7 @@ use flower_runtime::{
     shares::{Claim, Counter},
 };
 use parking_lot::Mutex;
-use rand::{RngExt, Rng, rngs::StdRng};
+use rand::{Rng, RngExt, rngs::StdRng};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
@@ -58,9 +58,6 @@ use outbox::Outbox;
 pub use outbox::Stream;
 use patches::Patches;
 use session::Session;
-
-#[doc(hidden)]
-pub use WatchRequest as Wanted;
 
 /// Memory for the ids, arguments and overhead of all watched queries, if more than their share.
 const NAMES_BYTES: u64 = 16 * MIB;
@@ -219,7 +216,6 @@ impl Watches {
     }
 
     /// Like [`Self::admit`], but anonymous callers cannot use the whole rate.
-    #[doc(hidden)]
     pub fn admit_caller(&self, caller: &Caller) -> Result<(), Duration> {
         if *caller == Caller::Anonymous {
             let now_ms = self.0.env.clock.mono().ms();
@@ -274,7 +270,6 @@ impl Watches {
         self.0.queries.registry().hub.coarsen_large()
     }
 
-    #[doc(hidden)]
     pub fn read_set_stats(&self) -> ReadSetStats {
         self.0.queries.registry().hub.read_set_stats()
     }
@@ -312,7 +307,6 @@ impl Watches {
     }
 
     /// The slots that are closed to proxied watches. Fails if none is left.
-    #[doc(hidden)]
     pub fn proxied_used(&self) -> Result<u64, Box<Problem>> {
         let own = self.0.queries.registry().hub.watches() as u64;
         self.used(own, false)
@@ -320,7 +314,6 @@ impl Watches {
 
     /// Claims a slot for a watch that another group serves. The future holds the slot, and resolves
     /// when the watch must end.
-    #[doc(hidden)]
     pub fn claim_proxied(
         &self,
         partition: &Partition,
@@ -363,7 +356,6 @@ impl Watches {
     }
 
     /// The caller that opened a watch on this partition.
-    #[doc(hidden)]
     pub fn opener(&self, id: WatchId, partition: &Partition) -> Option<Caller> {
         let outboxes = self.0.outboxes.lock();
         let ((own, caller), _) = outboxes.get(&id.number)?;
@@ -371,13 +363,11 @@ impl Watches {
     }
 
     /// Resolves when the node ends its watches.
-    #[doc(hidden)]
     pub async fn closing(&self) {
         self.0.closing.cancelled().await;
     }
 
     /// Opens a watch, which gets changes to large results as patches if `patches` is set.
-    #[doc(hidden)]
     pub fn open_in(
         &self,
         (partition, caller): Owner,
@@ -451,7 +441,6 @@ impl Watches {
     }
 
     /// Ends the watches whose callers are no longer authorized.
-    #[doc(hidden)]
     pub fn check_callers(&self) {
         let checks = Vec::from_iter(self.0.checks.lock().values().cloned());
         for (_, wake) in checks.iter().filter(|(allowed, _)| allowed().is_err()) {
@@ -519,7 +508,6 @@ impl Watches {
     }
 
     /// Sets the age by which later watches are asked to reconnect.
-    #[doc(hidden)]
     pub fn set_max_age(&self, max_age: Duration, gate: &Gate) {
         self.0.rebalancing.get_or_init(|| (max_age, gate.clone()));
     }

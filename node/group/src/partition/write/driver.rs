@@ -10,8 +10,8 @@ use std::{
 use flower_api::wire::{Problem, code};
 use flower_engine::{
     Deadline, EntryKind, LogScope, Overlay, Patch, View, ViewError,
+    data::key::meta,
     fair::Account,
-    key::meta,
     sequencer::{
         Command, CommandStamp, Effect, Event, JobId, Now, Prepared, Refusal, Reply, Sequencer,
         Ticket,

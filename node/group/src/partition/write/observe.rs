@@ -6,8 +6,8 @@ use flower_api::{logs::Kind, wire::Problem};
 use flower_engine::{
     LogScope,
     jobs::migration,
-    receipt,
     sequencer::{Command, Reply},
+    txn::receipt,
 };
 use flower_runtime::env::Mono;
 

@@ -5,13 +5,14 @@
 
 use std::{ops::Bound, sync::Arc};
 
-use flower_api::{Revision, internal::errors, wire::Problem};
+use flower_api::{Revision, errors, wire::Problem};
 use flower_engine::{
-    Deadline, PatchBuilder, ReadSet, Space, View, ViewError, deploy,
-    key::meta,
+    Deadline, PatchBuilder, ReadSet, Space, View, ViewError,
+    data::key::meta,
+    deploy,
     partition::{self, Successor},
-    receipt,
     sequencer::{Command, CommandStamp, Prepared, Reply},
+    txn::receipt,
 };
 use flower_store::sabotage::{Bug, has_bug};
 
@@ -243,7 +244,7 @@ mod tests {
     use flower_engine::sequencer::Mark;
 
     use super::*;
-    use flower_engine::view::MemoryView;
+    use flower_engine::data::view::MemoryView;
 
     fn act(view: &mut MemoryView, uid: &str, generation: i64, adopt: bool) -> String {
         let wanted = Mark::Owner {

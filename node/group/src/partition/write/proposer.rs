@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use flower_engine::{
     Entry, Patch,
-    internal::ORDINARY_WRITE_BYTES,
     sequencer::{BatchFailure, BatchId, Event},
+    txn::memory::ORDINARY_WRITE_BYTES,
 };
 use flower_raft::consensus::{Leadership, ProposeError};
 use flower_runtime::{

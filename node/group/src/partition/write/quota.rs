@@ -5,7 +5,7 @@
 
 use std::{slice, sync::Arc};
 
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 use flower_engine::{
     Patch, View, ViewError,
     jobs::{expiry, migration},

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use flower_api::{access::Caller, wire::Problem};
 use flower_engine::{
     LogScope,
-    receipt::{Ended, Fingerprint, Receipt, Scope},
     sequencer::{Mutation, Reply},
+    txn::receipt::{Ended, Fingerprint, Receipt, Scope},
 };
 use flower_raft::consensus::{Consensus, LeaderInfo, Relay, RelayHandler, Relayed};
 use flower_runtime::{

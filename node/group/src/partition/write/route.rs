@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flower_api::{
-    admin,
-    internal::errors,
+    admin, errors,
     wire::{Outcome, Problem, code, header},
 };
 use flower_engine::{
@@ -124,7 +123,6 @@ impl Router {
     }
 
     /// Like [`Self::mutate`], but it asks for the credentials only if it forwards over HTTP.
-    #[doc(hidden)]
     pub async fn mutate_with(
         &self,
         call: Mutation,

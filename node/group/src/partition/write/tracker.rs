@@ -43,7 +43,6 @@ pub struct Tracking(Arc<Mutex<Tracker>>);
 
 impl Writer {
     /// Starts tracking with the next proposal. Only one partition can be tracked at a time.
-    #[doc(hidden)]
     pub fn track(&self, partition: &Partition) -> Tracking {
         let tracker = Arc::new(Mutex::new(Tracker {
             partition: partition.clone(),

@@ -72,7 +72,6 @@ impl Heaps {
 impl Isolates {
     /// Runs the next step of an action in its bundle's heap. Other actions are set aside if the
     /// thread's other heaps then fit in `budget` bytes.
-    #[doc(hidden)]
     pub fn act(
         &mut self,
         run: &mut Run,
@@ -102,7 +101,6 @@ impl Isolates {
 
     /// Runs the next step of an action in a heap of its own, into which the first such step replays
     /// it. `None` if that heap was lost with its thread.
-    #[doc(hidden)]
     pub fn act_alone(
         &mut self,
         run: &mut Run,

@@ -4,10 +4,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use flower_runtime::env::Mono;
-use flower_store::{
-    FileName,
-    internal::{Access, Activity},
-};
+use flower_store::{Access, Activity, FileName};
 
 use super::judge::FileSigns;
 

@@ -7,13 +7,14 @@
 use std::time::Duration;
 
 use flower_api::{
-    internal::health::{Fault, FaultKind, WithdrawalReason},
     limits::READY_LAG_MS,
-    report::Lifecycle,
+    report::{
+        Lifecycle,
+        health::{Fault, FaultKind, WithdrawalReason},
+    },
 };
 use flower_store::{
-    FileName,
-    internal::Access,
+    Access, FileName,
     sabotage::{Fix, is_reverted},
 };
 use serde::{Deserialize, Serialize};

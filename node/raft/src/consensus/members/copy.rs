@@ -9,12 +9,12 @@ use std::{error::Error, sync::Arc, time::Duration};
 use flower_api::{
     ClusterId, MemberId,
     admin::Fork,
-    internal::errors,
+    errors,
     limits::MIB,
     report::{CopiedData, LogEnd},
     wire::Problem,
 };
-use flower_engine::{Space, View, key::meta};
+use flower_engine::{Space, View, data::key::meta};
 use flower_runtime::env::{Env, Fatal, ThreadId};
 use flower_store::{Accepted, Identity, OpenDir, Payload};
 use parking_lot::Mutex;

@@ -4,7 +4,7 @@
 //! peer's higher level and refuse a lower one, so later joiners and interrupted attempts converge.
 //! A replicated flag alone would not do, because an older release would ignore it.
 
-use flower_api::{MemberId, features::FeatureLevel, internal::errors, wire::Problem};
+use flower_api::{MemberId, errors, features::FeatureLevel, wire::Problem};
 use futures::future::try_join_all;
 
 use crate::consensus::{

@@ -95,7 +95,6 @@ impl LocalMember {
         self.life.load().as_deref().map(|life| life.cluster.clone())
     }
 
-    #[doc(hidden)]
     pub fn has_cluster(&self) -> bool {
         self.life.load().is_some()
     }
@@ -184,7 +183,6 @@ impl LocalMember {
     }
 
     /// The scheduled and the latest compaction.
-    #[doc(hidden)]
     pub fn compaction(&self) -> Compaction {
         self.compaction.lock().clone()
     }
@@ -195,7 +193,6 @@ impl LocalMember {
     }
 
     /// Durably schedules a compaction for the next start.
-    #[doc(hidden)]
     pub async fn schedule_compaction(&self) -> io::Result<()> {
         (self.persist)(Note::Compact).await?;
         self.compaction.lock().pending = true;

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use flower_api::{
     MemberId,
     admin::{AddLearner, Bootstrap, Done, OfMember},
-    internal::errors,
+    errors,
     report::ConfigVersion,
     wire::Problem,
 };

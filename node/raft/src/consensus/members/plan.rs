@@ -7,8 +7,7 @@ use std::{
 };
 
 use flower_api::{
-    MemberId,
-    internal::errors,
+    MemberId, errors,
     report::{ConfigVersion, FollowerLag},
     wire::Problem,
 };

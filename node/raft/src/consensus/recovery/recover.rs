@@ -12,7 +12,7 @@ use std::{
 use flower_api::{
     MemberId,
     admin::{Recover, Survey, SurveyedMember},
-    internal::errors,
+    errors,
     report::{ConfigVersion, Identity, Recovery},
     wire::Problem,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flower_api::{internal::catch_up::SnapshotRefusal, report::Disk};
+use flower_api::report::{Disk, catch_up::SnapshotRefusal};
 use flower_runtime::env::Mono;
 
 use crate::consensus::storage::space;

@@ -11,7 +11,7 @@ use flower_api::{
 };
 use flower_engine::{
     Entry, EntryKind, PatchBuilder, Space, View,
-    key::meta,
+    data::key::meta,
     partition::{
         Successor,
         catalog::{CONFIG, Config},

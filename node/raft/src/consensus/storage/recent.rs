@@ -141,7 +141,6 @@ impl Ring {
 
     /// The partitions whose metadata or jobs have changed since the last call; `None` if any of them
     /// may have. The caller reads them from a state that has applied at least `applied`.
-    #[doc(hidden)]
     pub fn take_changed(&mut self, applied: u64) -> Option<Vec<Box<[u8]>>> {
         let Some(changed) = &mut self.changed else {
             // Tracking must not miss an entry that is recorded but not applied yet.
@@ -168,7 +167,6 @@ impl Ring {
     }
 
     /// Keeps the entries after `seen` a little longer, or none.
-    #[doc(hidden)]
     pub fn keep_after(&mut self, seen: Option<u64>) {
         self.seen = seen;
         self.trim();

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use flower_engine::internal::ORDINARY_WRITE_BYTES;
+use flower_engine::txn::memory::ORDINARY_WRITE_BYTES;
 use flower_runtime::{
     env::{Env, Mono},
     memory::{Owner, Reservation, WRITE_COPIES},

@@ -13,7 +13,7 @@ use flower_api::{
     tls::{Mode, TlsStatus, file},
 };
 use rustls::{
-    ClientConfig, RootCertStore, ServerConfig,
+    ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, WantsVerifier,
     client::{Resumption, WebPkiServerVerifier, danger::ServerCertVerifier},
     crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
@@ -26,6 +26,7 @@ use x509_parser::{certificate::X509Certificate, parse_x509_certificate};
 use super::reason;
 use crate::host::text;
 
+const VERSIONS: &str = "the provider supports TLS 1.2 and 1.3";
 
 /// The contents of the directory.
 #[derive(Clone, PartialEq, Eq)]
@@ -42,6 +43,21 @@ pub(super) struct Loaded {
     pub client: Arc<ClientConfig>,
     pub peer_server: Arc<ServerConfig>,
     pub http_server: Arc<ServerConfig>,
+}
+
+/// Begins a client's configuration.
+pub fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
+    let builder = ClientConfig::builder_with_provider(default_provider().into());
+    builder
+        .with_safe_default_protocol_versions()
+        .expect(VERSIONS)
+}
+
+fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
+    let builder = ServerConfig::builder_with_provider(default_provider().into());
+    builder
+        .with_safe_default_protocol_versions()
+        .expect(VERSIONS)
 }
 
 /// Reads a certificate or credential file of at most 1 MiB. Errors include the path.
@@ -110,9 +126,11 @@ impl Files {
         let cas = certificates(&self.ca).map_err(in_file(file::CA))?;
         let roots = Arc::new(roots(&cas).map_err(in_file(file::CA))?);
         let servers =
-            WebPkiServerVerifier::builder(roots.clone()).build();
+            WebPkiServerVerifier::builder_with_provider(roots.clone(), default_provider().into())
+                .build();
         let servers = servers.map_err(in_file(file::CA))?;
-        let clients = WebPkiClientVerifier::builder(roots).build();
+        let clients =
+            WebPkiClientVerifier::builder_with_provider(roots, default_provider().into()).build();
         let clients = clients.map_err(in_file(file::CA))?;
         let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms));
         servers
@@ -122,16 +140,16 @@ impl Files {
         let status = self.status(&chain, &cas);
         let identity = Arc::new(self.identity(chain).map_err(in_file(file::KEY))?);
 
-        let mut client = ClientConfig::builder()
+        let mut client = client_builder()
             .with_webpki_verifier(servers)
             .with_client_cert_resolver(identity.clone());
-        let mut peer_server = ServerConfig::builder()
+        let mut peer_server = server_builder()
             .with_client_cert_verifier(clients)
             .with_cert_resolver(identity.clone());
         // A resumed session would skip the check for expiry.
         client.resumption = Resumption::disabled();
         peer_server.session_storage = Arc::new(NoServerSessionStorage {});
-        let mut http_server = ServerConfig::builder()
+        let mut http_server = server_builder()
             .with_no_client_auth()
             .with_cert_resolver(identity);
         http_server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];

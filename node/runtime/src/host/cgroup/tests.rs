@@ -1,6 +1,7 @@
 //! Tests against recorded file trees of containers and hosts with both cgroup versions.
 
 use super::*;
+use crate::host::cgroup;
 
 const MIB: u64 = 1 << 20;
 const V2_MOUNT: &str =
@@ -75,7 +76,7 @@ fn a_throttling_limit_never_sizes_a_node_below_its_minimum() {
             ("/sys/fs/cgroup/pod/memory.high", &high.to_string()),
         ]);
         let cgroup = Cgroup::find(&host).unwrap();
-        assert_eq!(internal::sizing_limit(&cgroup, high, 250), expected);
+        assert_eq!(cgroup::sizing_limit(&cgroup, high, 250), expected);
         assert_eq!(cgroup.hard_limit_above_high(), max.parse().ok());
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
 use axum::response::Response;
-use flower_api::internal::wrapped;
+use flower_api::plain::wrapped;
 use flower_group::users::grants::Grant;
 use flower_runtime::{log::AUDIT, net::token_bucket::TokenBucket};
 use http::{Method, StatusCode, Uri};

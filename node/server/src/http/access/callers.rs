@@ -8,7 +8,7 @@ use flower_api::{
     access::{Caller, forbidden, unauthenticated},
     wire::Problem,
 };
-use flower_engine::partition::{Partition, internal::predecessor_ms};
+use flower_engine::partition::{Partition, predecessor_ms};
 use flower_group::{
     partition::read::watch::Allowed,
     users::{

@@ -6,7 +6,7 @@
 
 use std::net::IpAddr;
 
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 use flower_group::users::tokens::Api;
 use flower_runtime::config::CorsOrigins;
 use http::{header, uri::Authority};

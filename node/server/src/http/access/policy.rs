@@ -3,7 +3,7 @@
 
 use flower_api::{
     access::forbidden,
-    internal::request::{
+    request::{
         Allowed::{Admins, Clients, Nodes, Readers},
         Logged::{Always, IfDenied, IfNamed},
         Route, Scope,

@@ -1,6 +1,6 @@
 //! Admin routes for backups, restores, standbys and the file store.
 
-use flower_api::internal::{
+use flower_api::{
     request::{Allowed, Logged, Request, Route, post},
     requests,
 };

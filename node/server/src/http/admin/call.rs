@@ -9,9 +9,9 @@ use flower_api::{
     access::unauthenticated,
     backup::path::FOLLOW,
     export::PAGE_BYTES,
-    internal::request::{Allowed, Payload, Request, Route, Scope},
     limits::{MIB, RECORD_BYTES},
     partitions::path::SCOPE,
+    request::{Allowed, Payload, Request, Route, Scope},
     wire::Problem,
 };
 use flower_engine::partition::Partition;

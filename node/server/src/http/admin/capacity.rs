@@ -6,8 +6,9 @@ use flower_api::{
     MemberId,
     admin::Done,
     capacity::{Compact, SNAPSHOT_BANDWIDTH, Tune},
-    internal::{errors, requests},
+    errors,
     limits::MIB,
+    requests,
 };
 
 use super::call::{AdminCall, Result};

@@ -8,11 +8,9 @@ use bytes::Bytes;
 use flower_api::{
     GroupId, MemberId, admin,
     backup::{self, Job, TakeBackup},
-    internal::{
-        request::{Request, Route, status},
-        requests,
-    },
     report::Report,
+    request::{Request, Route, status},
+    requests,
 };
 use flower_cluster::cluster::groups::unavailable;
 use flower_group::partition::write::route::admin_address;

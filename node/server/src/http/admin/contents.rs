@@ -1,6 +1,6 @@
 //! Admin routes for the application, the jobs and the migrations of one partition.
 
-use flower_api::{internal::requests, jobs::Selection};
+use flower_api::{jobs::Selection, requests};
 use flower_engine::jobs::Command;
 
 use super::call::AdminCall;

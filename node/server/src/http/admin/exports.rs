@@ -10,8 +10,7 @@ use axum::{
 use flower_api::{
     explain,
     export::{Import, Imported, Step},
-    internal::requests,
-    limits,
+    limits, requests,
 };
 use flower_cluster::cluster::admission;
 use flower_group::group::Contents;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use axum::extract::Query;
 use bytes::Bytes;
 use flower_api::{
-    internal::requests,
     logs::{Filter, PATH, Page},
+    requests,
 };
 use flower_group::partition::write::route::admin_address;
 use futures::future::join_all;

@@ -4,11 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use flower_api::{
     admin::{Done, Fork, Preconditions},
-    internal::{
-        errors,
-        health::{MAX_WITHDRAWAL_SECONDS, Withdraw},
-        requests,
-    },
+    errors,
+    report::health::{MAX_WITHDRAWAL_SECONDS, Withdraw},
+    requests,
 };
 use flower_engine::sequencer::Mark;
 use flower_group::group::Group;

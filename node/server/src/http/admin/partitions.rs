@@ -2,11 +2,9 @@
 
 use axum::response::Response;
 use flower_api::{
-    internal::{
-        request::{Allowed, Logged, Payload, Route, post},
-        requests,
-    },
     partitions::{Quota, RestoreReport},
+    request::{Allowed, Logged, Payload, Route, post},
+    requests,
 };
 use flower_cluster::cluster::{Loss, RestoreAction, changes, rpc};
 use flower_engine::partition::Partition;

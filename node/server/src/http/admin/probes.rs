@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::{body::Body, extract::State, response::Response};
-use flower_api::{backup::BackupStatus, internal::requests, report::Report};
+use flower_api::{backup::BackupStatus, report::Report, requests};
 use flower_cluster::cluster::roster;
 use http::{HeaderValue, StatusCode, header as standard};
 

@@ -1,6 +1,6 @@
 //! Admin routes for deployments, rollbacks and canaries.
 
-use flower_api::internal::requests;
+use flower_api::requests;
 use flower_cluster::cluster::{
     DeployScope,
     canaries::{inspect_canaries, stop_canaries},

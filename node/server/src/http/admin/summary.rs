@@ -6,15 +6,13 @@ use std::borrow::Borrow;
 use axum::{body::to_bytes, extract::Query, response::Response};
 use flower_api::{
     admin::code::BUILDING,
-    internal::{
-        ending::Ending,
-        request::{Logged, Request, Route},
-        requests::{CancelRestore, RestorePartition},
-    },
+    ending::Ending,
     partitions::{
         code::MOVING,
         path::{MOVE, PARTITIONS},
     },
+    request::{Logged, Request, Route},
+    requests::{CancelRestore, RestorePartition},
     wire::{Outcome, Problem},
 };
 use flower_cluster::cluster::changes;

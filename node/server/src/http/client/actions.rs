@@ -11,7 +11,7 @@ use flower_actions::actions::{
     Actions, Gateway, Invocation,
     endpoint::{Reply, Transport},
 };
-use flower_api::{access::Caller, internal::errors, wire::Problem};
+use flower_api::{access::Caller, errors, wire::Problem};
 use flower_engine::partition::Partition;
 use flower_group::users::User;
 use flower_runtime::{env::Fut, net::permit::MemoryPermit};

@@ -15,7 +15,7 @@ use flower_api::{
     partitions::GROUP_HEADER,
     wire::{Problem, header},
 };
-use flower_engine::receipt::IdempotencyKey;
+use flower_engine::txn::receipt::IdempotencyKey;
 use flower_group::{partition::write::prepare::cancel::CANCELLED, users::tokens::Api};
 use futures::FutureExt;
 use http::{HeaderValue, StatusCode, header as standard, request::Parts};

@@ -14,7 +14,7 @@ use axum::{
 use flower_api::{
     Revision,
     access::Caller,
-    internal::errors,
+    errors,
     wire::{Outcome, Problem, header},
 };
 use flower_engine::{LogScope, TraceContext, partition::Partition};

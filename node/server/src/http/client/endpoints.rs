@@ -13,7 +13,7 @@ use flower_actions::actions::{
     endpoint::upload_too_large,
     wire::{self, WireBody, WireResponse},
 };
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 use flower_cluster::files::media;
 use flower_engine::partition::Partition;
 use flower_runtime::net::otlp::{self, Span};

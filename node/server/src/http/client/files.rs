@@ -9,11 +9,11 @@ use axum::{
 };
 use flower_actions::actions;
 use flower_api::{
-    internal::errors,
+    errors,
     wire::{Problem, header as own},
 };
 use flower_cluster::files::{File, FileCaller, Files, Gateway, Rows, Upload, grant};
-use flower_engine::receipt::IdempotencyKey;
+use flower_engine::txn::receipt::IdempotencyKey;
 use futures::{StreamExt, TryStreamExt};
 use http::{HeaderName, HeaderValue, Method, StatusCode, Version, header, request::Parts};
 

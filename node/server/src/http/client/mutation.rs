@@ -10,13 +10,13 @@ use axum::{
 use flower_api::{
     Revision,
     access::Caller,
-    internal::errors,
+    errors,
     wire::{Problem, ReadClass, header},
 };
 use flower_engine::{
     partition::restore::Rollbacks,
-    receipt::{Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
     sequencer::{Mutation, Reply},
+    txn::receipt::{Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
 };
 use flower_group::{
     group::KeyLookup,

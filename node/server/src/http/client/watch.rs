@@ -12,7 +12,7 @@ use bytes::Bytes;
 use flower_api::{
     Revision,
     access::Caller,
-    internal::errors,
+    errors,
     watch::{Change, Open, Patched, Query, WatchId},
     wire::{Problem, ReadClass, header},
 };

@@ -14,7 +14,7 @@ use std::{
 };
 
 use axum::response::Response;
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 use flower_runtime::env::{Clock, Mono};
 use http::{Request, header::AUTHORIZATION};
 use parking_lot::Mutex;

@@ -5,7 +5,7 @@ use std::{
     sync::atomic::{AtomicBool, Ordering::Relaxed},
 };
 
-use flower_api::{admin::path, internal::errors, tls::Mode, wire::Problem};
+use flower_api::{admin::path, errors, tls::Mode, wire::Problem};
 use flower_group::users::tokens::Api;
 use flower_runtime::env::tls::Tls;
 

@@ -18,7 +18,7 @@ use std::{
 use axum::{body::Body, response::Response};
 use bytes::Bytes;
 use flower_api::{
-    internal::errors,
+    errors,
     wire::{Problem, header},
 };
 use flower_engine::partition::Partition;

@@ -1,7 +1,7 @@
 //! Passes an admin request on to other nodes.
 
 use bytes::Bytes;
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 use flower_runtime::env::Mono;
 use http::{HeaderValue, Method, header};
 use http_body_util::Full;

@@ -5,7 +5,7 @@ use std::{future::poll_fn, pin::Pin, task::Poll};
 use axum::body::Body;
 use bytes::Bytes;
 use flower_api::{
-    internal::errors,
+    errors,
     limits::{ARGS_BYTES, KIB, MIB},
     wire::Problem,
 };

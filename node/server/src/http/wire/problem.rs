@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use axum::{body::Body, response::Response};
 use flower_api::{
-    internal::errors,
+    errors,
     wire::{Problem, code, header},
 };
 use http::header::{AsHeaderName, IntoHeaderName};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use flower_api::limits::FRAME_BYTES;
-use flower_engine::{Space, Write, internal::PartSizes};
+use flower_engine::{Space, Write, data::parts::PartSizes};
 
 use super::{Receiving, entries, failed};
 use crate::{

@@ -11,10 +11,10 @@ use crate::{
         observe::hosts::{Host, Hosts},
         plan::Facts,
     },
-    internal::size_text,
     labels,
     names::Ordinal,
 };
+use flower_api::human::size_text;
 
 /// The pods that a restart would take away for good, or that the group cannot do without while
 /// they look for another node. Each comes with its explanation.

@@ -1,9 +1,9 @@
 //! The mark in an archive that a source leaves: when it is set and cleared, and how it holds a
 //! standby. Pure.
 
-use flower_api::{
-    backup::{BackupStatus, Store},
-    internal::moved::{MarkMoved, Moved},
+use flower_api::backup::{
+    BackupStatus, Store,
+    moved::{MarkMoved, Moved},
 };
 use k8s_openapi::api::core::v1::PodSpec;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flower_api::{internal::requests, partitions::check_name, wire::code};
+use flower_api::{partitions::check_name, requests, wire::code};
 
 use super::{client::Client, declared::Declared};
 

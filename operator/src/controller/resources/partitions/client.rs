@@ -6,12 +6,12 @@ use flower_api::{
     admin::{AdminApi, AdminError, Endpoint},
     files::SetFileQuota,
     ids::GroupId,
-    internal::{request::Request, requests},
     partitions::{
-        Create, Delete, Move, Placement, Quota, QuotaSet, SPACE_SETTING, SetQuota, code,
-        internal::PlacementReport,
+        Create, Delete, Move, Placement, PlacementReport, Quota, QuotaSet, SPACE_SETTING, SetQuota,
+        code,
     },
-    tokens,
+    request::Request,
+    requests, tokens,
     transport::AdminTransport,
 };
 use futures::{StreamExt, stream};

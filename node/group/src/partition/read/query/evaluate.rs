@@ -12,7 +12,8 @@ use flower_api::{
     wire::{Problem, code},
 };
 use flower_engine::{
-    CallError, Deadline, LogScope, ReadSet, ReadSetBuilder, Space, Stamp, fair::Account, key::meta,
+    CallError, Deadline, LogScope, ReadSet, ReadSetBuilder, Space, Stamp, data::key::meta,
+    fair::Account,
 };
 use flower_runtime::{env::Mono, net::permit::MemoryPermit};
 use flower_store::StateView;

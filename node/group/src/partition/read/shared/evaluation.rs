@@ -1,6 +1,6 @@
 //! Helpers for read-only evaluations.
 
-use flower_api::{Revision, internal::errors, wire::Problem};
+use flower_api::{Revision, errors, wire::Problem};
 use flower_engine::{Stamp, ViewError};
 use flower_runtime::{
     env::{Env, Tasks},

@@ -72,9 +72,6 @@ pub struct ChangedResult {
     pub outcome: Arc<QueryOutcome>,
 }
 
-#[doc(hidden)]
-pub use self::{ChangedResult as Told, WatchedQuery as Ask};
-
 /// The state of all watches on this node.
 #[derive(Debug)]
 pub struct Hub {
@@ -377,7 +374,6 @@ impl Hub {
         watch.is_some_and(|watch| !watch.begun || !watch.due.is_empty())
     }
 
-    #[doc(hidden)]
     pub fn has_news(&self, number: Number) -> bool {
         self.has_update(number)
     }

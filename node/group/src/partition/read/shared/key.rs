@@ -2,13 +2,13 @@
 
 use std::{fmt, str::FromStr, sync::Arc};
 
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use flower_api::{
     access::{Caller, IDENTITY_NEEDED},
     wire::{Problem, code},
 };
 use flower_engine::{ReadSet, partition::Partition};
-use aws_lc_rs::digest::{Context, SHA256};
 
 /// A query with its arguments, which are in canonical form.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -90,7 +90,6 @@ impl Etag {
     }
 
     /// The value of the `ETag` header.
-    #[doc(hidden)]
     pub fn quoted(self) -> [u8; 34] {
         let mut text = [b'"'; 34];
         // The lengths match, so this cannot fail.

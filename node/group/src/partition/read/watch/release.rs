@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flower_api::{internal::errors, wire::Problem};
+use flower_api::{errors, wire::Problem};
 use flower_runtime::env::Mono;
 
 use super::Watches;
@@ -12,7 +12,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Watches {
     /// Waits out an election, because a client takes a watch's first results as current.
-    #[doc(hidden)]
     pub async fn wait_for_quorum(&self, deadline: Mono) -> Result<(), Box<Problem>> {
         let health = self.0.consensus.health();
         let deadline = health.limit_wait(deadline);
@@ -31,14 +30,12 @@ impl Watches {
     }
 
     /// Tells the watches that this node serves to reconnect.
-    #[doc(hidden)]
     pub fn end_own(&self) {
         let outboxes = self.0.outboxes.lock();
         outboxes.values().for_each(|(_, outbox)| outbox.evict());
     }
 
     /// Ends the watches that other groups serve.
-    #[doc(hidden)]
     pub fn end_proxied(&self) {
         self.0.proxied_ended.notify_waiters();
     }

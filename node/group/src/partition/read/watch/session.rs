@@ -9,8 +9,7 @@ use std::{
 };
 
 use flower_api::{
-    Revision,
-    internal::errors,
+    Revision, errors,
     watch::WatchId,
     wire::{Problem, code},
 };

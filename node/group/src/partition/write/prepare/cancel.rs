@@ -3,7 +3,7 @@
 //! It runs under the key and the fingerprint of that call. It thus replays the call's receipt if
 //! there is one, and otherwise stores a receipt that rejects any attempt that is still in transit.
 
-use flower_api::internal::errors;
+use flower_api::errors;
 use flower_engine::CallError;
 use serde::Deserialize;
 use serde_json::value::RawValue;

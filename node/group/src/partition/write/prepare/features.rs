@@ -1,9 +1,9 @@
 //! Keeps a command from committing before the group has reached its feature level.
 
-use flower_api::{features::FeatureLevel, internal::errors, wire::Problem};
+use flower_api::{errors, features::FeatureLevel, wire::Problem};
 use flower_engine::{
     PatchBuilder, Space, View, ViewError,
-    key::meta,
+    data::key::meta,
     partition::Command::{EnableTenantOperations, EnableWorkflows},
     sequencer::{Command, Prepared},
 };

@@ -4,22 +4,23 @@
 use std::sync::Arc;
 
 use flower_api::{
+    errors,
     export::{Counts, Header, Imported, Step},
-    internal::errors,
     wire::Problem,
 };
 use flower_engine::{
-    CallError, Deadline, DeployError, Deployment, PatchBuilder, Space, View, ViewError, deploy,
+    CallError, Deadline, DeployError, Deployment, PatchBuilder, Space, View, ViewError,
+    admin::import::{self, ImportError, Mark, Roots},
+    data::key::meta,
+    deploy,
     derived::PAGE_ROWS,
-    import::{self, ImportError, Mark, Roots},
-    key::meta,
     sequencer::{CommandStamp, Import, Prepared, Reply},
 };
 
 use super::{bad_bundle, commit, marks::owned_by_another, no_application, not_formed, refuse};
 use crate::workers::Isolates;
 
-pub use flower_engine::import::LAST_REVISION;
+pub use flower_engine::admin::import::LAST_REVISION;
 
 /// Evaluates one step.
 pub(super) fn step(

@@ -1,9 +1,10 @@
 //! The group's marks and owner, and the preconditions that they put on deployments.
 
-use flower_api::{Revision, internal::errors, report::StoredOwner, wire::Problem};
+use flower_api::{Revision, errors, report::StoredOwner, wire::Problem};
 use flower_engine::{
-    PatchBuilder, Space, View, ViewError, deploy,
-    key::meta,
+    PatchBuilder, Space, View, ViewError,
+    data::key::meta,
+    deploy,
     sequencer::{Mark, Prepared, Reply},
 };
 use flower_store::sabotage::{Bug, has_bug};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use flower_api::access::Caller;
 use flower_engine::{
     CallError, Deadline, Evaluated, PatchBuilder, ReadSet, ReadSetBuilder, Space, View, ViewError,
-    receipt::{self, Ended, Receipt, ReceiptCheck},
     sequencer::{CommandStamp, Mutation, Prepared, Reply},
+    txn::receipt::{self, Ended, Receipt, ReceiptCheck},
 };
 use flower_store::sabotage::{Bug, has_bug};
 

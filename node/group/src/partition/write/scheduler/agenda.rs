@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{PartitionId, jobs::Kind, manifest::Manifest};
 use flower_engine::{
-    Space, View, ViewError, deploy,
+    Space, View, ViewError,
+    data::key::meta,
+    deploy,
     jobs::{self, Declarations, Due, expiry, migration},
-    key::meta,
     partition::{
         Partition,
         catalog::{List, Tenancy},

@@ -148,7 +148,7 @@ fn audited_fields_exist() {
 
 #[test]
 fn a_misspelled_field_is_found() {
-    use flower_api::internal::requests::{AddLearner, CreatePartition, Import};
+    use flower_api::requests::{AddLearner, CreatePartition, Import};
     let fields = "member membr fence fence.nothing member.inner ?query";
     let found = unknown::<<AddLearner as Request>::Body>(fields);
     assert_eq!(found, ["membr", "fence.nothing", "member.inner"]);

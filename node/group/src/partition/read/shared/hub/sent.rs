@@ -18,7 +18,6 @@ impl Hub {
         sent.filter(|sent| **sent != Some(etag)).count()
     }
 
-    #[doc(hidden)]
     pub fn untold(&self, number: Number, key: &Key, etag: Etag) -> usize {
         self.unsent(number, key, etag)
     }

@@ -1,7 +1,6 @@
-//! What the operator shares with `kubectl flower` and the simulator. It may change in any release.
+//! Describes a catch-up, for the status and for `kubectl flower`.
 
-use flower_api::internal::catch_up::{FollowerCatchUp, Method};
-pub use flower_api::internal::human::{duration_text, size_text, time_until_full};
+use flower_api::report::catch_up::{FollowerCatchUp, Method};
 
 /// How a member catches up and why, as a phrase that follows "catches up".
 pub fn method_text(method: Method) -> &'static str {

@@ -2,18 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    ending::{self, Ending}, expiry, files::VERIFY_PATH, growth, health, moved, parts,
-    request::{Allowed::*, Logged::*, Payload::*, Request, Route, Scope::*, post, status},
-};
-use crate::{
-    admin::{self, Done, path},
-    backup::{self, kept, standby},
-    capacity, clock, explain, export, files, integrity, jobs, logs, migrations,
-    partitions::{self, RestoreReport, internal::PlacementReport},
-    report, staging,
-    transport::TimeoutClass::{Change, Read},
-};
+use super::{ending::{self, Ending}, expiry, files::VERIFY_PATH, growth, request::{Allowed::*, Logged::*, Payload::*, Request, Route, Scope::*, post, status}};
+use crate::{admin::{self, Done, path}, backup::{self, kept, standby, moved}, capacity, clock, explain, export, files, integrity, jobs, logs, migrations, partitions::{self, RestoreReport, PlacementReport}, report::{self, health, parts}, staging, transport::TimeoutClass::{Change, Read}};
 
 // A node and its group.
 
@@ -418,7 +408,7 @@ pub struct DeclarePartitions;
 impl Request for DeclarePartitions {
     type Body = BTreeSet<String>;
     type Response = ();
-    const ROUTE: Route = post(partitions::internal::DECLARED_PATH, Admins).payload(Largest)
+    const ROUTE: Route = post(partitions::DECLARED_PATH, Admins).payload(Largest)
         .audit(".", "");
 }
 

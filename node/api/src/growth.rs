@@ -2,14 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{
-    human::size_text,
-    parts::{Part, Parts},
-};
+use super::human::size_text;
 use crate::{
     GroupId,
     limits::{self, MIB},
     partitions::{CopySize, Volume},
+    report::parts::{Part, Parts},
 };
 
 /// POST [`PredictGrowth`]: [`Growth`].

@@ -1,4 +1,4 @@
-//! The log of `flower serve`, which a thread of its own writes. Not part of the public API.
+//! The log of `flower serve`, which a thread of its own writes.
 
 use std::{io, time::Duration};
 

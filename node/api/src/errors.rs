@@ -70,7 +70,7 @@ table! {
     DERIVED_DEPTH = wire::DERIVED_DEPTH, 409, "Dependency chain too long";
     DERIVED_REJECTED = wire::DERIVED_REJECTED, 409, "A derived value rejected the mutation";
     ROLLED_BACK = "fault:rolled-back", 409, "Rolled back";
-    FILE_FOLDER_TAKEN = crate::internal::files::FOLDER_TAKEN, 409, "Folder taken";
+    FILE_FOLDER_TAKEN = crate::files::FOLDER_TAKEN, 409, "Folder taken";
     FILE_QUOTA_EXCEEDED = files::QUOTA, 409, "Quota exceeded";
     FILES_DISABLED = files::DISABLED, 409, "Files disabled";
     GROUP_CLOSED = partitions::GROUP_CLOSED, 409, "Group closed";
