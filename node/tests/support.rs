@@ -23,7 +23,7 @@ use flower_api::{
     wire::Problem,
 };
 use flower_group::{metrics::Metrics, users::tokens::Tokens};
-use flower_raft::consensus::{ConsensusSettings, FixedSecrets, Timing, node::NodeSettings};
+use flower_raft::{ConsensusSettings, FixedSecrets, Timing, node::NodeSettings};
 use flower_runtime::{
     config::ServeSettings,
     env::Env,

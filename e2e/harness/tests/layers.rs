@@ -1,5 +1,5 @@
 //! Checks that the top-level modules of a crate import only from the layers below them, so that
-//! there are no cycles between them. Cargo keeps the order of the crates. Tests and hidden aliases
+//! there are no cycles between them. Cargo keeps the order of the crates. Tests
 //! may import from any layer.
 
 use std::{
@@ -19,12 +19,29 @@ const CRATES: &[(&str, &str)] = &[
     ),
     ("node/runtime/src", "shares net env memory host config log"),
     (
-        "node/group/src",
-        "capacity group users partition workers metrics",
+        "node/raft/src",
+        "node consensus server snapshot recovery health lag upkeep pace damage clock report \
+         propose read_index members voters leadership heartbeats addresses local failover settings \
+         links identity wire storage status types",
     ),
-    ("node/backup/src", "backup objects"),
-    ("node/cluster/src", "files cluster"),
-    ("node/server/src", "released server http service"),
+    (
+        "node/group/src",
+        "capacity group users write read quota partition workers metrics",
+    ),
+    (
+        "node/backup/src",
+        "backups leader copy standby kept restore archive objects",
+    ),
+    (
+        "node/cluster/src",
+        "dispatch background registry placement files deploy coordinator validator groups protocol",
+    ),
+    (
+        "node/actions/src",
+        "scheduled run driver handlers context endpoint actions streams crypto passwords fetch \
+         memory slots wire problems",
+    ),
+    ("node/server/src", "server http service"),
     (
         "node/server/src/http",
         "routes admin client table forward access health connection context wire",
@@ -32,7 +49,7 @@ const CRATES: &[(&str, &str)] = &[
     (
         "operator/src",
         "runtime controller admin context health events pki conditions error failpoint \
-         metrics backoff labels names crd amount internal",
+         metrics backoff labels names crd amount catch_up_text",
     ),
     (
         "operator/src/controller",
@@ -85,7 +102,6 @@ fn every_form_of_upward_import_is_found() {
     }
     for source in [
         "use super::top;",
-        "#[doc(hidden)] pub use crate::top::{Item, a};",
         "fn f() { crate::exported!() }",
         "pub(crate) fn top() {}",
         "/// See [`crate::top`].\nfn f() {}",
@@ -183,7 +199,7 @@ fn root_names(code: TokenStream, depth: usize, parent: Option<&str>, names: &mut
     let mut at = 0;
     while at < tokens.len() {
         let supers = (0..).take_while(|n| is(at + 3 * n, "super")).count();
-        if is(at, "[cfg(test)]") || (is(at, "[doc(hidden)]") && is(at + 2, "use")) {
+        if is(at, "[cfg(test)]") {
             while at < tokens.len() && !is(at, ";") && !is_block(at) {
                 at += 1;
             }

@@ -1,26 +1,8 @@
-//! Runs actions and HTTP endpoints. An action alternates between steps of JavaScript, on threads
+//! The state that a node's actions share. An action alternates between steps of JavaScript, on threads
 //! that run nothing else, and waiting for its requests, which takes no thread.
 
-mod calls;
-mod crypto;
-mod driver;
-pub mod endpoint;
-mod fetch;
-mod files;
-mod memory;
-mod own_heaps;
-mod partitions;
-mod passwords;
-mod pending;
-mod requests;
-mod restores;
-mod scheduled;
-mod slots;
-mod steps;
-pub mod streams;
-pub mod wire;
-
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -28,37 +10,21 @@ use std::{
 use axum::{body::Body, response::Response};
 use flower_api::{
     access::{Caller, forbidden},
-    errors,
     limits::MIB,
-    logs::Kind,
     sizing::{self, ActionPlan, CachePolicy, Workload},
     wire::Problem,
 };
-use flower_cluster::{cluster::Coordinator, files::Files};
-use flower_engine::{
-    Deployment, LogScope, deploy,
-    js::action::{Failed, Run, Start},
-    partition::Partition,
-};
-use flower_group::{
-    capacity::Monitor,
-    group::{Group, variables},
-    metrics::Metrics,
-    partition::write::prepare::no_application,
-    users::User,
-    workers::{FinishedCall, Report},
-};
+use flower_cluster::{Coordinator, files::Files};
+use flower_engine::{Deployment, LogScope, partition::Partition};
+use flower_group::{capacity::Monitor, group::Group, users::User};
 use flower_runtime::{env::Fut, net::turns::Turns};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
-use rand::{RngExt, rngs::StdRng};
+use rand::rngs::StdRng;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 
-use driver::Driver;
-use endpoint::{Link, Reply, Transport};
-use pending::Pending;
-use requests::Context;
-use scheduled::Attempt;
-use slots::ActionSlots;
+use crate::{fetch, memory, passwords, slots::ActionSlots};
 
 /// The header of a job's mutation that has the revision of the job's lease.
 pub const LEASED_AT: &str = "flower-leased-at";
@@ -107,7 +73,7 @@ pub struct Invocation {
 
 impl Invocation {
     /// The action's declaration, unless it reaches beyond the caller's partitions.
-    fn declaration(
+    pub(crate) fn declaration(
         &self,
         deployment: &Deployment,
     ) -> Result<flower_api::actions::Action, Box<Problem>> {
@@ -137,49 +103,22 @@ pub struct Node {
 
 /// The actions of a node.
 pub struct Actions {
-    node: Node,
-    gateway: Box<dyn Gateway>,
-    slots: ActionSlots,
-    pool: memory::Pool,
-    passwords: passwords::Passwords,
-    fetcher: fetch::Fetcher,
+    pub(crate) node: Node,
+    pub(crate) gateway: Box<dyn Gateway>,
+    pub(crate) slots: ActionSlots,
+    pub(crate) pool: memory::Pool,
+    pub(crate) passwords: passwords::Passwords,
+    pub(crate) fetcher: fetch::Fetcher,
     /// The bundles that an action or one of their heaps holds.
-    bundles: Mutex<Vec<Weak<Deployment>>>,
-    random: Mutex<StdRng>,
-    retry_mismatches: IntCounter,
-    call_turns: Turns,
+    pub(crate) bundles: Mutex<Vec<Weak<Deployment>>>,
+    pub(crate) random: Mutex<StdRng>,
+    pub(crate) retry_mismatches: IntCounter,
+    pub(crate) call_turns: Turns,
 }
 
 impl Actions {
-    pub fn start(node: Node, gateway: Box<dyn Gateway>, metrics: &Metrics) -> Arc<Self> {
-        let group = node.group.clone();
-        let actions = Arc::new(Self {
-            node,
-            gateway,
-            slots: ActionSlots::new(
-                group.options.app.actions,
-                group.env.memory(),
-                metrics.functions.actions_running.clone(),
-            ),
-            pool: memory::Pool::new(group.env.memory()),
-            passwords: passwords::Passwords::default(),
-            fetcher: fetch::Fetcher::new(&group.options.app, group.external.clone()),
-            bundles: Mutex::default(),
-            random: Mutex::new(group.env.seeds.child("actions").rng()),
-            call_turns: Turns::new(group.env.clock.clone(), calls::CONCURRENT_CALLS),
-            retry_mismatches: metrics.functions.retry_mismatches.clone(),
-        });
-        if !group.options.write.hold_jobs {
-            group
-                .env
-                .tasks
-                .spawn("scheduled actions", actions.clone().run_scheduled());
-        }
-        actions
-    }
-
     /// The ceilings of actions. A node without a memory plan has those of the default limit.
-    fn plan(&self) -> ActionPlan {
+    pub(crate) fn plan(&self) -> ActionPlan {
         let default = || sizing::split(512 * MIB, CachePolicy::default(), Workload::default()).ok();
         let plan = self.node.capacity.plan().or_else(default);
         let plan = plan.expect("the default settings fit the default limit");
@@ -196,220 +135,37 @@ impl Actions {
             env.sleep(DRAIN_POLL).await;
         }
     }
-
-    /// Starts an action for a client, and returns its reply. It continues if the client goes away.
-    pub fn call(
-        self: &Arc<Self>,
-        invocation: Invocation,
-        transport: Transport,
-    ) -> Result<Fut<'static, Result<Reply, Box<Problem>>>, Box<Problem>> {
-        let slot = self.slots.slot(&invocation.partition, false)?;
-        let (send, reply) = tokio::sync::oneshot::channel();
-        let link = Arc::new(Link::new(transport, send));
-        let waiting = link.disconnected.clone().drop_guard();
-        let (actions, name) = (self.clone(), invocation.name.clone());
-        self.node.group.env.tasks.spawn_brief("action", async move {
-            let result = match actions.node.group.admit_action().await {
-                Ok(()) => actions.run(invocation, &link, std::future::pending()).await,
-                Err(problem) => Err(problem.into()),
-            };
-            link.reply(result.map(|json| Reply { json, body: None }));
-            drop(slot);
-        });
-        let shows_details = self.node.group.settings.error_details;
-        Ok(Box::pin(async move {
-            let reply = reply.await;
-            waiting.disarm();
-            reply.map_err(|_| stopping())?.map_err(|mut failed| {
-                if let Some(thrown) = failed.thrown.filter(|_| shows_details) {
-                    failed.problem.detail = format!("{name} failed: {}", thrown.trim_end());
-                }
-                failed.problem
-            })
-        }))
-    }
-
-    /// Runs an action until it ends or `abort` resolves, and reports it.
-    async fn run(
-        self: &Arc<Self>,
-        mut call: Invocation,
-        link: &Arc<Link>,
-        abort: impl Future<Output = Box<Problem>>,
-    ) -> Result<String, Failed> {
-        let (group, mut report) = (&self.node.group, Report::default());
-        let (begun, input) = (group.now(), std::mem::take(&mut call.input));
-        let call = Arc::new(call);
-        let result = tokio::select! {
-            biased;
-            result = self.execute(&call, link, input, &mut report) => result,
-            problem = abort => Err(problem.into()),
-            () = group.env.tasks.stopping() => Err(stopping().into()),
-        };
-        let result = result.map_err(|failed| match call.endpoint {
-            true => link.explain(failed),
-            false => failed,
-        });
-        let problem = match &result {
-            Err(failed) => Some((*failed.problem).clone()),
-            Ok(response) => call
-                .endpoint
-                .then(|| endpoint::server_error(response))
-                .flatten(),
-        };
-        report.thrown = result
-            .as_ref()
-            .err()
-            .and_then(|failed| failed.thrown.clone());
-        if let Some(problem) = problem.as_ref().filter(|problem| problem.status >= 500) {
-            let _span = call.scope.clone().run(LogScope::enter);
-            let why = report.thrown.as_ref().unwrap_or(&problem.detail);
-            tracing::warn!(target: "app", function = call.name, "{}", why.trim_end());
-        }
-        let meters = group.workers.meters();
-        meters.action_ended(call.partition.name(), call.job.is_some(), problem.as_ref());
-        let ended = FinishedCall {
-            kind: if call.endpoint {
-                Kind::Endpoint
-            } else {
-                Kind::Action
-            },
-            partition: call.partition.name(),
-            function: &call.name,
-            scope: &call.scope,
-            duration: group.now() - begun,
-            problem: problem.as_ref(),
-            cached: false,
-        };
-        group.workers.observer().ended(&ended, report);
-        result
-    }
-
-    fn deployment(&self, partition: &Partition) -> Result<Arc<Deployment>, Box<Problem>> {
-        let group = &self.node.group;
-        let view = partition.view(group.consensus.view());
-        let (hash, ..) = group
-            .stored(deploy::active(&*view))?
-            .ok_or_else(no_application)?;
-        let mut bundles = self.bundles.lock();
-        let mut loaded = bundles.iter().filter_map(Weak::upgrade);
-        if let Some(known) = loaded.find(|known| known.hash == hash) {
-            return Ok(known);
-        }
-        let mut loaded = group
-            .stored(deploy::load(&*view, &hash))?
-            .ok_or_else(no_application)?;
-        group.workers.bundles().share_source(&mut loaded);
-        bundles.retain(|known| known.strong_count() > 0);
-        bundles.push(Arc::downgrade(&loaded));
-        Ok(loaded)
-    }
-
-    async fn execute(
-        self: &Arc<Self>,
-        call: &Arc<Invocation>,
-        link: &Arc<Link>,
-        input: String,
-        report: &mut Report,
-    ) -> Result<String, Failed> {
-        let (group, deployment) = (&self.node.group, self.deployment(&call.partition)?);
-        let manifest = &deployment.manifest;
-        let declared = call.declaration(&deployment)?;
-        let variables = group.variables(&variables::declarations(manifest)).await;
-        let start = Start {
-            name: &call.name,
-            partition: call.partition.name(),
-            caller: &call.caller,
-            input: &input,
-            endpoint: call.endpoint,
-            variables: variables.for_action(),
-            job: call.job.as_ref().map(|job| (&*job.id, job.attempt)),
-            now_ms: group.agreed_time.clock.wall_ms(),
-            entropy: self.random.lock().random(),
-        };
-        let mut run = Run::new(manifest, &group.settings.limits, start)?;
-        if let Some(job) = &call.job {
-            run.resume_job(job.idempotency_key(call).as_deref(), &job.steps);
-        }
-        if let Some(url) = &group.options.app.public_url {
-            run.set_public_url(&url.origin().ascii_serialization());
-        }
-        report.declared = true;
-        let (steps_bytes, clock) = (
-            call.job.as_ref().map(Attempt::steps_bytes),
-            &group.env.clock,
-        );
-        let limit = self.plan().data_bytes as usize;
-        let memory = (self.pool).account(limit, &call.partition, call.job.is_some(), clock.clone());
-        let bytes = input.len() + variables.bytes() + steps_bytes.unwrap_or(0);
-        drop((input, variables));
-        let deadline = group.now() + Duration::from_millis(declared.timeout_ms);
-        let _input = memory.reserve(bytes).await?;
-        let context = Context::new(
-            self,
-            (call, link),
-            &declared,
-            run.redactor(),
-            memory,
-            deadline,
-        )?;
-        let context = Arc::new(context);
-        let mut pending = Pending::new(context.clone());
-        let steps = async {
-            let driver = Driver::new(&context, deployment.clone());
-            let result = driver.drive(run, &mut pending, report).await;
-            pending.finish(result.is_ok()).await.and(result)
-        };
-        let ended = context.in_time(steps).await;
-        report.console.extend(pending.take_warnings());
-        match ended {
-            Some(Ok(response)) if call.endpoint => {
-                endpoint::check_response(&self.fetcher, &call.name, response)
-            }
-            Some(result) => result.map_err(variables::classify),
-            None => Err(timed_out(&call.name, declared.timeout_ms, pending.awaited()).into()),
-        }
-        .map_err(|mut failed: Failed| {
-            // A declared fault is the action's own answer.
-            if pending.has_started() && !failed.problem.code.starts_with("fault:") {
-                failed.problem = started(failed.problem);
-            }
-            failed
-        })
-    }
 }
 
-/// Marks the error of an action that may have had effects, so that no client repeats it unasked.
-fn started(mut problem: Box<Problem>) -> Box<Problem> {
-    (problem.retryable, problem.outcome) = (false, flower_api::wire::Outcome::Unknown);
-    problem
+/// One attempt of a job.
+pub struct Attempt {
+    pub id: String,
+    pub attempt: u64,
+    pub lease: Value,
+    /// Absent if a leader of release 0.2.0 took over while the job was being claimed.
+    pub(crate) created_at: Option<u64>,
+    /// The JSON text of the results that earlier attempts have stored.
+    pub steps: BTreeMap<String, String>,
 }
 
-fn stopping() -> Box<Problem> {
-    let detail = "the node stopped while the action was running; it may have had some effects";
-    started(Box::new(
-        errors::INTERNAL
-            .titled("Action interrupted")
-            .problem(detail),
-    ))
-}
+impl Attempt {
+    /// A key for other services. It depends only on what every release keeps unchanged in a job.
+    pub fn idempotency_key(&self, action: &Invocation) -> Option<String> {
+        let identity = json!([
+            action.partition.name(),
+            action.name,
+            self.id,
+            self.created_at?
+        ]);
+        let digest = Sha256::digest(identity.to_string());
+        let key = uuid::Builder::from_random_bytes(*digest.first_chunk()?);
+        Some(key.into_uuid().to_string())
+    }
 
-fn timed_out(name: &str, limit_ms: u64, awaited: Option<String>) -> Box<Problem> {
-    let awaited = awaited
-        .map(|what| format!(" while it waited for {what}"))
-        .unwrap_or_default();
-    let detail = format!(
-        "{name} exceeded its timeoutMs of {limit_ms}{awaited}; it may have had some effects"
-    );
-    started(Box::new(errors::ACTION_TIMEOUT.problem(detail)))
-}
-
-/// The failure of an action for a reason that only the logs may show.
-fn broken(name: &str, why: String) -> Failed {
-    let detail =
-        format!("{name} failed; find this request id with `flower logs --failed` to see the error");
-    let problem = Box::new(errors::INTERNAL.problem(detail));
-    Failed {
-        problem,
-        thrown: Some(why),
+    pub fn steps_bytes(&self) -> usize {
+        self.steps
+            .iter()
+            .map(|(name, json)| name.len() + json.len())
+            .sum()
     }
 }

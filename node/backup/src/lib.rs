@@ -11,14 +11,27 @@
 //! ```
 //!
 //! All progress is recorded in the archive, so a new leader continues where the last one stopped.
-//!
-//! This crate is an implementation detail. Its API is not offered, and may change in any release;
-//! `flower-server` re-exports the paths that are.
 
 #![allow(missing_docs, reason = "most public items only serve the crates above")]
 
 #[macro_use]
 extern crate flower_runtime;
 
-pub mod backup;
+pub mod archive;
+pub mod backups;
+pub mod copy;
+pub mod kept;
+mod leader;
 pub mod objects;
+pub mod restore;
+pub mod standby;
+#[cfg(test)]
+mod tests;
+
+pub use archive::encryption::read_keys;
+pub use archive::job::Tracker;
+pub use backups::Backups;
+pub use backups::partition::Archived;
+pub use backups::restore::Mode;
+pub use kept::files::KeptFiles;
+pub use restore::rejoin_timeline;

@@ -19,7 +19,7 @@ use flower_api::{
     request::Request,
     requests,
 };
-use flower_backup::backup::{
+use flower_backup::archive::{
     catalog::{self, Catalog, format_time, format_window},
     lineage,
 };
@@ -291,7 +291,7 @@ async fn timelines(store: &StoreArgs) -> anyhow::Result<Vec<Timeline>> {
                 });
             }
         }
-        let kept = flower_backup::backup::kept::list(&root, &cluster).await?;
+        let kept = flower_backup::kept::list(&root, &cluster).await?;
         match all.last_mut().filter(|last| last.cluster == cluster) {
             Some(last) => last.kept = kept,
             None if kept.is_empty() => {}

@@ -6,7 +6,7 @@ use flower_api::{
     request::Request,
     requests,
 };
-use flower_backup::backup::catalog::format_time;
+use flower_backup::archive::catalog::format_time;
 
 use crate::{AdminTarget, Failure, Output, print};
 

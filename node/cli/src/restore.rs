@@ -15,9 +15,13 @@ use flower_api::{
     backup::{Restored, Store, Target},
     limits::MIB,
 };
-use flower_backup::backup::{catalog, kept, lineage, plan::Plan, rejoin_timeline, store::Folder};
+use flower_backup::{
+    archive::{catalog, kept_index, lineage, store::Folder},
+    rejoin_timeline,
+    restore::plan::Plan,
+};
 use flower_engine::{admin::expired::expired_in_group, partition::Partition};
-use flower_raft::consensus::{Detached, Founder};
+use flower_raft::{Detached, Founder};
 use flower_runtime::env::{Clock, Env, RealClock};
 use flower_store::{DataDir, DirSettings, FileName, OpenDir, Opened, RealDisk};
 use serde::Serialize;
@@ -124,7 +128,7 @@ impl RestoreArgs {
             );
             let new = ClusterId(self.cluster.clone().unwrap_or_default());
             let source = catalog::find_source(&root, source.as_ref(), &new).await?;
-            self.time = Some(kept::time_of(&root, &source, name).await?);
+            self.time = Some(kept_index::time_of(&root, &source, name).await?);
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ mod check;
 mod damage;
 mod download;
 pub mod grant;
+pub(crate) mod locate;
 mod maintenance;
 pub mod media;
 mod owner;
@@ -28,7 +29,7 @@ use flower_api::{
     sizing::{self, MemoryPlan},
     wire::Problem,
 };
-use flower_backup::backup::Backups;
+use flower_backup::Backups;
 use flower_engine::{
     admin::files::sweep::object_name,
     partition::{Partition, Successor},
@@ -42,7 +43,7 @@ use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rand::{RngExt, rngs::StdRng};
 
-use crate::cluster::Coordinator;
+use crate::coordinator::Coordinator;
 pub use check::Depth;
 pub use download::File;
 pub use rows::{FileCaller, Gateway, Rows};

@@ -1,7 +1,7 @@
 //! The work that spans Raft groups: placing, moving and restoring partitions, deployments and files.
 //!
 //! It uses `flower-backup`, for restores and object stores, and the crates below that. Groups call
-//! each other on the admin port; `cluster::requests` declares each request with its handler.
+//! each other on the admin port; `protocol` declares their requests, and `dispatch` has the handlers.
 //!
 //! ```text
 //!                                ┌──► locate ──► the group that has the partition
@@ -9,14 +9,27 @@
 //!                                └──► Deployer: validate ──► stage ──► roll out
 //! upload, download ──► Files ──► object store, and the file's row in its group
 //! ```
-//!
-//! This crate is an implementation detail. Its API is not offered, and may change in any release;
-//! `flower-server` re-exports the paths that are.
 
 #![allow(missing_docs, reason = "most public items only serve the crates above")]
 
 #[macro_use]
 extern crate flower_runtime;
 
-pub mod cluster;
+pub mod background;
+pub mod coordinator;
+pub mod deploy;
+pub mod dispatch;
 pub mod files;
+pub mod groups;
+mod placement;
+pub mod protocol;
+mod registry;
+mod validator;
+
+pub use coordinator::Coordinator;
+pub use deploy::{DeployScope, Deployer};
+pub use dispatch::{changes, start};
+pub use placement::QuotaChange;
+pub use protocol::PATH;
+pub use protocol::messages::Action as RestoreAction;
+pub use registry::restored::Loss;

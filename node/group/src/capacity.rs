@@ -26,7 +26,7 @@ use flower_runtime::{
 use flower_store::compaction;
 use parking_lot::Mutex;
 
-use crate::{group::Group, partition::read::watch::Watches};
+use crate::{group::Group, read::watch::Watches};
 use advice::Adviser;
 use history::{History, Sample};
 use idle::{Activity, ReleaseSchedule};

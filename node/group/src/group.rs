@@ -28,7 +28,7 @@ use flower_engine::{
     sequencer::{Command, Mark, Reply, SequencerSettings},
     txn::receipt::{self, IdempotencyKey, Receipt, Scope},
 };
-use flower_raft::consensus::Consensus;
+use flower_raft::Consensus;
 use flower_runtime::{
     config::{Options, ServeSettings},
     env::{Env, External, Fatal, Mono},
@@ -38,15 +38,12 @@ use tokio::sync::Semaphore;
 
 use crate::{
     metrics::{FileMetrics, Metrics},
-    partition::{
-        quota::Gate,
-        read::{Reader, query::Queries, shared::evaluation::unreadable, watch},
-        write::{
-            Writer, WriterParts, backfill::Builder, relay, route::Router, scheduler::Scheduler,
-            unknown,
-        },
+    quota::Gate,
+    read::{Reader, query::Queries, watch},
+    workers::{ActionWorkers, Workers, problems::unreadable},
+    write::{
+        Writer, WriterParts, backfill::Builder, relay, route::Router, scheduler::Scheduler, unknown,
     },
-    workers::{ActionWorkers, Workers},
 };
 
 pub use export::Contents;

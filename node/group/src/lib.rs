@@ -10,10 +10,7 @@
 //! watch ◄── hub ◄───────── evaluate again ◄── read sets ◄── written keys
 //! ```
 //!
-//! [`group::Group`] starts both paths, which are in [`partition`].
-//!
-//! This crate is an implementation detail. Its API is not offered, and may change in any release;
-//! `flower-server` re-exports the paths that are.
+//! [`group::Group`] starts both paths, [`read`] and [`write`].
 
 #![allow(missing_docs, reason = "most public items only serve the crates above")]
 
@@ -24,5 +21,8 @@ pub mod capacity;
 pub mod group;
 pub mod metrics;
 pub mod partition;
+mod quota;
+pub mod read;
 pub mod users;
 pub mod workers;
+pub mod write;

@@ -1,8 +1,4 @@
-//! The read and write paths of a partition.
-
-pub(crate) mod quota;
-pub mod read;
-pub mod write;
+//! The names of partitions in requests.
 
 use flower_api::{errors, wire::Problem};
 use flower_engine::partition::Partition;

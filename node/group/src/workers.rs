@@ -11,7 +11,7 @@ mod isolates;
 mod meters;
 mod observer;
 mod pool;
-mod problems;
+pub mod problems;
 mod scaling;
 mod supervisor;
 mod unloading;
@@ -23,7 +23,7 @@ use std::sync::{
 };
 
 use flower_api::wire::Problem;
-use flower_engine::{Deadline, Limits, LogScope, fair::Account};
+pub use flower_engine::{Deadline, Limits, LogScope, fair::Account};
 use flower_runtime::env::{Env, Mono};
 use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;

@@ -1,33 +1,6 @@
-//! Raft consensus: log replication, membership changes and snapshot transfers.
-//!
-//! This is the only module that uses openraft. The wire and disk formats use Flower's own types.
+//! A node's handle on its Raft group, which starts the components and serves reads of the state.
 
-mod clock;
-mod contact;
-mod damage;
 mod facade;
-mod failover;
-mod health;
-mod heartbeats;
-mod lag;
-mod leadership;
-mod local;
-mod members;
-pub mod node;
-mod pace;
-mod propose;
-mod read_index;
-mod recovery;
-mod report;
-mod settings;
-mod snapshot;
-pub mod storage;
-mod transport;
-mod types;
-mod voters;
-
-#[cfg(test)]
-mod tests;
 
 use std::sync::Arc;
 
@@ -37,47 +10,43 @@ use flower_store::{LogPosition, StateStats, StateView};
 use rand::Rng;
 use tokio::sync::watch;
 
-pub use clock::MAX_SKEW_MS;
-pub use contact::Contact;
-pub use health::Lag;
-pub use leadership::Leadership;
-pub use members::copy::Copied;
-pub use members::identity::{LocalMember, Note, Persist};
-pub use propose::{AppliedSignal, FlushedSignal, Proposal, ProposeError};
-pub use read_index::ReadIndexError;
-pub use report::ConsensusReport;
-pub use settings::{ConsensusSettings, Timing};
-pub use snapshot::restore::Rejoined;
-pub use snapshot::restore::{Detached, Founder};
-pub use storage::recent;
-pub use storage::space::Hold;
-pub use storage::state::AppliedAt;
-pub use transport::handshake::{FixedSecrets, PeerSecrets};
-pub use transport::relay::{Relay, RelayHandler, Relayed};
-
-use clock::ClockMonitor;
-use damage::DamageMonitor;
-use health::HealthMonitor;
-use lag::CatchUps;
-use local::{LocalRaft, default_client_address};
-use members::membership::Members;
-use pace::Pacer;
-use propose::Proposer;
-use read_index::ReadIndexBatcher;
-use recovery::recover::QuorumRecovery;
-use report::Reporter;
-use snapshot::{Snapshots, transfer::Outgoing};
-use storage::log::{FlushedLog, LogStore};
-use storage::retained::RetainedLog;
-use storage::space::Space;
-use storage::state::StateStore;
-use storage::unarchived::LogRetention;
-use storage::volume::LocalVolume;
-use transport::links::Links;
-use transport::server::Server;
-use types::Types;
-
-pub(crate) type Raft = openraft::Raft<Types, StateStore>;
+use crate::{
+    addresses,
+    clock::{self, ClockMonitor},
+    damage::DamageMonitor,
+    failover,
+    health::HealthMonitor,
+    heartbeats,
+    identity::LocalMember,
+    lag::CatchUps,
+    leadership::{self, Leadership},
+    links::{
+        Links,
+        contact::Contact,
+        network,
+        relay::{Relay, RelayHandler},
+        transfer::Outgoing,
+    },
+    local::{LocalRaft, default_client_address},
+    members::membership::Members,
+    pace::Pacer,
+    propose::Proposer,
+    read_index::{ReadIndexBatcher, ReadIndexError},
+    recovery::QuorumRecovery,
+    report::Reporter,
+    server::Server,
+    settings::ConsensusSettings,
+    snapshot::Snapshots,
+    storage::{
+        log::{FlushedLog, LogStore},
+        recent,
+        space::Space,
+        state::{AppliedAt, Raft, StateStore},
+    },
+    types::{self, LeaderInfo},
+    upkeep::{self, retained::RetainedLog, unarchived::LogRetention, volume::LocalVolume},
+    voters, wire,
+};
 
 /// This node's handle on its Raft group. Cheap to clone.
 ///
@@ -102,17 +71,6 @@ struct Inner {
     reporter: Arc<Reporter>,
     leadership: watch::Receiver<Option<Leadership>>,
     listening: std::net::SocketAddr,
-}
-
-/// The leader's id and addresses.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LeaderInfo {
-    /// Its member id.
-    pub member: MemberId,
-    /// `host:port` of its peer port.
-    pub address: String,
-    /// `host:port` of its client API.
-    pub client_address: String,
 }
 
 impl Consensus {
@@ -157,7 +115,7 @@ impl Consensus {
         let outgoing = Arc::new(Outgoing::new(&space));
         outgoing.set_bandwidth(settings.snapshot_bandwidth_bytes);
         let config = settings.timing.config(&me)?;
-        let network = transport::peers::Network {
+        let network = network::Network {
             shared_record: Arc::default(),
             links: links.clone(),
             outgoing: outgoing.clone(),
@@ -219,7 +177,7 @@ impl Consensus {
         let usual_log_bytes = settings.snapshot_after_log_bytes;
         let voters = voters::VoterPositions::new(&local);
         let retained = RetainedLog::new(&local, &voters, space, usual_log_bytes);
-        let unarchived = storage::upkeep::start(&local, &retained, space, settings);
+        let unarchived = upkeep::start(&local, &retained, space, settings);
         let members = Members::new(&local);
         let reporter = Arc::new(Reporter {
             local: local.clone(),
@@ -286,10 +244,7 @@ impl Consensus {
         tasks.spawn("pace", pacer.run(self.0.members.clone(), self.leadership()));
         tasks.spawn("damage", self.0.damage.clone().run());
         tasks.spawn("health", self.0.health.clone().run());
-        tasks.spawn(
-            "peer addresses",
-            transport::addresses::refresh(local.clone()),
-        );
+        tasks.spawn("peer addresses", addresses::refresh(local.clone()));
     }
 
     pub fn pacer(&self) -> &Pacer {
@@ -399,7 +354,7 @@ impl Consensus {
     }
 
     /// The keys written by recent entries.
-    pub fn recent(&self) -> &storage::recent::Recent {
+    pub fn recent(&self) -> &recent::Recent {
         self.0.local.state.recent()
     }
 
@@ -459,10 +414,7 @@ impl Consensus {
             return Some(advertised);
         }
         // The handshake carries the address, so the response does not matter.
-        let (purpose, question) = (
-            transport::wire::Purpose::ReadIndex,
-            transport::wire::PeerRequest::ReadIndex,
-        );
+        let (purpose, question) = (wire::Purpose::ReadIndex, wire::PeerRequest::ReadIndex);
         let response =
             self.0
                 .local
@@ -491,6 +443,10 @@ impl Consensus {
     /// Serves relayed requests for as long as `handler` lives.
     pub fn serve_relays(&self, handler: &Arc<RelayHandler>) {
         *self.0.local.links.relay_handler.lock() = Arc::downgrade(handler);
+    }
+
+    pub(crate) fn local(&self) -> &Arc<LocalRaft> {
+        &self.0.local
     }
 
     /// This node's identity.

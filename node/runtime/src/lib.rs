@@ -13,9 +13,6 @@
 //! ```
 //!
 //! `net` has outgoing HTTP, and `shares` counts the slots that each tenant holds.
-//!
-//! This crate is an implementation detail. Its API is not offered, and may change in any release;
-//! `flower-server` re-exports the paths that are.
 
 #![allow(missing_docs, reason = "most public items only serve the crates above")]
 

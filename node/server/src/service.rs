@@ -17,7 +17,7 @@ use flower_api::{
     sizing::MemoryPlan,
     wire::{Problem, ReadClass},
 };
-use flower_cluster::cluster::DeployScope;
+use flower_cluster::DeployScope;
 use flower_engine::{
     partition::Partition,
     sequencer::Mark,
@@ -26,13 +26,11 @@ use flower_engine::{
 use flower_group::{
     group::{Group, KeyLookup, Pages, Tenant},
     metrics::{Metrics, Observed},
-    partition::{
-        read::{Reader, query::Queries, watch::Watches},
-        write::route::Router,
-    },
+    read::{Reader, query::Queries, watch::Watches},
     workers::Workers,
+    write::route::Router,
 };
-use flower_raft::consensus::Consensus;
+use flower_raft::Consensus;
 use flower_runtime::{
     config::{Options, ServeSettings},
     env::{Env, Fatal, Mono},

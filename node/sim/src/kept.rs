@@ -6,11 +6,10 @@ use flower_api::{
     ClusterId, Revision,
     backup::{BackupStatus, Store, Target},
 };
-use flower_backup::backup::{
-    catalog::format_time,
+use flower_backup::{
+    archive::{catalog::format_time, store::Folder},
     copy::prune::{Rules, prune},
     kept,
-    store::Folder,
 };
 use flower_runtime::config::{BackupSettings, Options, RawSettings};
 use futures::{FutureExt, TryStreamExt};

@@ -13,7 +13,7 @@ use flower_api::sizing::Workload;
 use flower_api::{GroupId, MemberId};
 use flower_engine::Limits;
 use flower_group::{metrics::Metrics, users::tokens::Tokens};
-use flower_raft::consensus::{Consensus, ConsensusSettings, Timing, node::NodeSettings};
+use flower_raft::{Consensus, ConsensusSettings, Timing, node::NodeSettings};
 use flower_runtime::{
     config::ServeSettings,
     env::{Env, Fatal, SeedTree},

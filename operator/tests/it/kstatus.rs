@@ -5,7 +5,6 @@ use std::path::Path;
 
 use flower_api::backup::Phase;
 use flower_operator::crd::generate;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use flower_api::backup::encryption::{EncryptionStatus, NeededKey, PLAINTEXT};
-use flower_backup::backup::{catalog::format_time, read_keys};
+use flower_backup::{archive::catalog::format_time, read_keys};
 
 use crate::{Failure, Output, print};
 

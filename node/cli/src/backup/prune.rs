@@ -2,8 +2,8 @@
 
 use clap::Args;
 use flower_api::ClusterId;
-use flower_backup::backup::{
-    catalog::format_time,
+use flower_backup::{
+    archive::catalog::format_time,
     copy::prune::{Pruned, Rules, prune},
 };
 use flower_runtime::env::{Clock, RealClock};

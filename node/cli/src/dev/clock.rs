@@ -12,7 +12,7 @@ use flower_engine::{
         catalog::{List, Tenancy},
     },
 };
-use flower_raft::consensus::Consensus;
+use flower_raft::Consensus;
 use flower_runtime::env::{Clock, Env, Fut, Mono};
 use flower_server::http::Frontend;
 use tokio::sync::{mpsc, watch};

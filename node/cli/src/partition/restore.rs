@@ -14,7 +14,7 @@ use flower_api::{
     request::Request,
     requests,
 };
-use flower_backup::backup::catalog::format_time;
+use flower_backup::archive::catalog::format_time;
 
 use crate::{
     Failure, Output, admin_client::AdminClient, poll, print, progress, restore::parse_time,

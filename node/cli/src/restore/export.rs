@@ -9,7 +9,10 @@ use flower_api::{
     backup::{Restored, Target},
     jobs::Kind,
 };
-use flower_backup::backup::{catalog, plan::Plan, store::Folder};
+use flower_backup::{
+    archive::{catalog, store::Folder},
+    restore::plan::Plan,
+};
 use flower_engine::{
     Direction, Overlay, PatchBuilder, Space, View,
     admin::{

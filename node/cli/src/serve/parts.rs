@@ -11,7 +11,7 @@ use std::{
 };
 
 use flower_group::{metrics::Metrics, users::tokens::Tokens};
-use flower_raft::consensus::{ConsensusSettings, node::NodeSettings};
+use flower_raft::{ConsensusSettings, node::NodeSettings};
 use flower_runtime::{
     config::{ServeSettings, Settings},
     env::{Env, Fatal, tls::Tls},

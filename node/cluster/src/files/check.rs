@@ -24,7 +24,7 @@ use super::{
     sources::{self, Sources},
     store::Store,
 };
-use crate::cluster::files::file_inventory;
+use crate::files::locate::file_inventory;
 
 /// The objects that a run remembers, in about 2 MiB. It looks up further ones for each snapshot.
 const MAX_SEEN: usize = 100_000;

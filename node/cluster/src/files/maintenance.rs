@@ -26,7 +26,7 @@ use super::{
     owner::Refusal,
     store::{Store, StoreError},
 };
-use crate::cluster::files::{RowLocation, list_places, place_of};
+use crate::files::locate::{RowLocation, list_places, place_of};
 
 /// Requests to the store that one run has in flight.
 pub(super) const CONCURRENCY: usize = 8;

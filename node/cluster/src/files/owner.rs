@@ -16,7 +16,7 @@ use super::{
     Files,
     store::{self, Store, StoreError},
 };
-use crate::cluster::files::folder_owner;
+use crate::files::locate::folder_owner;
 
 /// Identifies the cluster that the folder belongs to.
 const OWNER: &str = "owner";

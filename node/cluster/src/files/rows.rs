@@ -11,7 +11,7 @@ use flower_api::{
     wire::{Outcome, Problem, code, header},
 };
 use flower_engine::partition::Partition;
-use flower_group::partition::write::{route::mark_uncertain, unknown};
+use flower_group::write::{route::mark_uncertain, unknown};
 use flower_runtime::{
     env::{Env, Fut},
     net::problem::malformed,

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{backup::Source, files::Outcome};
-use flower_backup::backup::catalog::format_time;
+use flower_backup::archive::catalog::format_time;
 use flower_engine::{Space, View, data::key::meta};
 use parking_lot::Mutex;
 use percent_encoding::{percent_decode_str, utf8_percent_encode};

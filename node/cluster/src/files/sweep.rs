@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use flower_backup::backup::KeptFiles;
+use flower_backup::KeptFiles;
 use flower_engine::{
     admin::files::{
         Unused,
@@ -23,7 +23,7 @@ use super::{
     owner,
     store::Store,
 };
-use crate::cluster::files::{RowLocation, unused_files};
+use crate::files::locate::{RowLocation, unused_files};
 
 /// Objects in one mark, and in one question to a group.
 const BATCH: usize = 500;

@@ -16,12 +16,12 @@ use flower_engine::{
     },
     sequencer,
 };
-use flower_raft::consensus::MAX_SKEW_MS;
+use flower_raft::MAX_SKEW_MS;
 use flower_runtime::env::Mono;
 use futures::{StreamExt, stream};
 
 use super::Group;
-use crate::partition::write::prepare;
+use crate::write::prepare;
 
 /// Cron schedules that are rescheduled at once.
 const CONCURRENT_SCHEDULES: usize = 16;

@@ -17,11 +17,11 @@ use flower_runtime::{env::Mono, net::problem::malformed};
 
 use super::Tenant;
 use crate::{
-    partition::{
-        read::shared::evaluation::{read_stamp, unreadable},
-        write::prepare::no_application,
+    read::cache::evaluation::read_stamp,
+    workers::{
+        Call, Isolates, Purpose,
+        problems::{no_application, unreadable},
     },
-    workers::{Call, Isolates, Purpose},
 };
 
 impl Tenant<'_> {

@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{Tenant, salvage::Salvage};
-use crate::partition::read::shared::evaluation::unreadable;
+use crate::workers::problems::unreadable;
 use tables::TableExporter;
 
 /// The approximate size of a page.

@@ -17,14 +17,11 @@ use flower_runtime::env::Mono;
 
 use super::Tenant;
 use crate::{
-    partition::{
-        read::shared::evaluation::unreadable,
-        write::{
-            prepare::{LAST_REVISION, bad_bundle, not_empty},
-            route::unexpected_reply,
-        },
+    workers::{Isolates, problems::unreadable},
+    write::{
+        prepare::{LAST_REVISION, bad_bundle, not_empty},
+        route::unexpected_reply,
     },
-    workers::Isolates,
 };
 
 impl Tenant<'_> {

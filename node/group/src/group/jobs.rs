@@ -12,9 +12,9 @@ use flower_engine::{
 use flower_runtime::env::Mono;
 
 use super::{Group, Tenant};
-use crate::partition::{
-    read::shared::evaluation::unreadable,
-    write::{prepare::no_application, route::unexpected_reply},
+use crate::{
+    workers::problems::{no_application, unreadable},
+    write::route::unexpected_reply,
 };
 
 /// The timers and queues of the partition in `view`.

@@ -11,11 +11,9 @@ use flower_store::sabotage::{Fix, is_reverted};
 
 use super::Tenant;
 use crate::{
-    partition::{
-        read::shared::evaluation::{read_stamp, unreadable},
-        write::prepare::bad_bundle,
-    },
-    workers::Isolates,
+    read::cache::evaluation::read_stamp,
+    workers::{Isolates, problems::unreadable},
+    write::prepare::bad_bundle,
 };
 
 impl Tenant<'_> {

@@ -214,7 +214,7 @@ impl Tokens {
     }
 }
 
-impl flower_raft::consensus::PeerSecrets for Tokens {
+impl flower_raft::PeerSecrets for Tokens {
     fn tokens(&self) -> Vec<Arc<str>> {
         self.peer_secrets()
     }

@@ -25,8 +25,9 @@ use parking_lot::{Mutex, MutexGuard};
 use rand::{RngExt, rngs::StdRng};
 
 use super::{
-    Bundles, LOAD_FACTOR, Purpose, Report,
+    LOAD_FACTOR, Purpose, Report,
     actions::Heaps,
+    bundles::Bundles,
     problems::internal,
     unloading::Unload,
     write_memory::{Grant, Turn, Writes},

@@ -1,6 +1,8 @@
 //! Errors of calls that a worker could not start or finish.
 
 use flower_api::{errors, wire::Problem};
+use flower_engine::ViewError;
+use flower_runtime::{env::Tasks, net::problem::damaged};
 
 use super::LOAD_FACTOR;
 
@@ -88,4 +90,24 @@ pub(super) fn share_used(queued: usize) -> Problem {
     );
     let problem = errors::OVERLOADED.problem(detail);
     problem.retryable().setting("FLOWER_LIMIT_QUEUE")
+}
+
+/// The error for a call while no application is deployed.
+pub fn no_application() -> Problem {
+    errors::NO_APPLICATION
+        .problem(
+            "no application is deployed: run 'flower deploy <bundle>', or set 'app' in the \
+         FlowerCluster",
+        )
+        .retryable()
+}
+
+/// The error for a failed read of the state. Unless the file is damaged, the node stops.
+pub fn unreadable(tasks: &Tasks, error: &ViewError) -> Box<Problem> {
+    let Err(fatal) = tasks.tolerate(error) else {
+        return damaged(tasks, error);
+    };
+    tasks.fail(fatal);
+    let detail = "this node cannot read its state and is stopping; use another node";
+    Box::new(errors::INTERNAL.problem(detail))
 }

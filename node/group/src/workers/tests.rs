@@ -5,7 +5,7 @@ use std::{sync::mpsc, time::Duration};
 use flower_api::Revision;
 use flower_engine::{data::view::MemoryView, deploy::plan_deployment};
 use flower_runtime::env::{Clock, Fut, RealClock, ThreadId};
-use flower_store::SimDisk;
+use flower_store::{Scheduler, SimDisk};
 use tokio::sync::watch;
 
 use super::*;
@@ -316,7 +316,6 @@ async fn only_an_idle_extra_worker_unloads_a_running_bundle() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waits_for_the_disk_count_toward_the_deadline_but_not_the_time_limit() {
-    use flower_store::Scheduler;
     let (workers, env, clock) = workers(2, 8);
     // The job waits for the disk, and then runs for `time`.
     let job = |wait: Duration, time: Duration| {

@@ -5,7 +5,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use flower_runtime::env::{ThreadId, ThreadLocal};
 
-use super::{Isolates, WorkerState, Workers};
+use super::{Isolates, Workers, isolates::WorkerState};
 
 /// The first worker that is reserved for neither mutations nor queries.
 const FIRST_SHARED_WORKER: usize = 2;

@@ -12,7 +12,13 @@ use flower_api::{
 use flower_engine::Entry;
 use flower_runtime::env::Mono;
 
-use super::{Consensus, ConsensusReport, Hold, Leadership, Proposal, ProposeError};
+use crate::{
+    consensus::Consensus,
+    leadership::Leadership,
+    propose::{Proposal, ProposeError},
+    report::ConsensusReport,
+    storage::space::Hold,
+};
 
 impl Consensus {
     /// Makes this member the first of a new group.

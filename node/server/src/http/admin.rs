@@ -19,7 +19,7 @@ mod summary;
 
 use std::sync::{Arc, OnceLock};
 
-use flower_raft::consensus::Copied;
+use flower_raft::Copied;
 
 use super::{client::ClientPort, context::Context, health::Health};
 pub(super) use call::{finish, json};

@@ -17,7 +17,7 @@ pub(super) mod watch;
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use flower_actions::actions::Actions;
+use flower_actions::Actions;
 use flower_runtime::net::otlp::Tracer;
 
 use super::{access::Access, context::Context, health::Health};

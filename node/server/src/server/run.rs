@@ -11,7 +11,7 @@ use flower_group::{
     metrics::Metrics,
     users::tokens::{Api, Tokens},
 };
-use flower_raft::consensus::node::{Node, NodeSettings};
+use flower_raft::node::{Node, NodeSettings};
 use flower_runtime::{
     config::{Options, ServeSettings},
     env::{Env, Fatal, Fut},

@@ -3,12 +3,9 @@
 use std::sync::Arc;
 
 use flower_api::sizing::MemoryPlan;
-use flower_backup::backup::Backups;
-use flower_cluster::{
-    cluster::{Coordinator, Deployer, background::lead_partitions},
-    files::Files,
-};
-use flower_group::{capacity::Monitor, group::Group, partition::read::watch::Watches};
+use flower_backup::Backups;
+use flower_cluster::{Coordinator, Deployer, background::lead_partitions, files::Files};
+use flower_group::{capacity::Monitor, group::Group, read::watch::Watches};
 use flower_runtime::host::footprint::Meter;
 
 use super::status::Status;
@@ -43,7 +40,7 @@ impl Components {
             settings.backup.clone(),
             group.options.archive.clone(),
         );
-        let cluster = Coordinator::new(&group, &backups);
+        let cluster = flower_cluster::start(&group, &backups);
         let watches = Watches::start(env, consensus, &group.queries, settings.watches);
         if let Some(age) = group.options.connection_age {
             watches.set_max_age(age, group.gate());

@@ -14,14 +14,15 @@ use flower_api::{
         parts::{Parts, StorageUse},
     },
 };
-use flower_backup::backup::Backups;
-use flower_cluster::{cluster::Coordinator, files::Files};
+use flower_backup::Backups;
+use flower_cluster::{Coordinator, files::Files};
 use flower_engine::{Space, View, ViewError, data::key::meta, deploy, jobs};
 use flower_group::{
     capacity::Monitor,
     group::{Group, builds, clock::commit_lead_ms},
     metrics::{CacheUse, Clocks, FileUse, Metrics, Observed},
-    partition::{read::watch::Watches, write::prepare},
+    read::watch::Watches,
+    write::prepare,
 };
 use flower_runtime::{
     env::{Fatal, Tasks},

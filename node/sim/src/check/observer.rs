@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{MemberId, Revision, report::Lifecycle};
 use flower_engine::{View, deploy};
-use flower_group::partition::write::prepare;
+use flower_group::write::prepare;
 
 use super::{
     bounds::{self, Held},

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{ClusterId, GroupId};
-use flower_backup::backup::{
+use flower_backup::archive::{
     catalog::{self, Catalog},
     store::Folder,
 };

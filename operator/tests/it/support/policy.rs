@@ -1,7 +1,6 @@
 //! Evaluates the chart's admission policy for `spec.deletionProtection`.
 
 use kube::core::cel::{AdmissionRequest, VapEvaluator, VapExpression};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 const TEMPLATE: &str =

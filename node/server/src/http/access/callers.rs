@@ -10,7 +10,7 @@ use flower_api::{
 };
 use flower_engine::partition::{Partition, predecessor_ms};
 use flower_group::{
-    partition::read::watch::Allowed,
+    read::watch::Allowed,
     users::{
         ClaimRules, Issuer, User, dev, outdated,
         quota::CallerLimits,

@@ -4,7 +4,7 @@ use flower_api::{
     request::{Allowed, Logged, Request, Route, post},
     requests,
 };
-use flower_backup::backup::{Mode, lineage, standby};
+use flower_backup::{Mode, archive::lineage, standby};
 use flower_cluster::files::{Depth, Files};
 use flower_group::group::clock;
 

@@ -15,11 +15,7 @@ use flower_api::{
     wire::Problem,
 };
 use flower_engine::partition::Partition;
-use flower_group::{
-    group::Tenant,
-    partition::{self, write::route::Origin},
-    users::tokens::Api,
-};
+use flower_group::{group::Tenant, partition, users::tokens::Api, write::route::Origin};
 use flower_runtime::{
     config::ServeSettings,
     env::{Fut, Mono},

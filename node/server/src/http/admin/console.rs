@@ -12,8 +12,8 @@ use flower_api::{
     request::{Request, Route, status},
     requests,
 };
-use flower_cluster::cluster::groups::unavailable;
-use flower_group::partition::write::route::admin_address;
+use flower_cluster::groups::unavailable;
+use flower_group::write::route::admin_address;
 use futures::future::join_all;
 use http::{HeaderName, Method, header};
 use serde::{Deserialize, Serialize};

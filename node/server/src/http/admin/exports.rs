@@ -12,7 +12,7 @@ use flower_api::{
     export::{Import, Imported, Step},
     limits, requests,
 };
-use flower_cluster::cluster::admission;
+use flower_cluster::coordinator::admission;
 use flower_group::group::Contents;
 use futures::FutureExt;
 use http::header::CONTENT_TYPE;

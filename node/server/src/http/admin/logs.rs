@@ -8,7 +8,7 @@ use flower_api::{
     logs::{Filter, PATH, Page},
     requests,
 };
-use flower_group::partition::write::route::admin_address;
+use flower_group::write::route::admin_address;
 use futures::future::join_all;
 use http::Method;
 

@@ -6,7 +6,7 @@ use flower_api::{
     request::{Allowed, Logged, Payload, Route, post},
     requests,
 };
-use flower_cluster::cluster::{Loss, RestoreAction, changes, rpc};
+use flower_cluster::{Loss, RestoreAction, dispatch::changes, protocol};
 use flower_engine::partition::Partition;
 use futures::FutureExt;
 
@@ -17,7 +17,7 @@ use super::{
 use crate::http::{admin::Table, wire::problem::malformed};
 
 /// Carries the requests between groups. Those that change something are logged.
-const BETWEEN_GROUPS: Route = post(rpc::PATH, Allowed::Nodes)
+const BETWEEN_GROUPS: Route = post(protocol::PATH, Allowed::Nodes)
     .logged(Logged::IfDenied)
     .payload(Payload::Largest)
     .audit(changes::FIELDS, "id phase changed");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::{body::Body, extract::State, response::Response};
 use flower_api::{backup::BackupStatus, report::Report, requests};
-use flower_cluster::cluster::roster;
+use flower_cluster::coordinator::roster;
 use http::{HeaderValue, StatusCode, header as standard};
 
 use super::call::Result;

@@ -1,9 +1,9 @@
 //! Admin routes for deployments, rollbacks and canaries.
 
 use flower_api::requests;
-use flower_cluster::cluster::{
+use flower_cluster::{
     DeployScope,
-    canaries::{inspect_canaries, stop_canaries},
+    deploy::canaries::{inspect_canaries, stop_canaries},
 };
 use http::Uri;
 

@@ -7,7 +7,7 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
-use flower_actions::actions::{
+use flower_actions::{
     Actions, Gateway, Invocation,
     endpoint::{Reply, Transport},
 };
@@ -166,7 +166,7 @@ impl Call {
 }
 
 pub(super) fn start(client: &Arc<ClientPort>, node: &Components) {
-    let node = flower_actions::actions::Node {
+    let node = flower_actions::Node {
         group: node.group.clone(),
         cluster: node.cluster.clone(),
         capacity: node.capacity.clone(),

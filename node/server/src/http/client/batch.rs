@@ -16,7 +16,7 @@ use flower_api::{
     wire::{Problem, header},
 };
 use flower_engine::txn::receipt::IdempotencyKey;
-use flower_group::{partition::write::prepare::cancel::CANCELLED, users::tokens::Api};
+use flower_group::{users::tokens::Api, write::prepare::cancel::CANCELLED};
 use futures::FutureExt;
 use http::{HeaderValue, StatusCode, header as standard, request::Parts};
 use serde::Deserialize;

@@ -20,8 +20,8 @@ use flower_api::{
 use flower_engine::{LogScope, TraceContext, partition::Partition};
 use flower_group::{
     metrics::{CallKind, CallOutcome},
-    partition::write::route::Origin,
     users::tokens::Api,
+    write::route::Origin,
 };
 use flower_runtime::{
     env::Mono,

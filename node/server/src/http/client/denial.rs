@@ -6,7 +6,7 @@ use flower_api::{
     watch::Open,
     wire::Problem,
 };
-use flower_group::partition::write::prepare::{cancel, no_application};
+use flower_group::{workers::problems::no_application, write::prepare::cancel};
 
 use super::calls::Call;
 use crate::http::{access::rules::UserRequest, wire::body};

@@ -9,7 +9,7 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
-use flower_actions::actions::{
+use flower_actions::{
     endpoint::upload_too_large,
     wire::{self, WireBody, WireResponse},
 };

@@ -7,7 +7,6 @@ use axum::{
     extract::Request,
     response::Response,
 };
-use flower_actions::actions;
 use flower_api::{
     errors,
     wire::{Problem, header as own},
@@ -325,5 +324,5 @@ impl<'a> FileCall<'a> {
 /// Lets the file store call its built-in functions.
 pub(crate) fn gateway(client: &Arc<ClientPort>) -> Gateway {
     let gateway = ActionGateway(client.clone());
-    Arc::new(move |request| actions::Gateway::call(&gateway, request))
+    Arc::new(move |request| flower_actions::Gateway::call(&gateway, request))
 }

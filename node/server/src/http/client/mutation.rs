@@ -21,7 +21,7 @@ use flower_engine::{
 use flower_group::{
     group::KeyLookup,
     metrics::CallKind,
-    partition::write::{
+    write::{
         prepare::cancel,
         route::{Routed, unexpected_reply},
     },

@@ -16,7 +16,7 @@ use flower_api::{
 };
 use flower_group::{
     metrics::CallKind,
-    partition::read::query::{Key, canonical, is_canonical, is_named},
+    read::query::{Key, canonical, is_canonical, is_named},
     workers::{FinishedCall, Observer, Report},
 };
 use flower_runtime::net::scoped::scoped;

@@ -10,7 +10,7 @@ use flower_api::{
     access::{Caller, forbidden},
     wire::Problem,
 };
-use flower_cluster::cluster::roster;
+use flower_cluster::coordinator::roster;
 
 use super::calls::{function_name, json};
 use crate::http::{client::ClientPort, wire::problem::respond};

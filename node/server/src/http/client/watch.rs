@@ -16,9 +16,9 @@ use flower_api::{
     watch::{Change, Open, Patched, Query, WatchId},
     wire::{Problem, ReadClass, header},
 };
-use flower_group::partition::read::{
+use flower_group::read::{
+    cache::{hub::WatchedQuery, key::Key},
     query::canonical,
-    shared::{hub::WatchedQuery, key::Key},
     watch::{self, Allowed, WatchRequest},
 };
 use http::{HeaderValue, Method, StatusCode, header as standard};

@@ -11,12 +11,12 @@ use flower_api::{
     partitions::{GROUP_HEADER, code},
     wire::{self, Problem, header},
 };
-use flower_cluster::cluster::groups::{Contact, unavailable};
+use flower_cluster::groups::{Contact, unavailable};
 use flower_engine::{fair::Account, partition::Partition};
 use flower_group::{
     metrics::CallOutcome,
-    partition::write::route::{mark_response_uncertain, mark_uncertain},
     users::tokens::Api,
+    write::route::{mark_response_uncertain, mark_uncertain},
 };
 use flower_runtime::{
     env::{Env, Mono},

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
-use flower_actions::actions::{endpoint::Reply, streams::Source, wire::WireResponse};
+use flower_actions::{endpoint::Reply, streams::Source, wire::WireResponse};
 use flower_api::wire::Problem;
 use flower_runtime::env::ResponseBody;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};

@@ -1,18 +1,16 @@
 //! Header names that every call uses, parsed at compile time.
 
 use flower_api::wire::header;
-use flower_group::partition::write::route;
+use flower_group::write::route;
 use http::HeaderName;
 
 pub(crate) const DEADLINE_MS: HeaderName = HeaderName::from_static(route::DEADLINE_MS);
 pub(crate) const DEPLOYMENT: HeaderName = HeaderName::from_static(header::DEPLOYMENT);
 pub(crate) const FORWARDED_BY: HeaderName = HeaderName::from_static(header::FORWARDED_BY);
 pub(crate) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static(header::IDEMPOTENCY_KEY);
-pub(crate) const ISSUED_MS: HeaderName =
-    HeaderName::from_static(flower_actions::actions::ISSUED_MS);
+pub(crate) const ISSUED_MS: HeaderName = HeaderName::from_static(flower_actions::ISSUED_MS);
 pub(crate) const KEY_MINTED: HeaderName = HeaderName::from_static(route::KEY_MINTED);
-pub(crate) const LEASED_AT: HeaderName =
-    HeaderName::from_static(flower_actions::actions::LEASED_AT);
+pub(crate) const LEASED_AT: HeaderName = HeaderName::from_static(flower_actions::LEASED_AT);
 pub(crate) const READ: HeaderName = HeaderName::from_static(header::READ);
 pub(crate) const READ_SERVED: HeaderName = HeaderName::from_static(header::READ_SERVED);
 pub(crate) const RECEIPT_EXPIRES: HeaderName = HeaderName::from_static(header::RECEIPT_EXPIRES);

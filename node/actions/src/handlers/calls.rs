@@ -1,0 +1,396 @@
+//! The queries and mutations that actions call. They take the path of a client's request, so they
+//! reach any group and its leader.
+
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
+
+use axum::body::Body;
+use bytes::Bytes;
+use flower_api::{
+    access::{Caller, forbidden},
+    actions::DIFFERENT_ARGUMENTS,
+    errors,
+    wire::{Outcome, Problem, code, header},
+};
+use flower_engine::{LogScope, fair::Account, js::action::Failed, partition::Partition};
+use flower_runtime::net::{otlp, problem::malformed};
+use http::Method;
+use rand::RngExt;
+use serde::Deserialize;
+use serde_json::{json, value::RawValue};
+use sha2::{Digest, Sha256};
+
+use crate::{
+    actions::{Actions, ISSUED_MS, Invocation, LEASED_AT},
+    context::Context,
+};
+
+/// How long a call is repeated after errors that may pass, such as an election.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
+/// The number of times that a mutation runs under one key if it keeps ending in a declared fault.
+const MAX_FAULTS: usize = 100;
+/// The calls in progress from all of a node's actions to one partition. Further ones take turns.
+pub(crate) const CONCURRENT_CALLS: usize = 256;
+const MAX_CLAIMS_BYTES: usize = 8 << 10;
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+type Result<T> = std::result::Result<T, Box<Problem>>;
+
+#[derive(Deserialize)]
+pub(crate) struct Call {
+    pub name: String,
+    /// JSON.
+    pub args: String,
+    partition: Option<String>,
+    pub key: Option<String>,
+    /// The end user to call it as, so that its access rule applies.
+    user: Option<EndUser>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct EndUser {
+    /// `None` for an anonymous caller.
+    id: Option<String>,
+    /// JSON.
+    claims: String,
+    /// Whether the claims are those of a token, which grants only some partitions.
+    has_token: bool,
+}
+
+impl Call {
+    /// The idempotency key that every attempt of a job, or every call with this `key`, shares.
+    pub fn lasting_key(&self, action: &Invocation) -> Option<String> {
+        let job = action.job.as_ref().map(|job| &job.id);
+        job.or(self.key.as_ref())?;
+        let from = (action.partition.name(), &action.name, &action.subject, job);
+        let mut identity = json!([
+            from,
+            self.partition.as_deref().unwrap_or(from.0),
+            self.name,
+            self.key
+        ]);
+        if let Some(user) = &self.user {
+            identity = json!([identity, user.id]);
+        }
+        Some(hex::encode(&Sha256::digest(identity.to_string())[..16]))
+    }
+
+    fn partition(&self, context: &Context) -> Result<Partition> {
+        let partition = match &self.partition {
+            Some(name) if name != context.call.partition.name() => {
+                context.check_grant()?;
+                Partition::new(name).map_err(malformed)?
+            }
+            _ => context.call.partition.clone(),
+        };
+        match &self.user {
+            Some(user) if user.claims.len() > MAX_CLAIMS_BYTES => Err(malformed(format!(
+                "the claims of the user exceed {MAX_CLAIMS_BYTES} bytes"
+            ))),
+            Some(user)
+                if user.has_token && !context.actions.gateway.grants(&user.claims, &partition) =>
+            {
+                let why = format!("the user's token does not grant partition '{partition}'");
+                Err(Box::new(forbidden(why)))
+            }
+            _ => Ok(partition),
+        }
+    }
+
+    fn caller(&self) -> Option<Caller> {
+        self.user.as_ref().map(|user| match user.id {
+            Some(_) => Caller::User(user.claims.as_str().into()),
+            None => Caller::Anonymous,
+        })
+    }
+}
+
+pub(crate) async fn query(context: &Context, call: Call) -> Result<String> {
+    let path = format!("/v1/p/{}/q/{}", call.partition(context)?, call.name);
+    let (sender, headers) = (Sender::of(context, &call), [(header::READ, "fresh")]);
+    let result = sender.send(&path, &headers, Some(call.args.into())).await;
+    // The read has brought this node up to date.
+    context.check_partition().and(result)
+}
+
+/// Runs a mutation, unless an earlier call with the same lasting key has. The outer error ends the
+/// action.
+///
+/// A declared fault has a receipt but writes nothing, so a later attempt runs the mutation again
+/// under the next key in a sequence.
+pub(crate) async fn mutation(
+    context: &Context,
+    call: Call,
+) -> std::result::Result<Result<String>, Failed> {
+    let (sender, group) = (Sender::of(context, &call), &context.actions.node.group);
+    let partition = match call.partition(context) {
+        Ok(partition) => partition,
+        Err(problem) => return Ok(Err(problem)),
+    };
+    let Some(key) = call.lasting_key(&context.call) else {
+        let key = context.actions.new_key();
+        return Ok(sender
+            .mutate(&partition, (&call.name, &key), call.args)
+            .await);
+    };
+    let (mut faults, deadline) = (0, group.now() + RETRY_TIMEOUT);
+    loop {
+        faults = match context.key_number(&partition, &key, faults) {
+            Ok(number) => number,
+            Err(problem) => return Ok(Err(problem)),
+        };
+        let key = format!("{key}.{faults}");
+        let sent = sender.mutate(&partition, (&call.name, &key), call.args.clone());
+        let (result, is_old) = match sent.await {
+            Err(reused) if reused.code == code::KEY_REUSED => {
+                let result = match sender.outcome(&partition, &key).await {
+                    Ok(Some(result)) => result,
+                    Ok(None) if group.now() < deadline => {
+                        group.env.sleep(FIRST_PAUSE).await;
+                        continue;
+                    }
+                    Ok(None) => return Ok(Err(lost())),
+                    Err(problem) => return Ok(Err(problem)),
+                };
+                if !is_fault(&result) {
+                    report_mismatch(context, &call, &reused)?;
+                }
+                (result, true)
+            }
+            Err(stale) if stale.code == code::STALE_LEASE => {
+                context.confirm_lease().await?;
+                return Ok(Err(stale));
+            }
+            result => (result, sender.replayed.load(Ordering::Relaxed)),
+        };
+        faults += 1;
+        if !(is_old && is_fault(&result) && faults < MAX_FAULTS) {
+            return Ok(result);
+        }
+    }
+}
+
+fn is_fault(result: &Result<String>) -> bool {
+    result
+        .as_ref()
+        .is_err_and(|problem| problem.code.starts_with("fault:"))
+}
+
+/// Reports that a call was not applied because an earlier one with other arguments has its key.
+/// Arguments can hold secrets, so it names only the fields.
+fn report_mismatch(
+    context: &Context,
+    call: &Call,
+    reused: &Problem,
+) -> std::result::Result<(), Failed> {
+    context.actions.retry_mismatches.inc();
+    let fields = reused
+        .data
+        .as_ref()
+        .and_then(|data| data["fields"].as_array());
+    let fields = Vec::from_iter(
+        fields
+            .into_iter()
+            .flatten()
+            .filter_map(|field| field.as_str()),
+    );
+    let fields = match fields.is_empty() {
+        true => String::new(),
+        false => format!(" ({})", fields.join(", ")),
+    };
+    let (earlier, advice) = match context.call.job {
+        Some(_) => (
+            "an earlier attempt",
+            "Compute them in ctx.step(), or give the call another key",
+        ),
+        None => (
+            "an earlier call with this key",
+            "Give each distinct call its own key",
+        ),
+    };
+    let what = format!(
+        "it called {} with different arguments{fields} than {earlier}, so this call was not applied",
+        call.name
+    );
+    if context.strict_retries {
+        return Err(context.failure(DIFFERENT_ARGUMENTS, &format!("{what}. {advice}")));
+    }
+    context.warn(&format!("{what} and returned the first result. {advice}"));
+    Ok(())
+}
+
+fn result_not_kept() -> Box<Problem> {
+    let detail = "the mutation ran in an earlier attempt, and its result was too large to keep; return less from it";
+    Box::new(errors::TOO_LARGE.titled("Result not kept").problem(detail))
+}
+
+impl Actions {
+    pub(crate) fn new_key(&self) -> String {
+        let now_ms = self.node.group.agreed_time.clock.wall_ms();
+        let key = uuid::Builder::from_unix_timestamp_millis(now_ms, &self.random.lock().random());
+        key.into_uuid().to_string()
+    }
+
+    /// Sends the node's own calls.
+    pub(crate) fn sender(&self) -> Sender<'_> {
+        Sender {
+            actions: self,
+            context: None,
+            caller: None,
+            issued_ms: None,
+            replayed: AtomicBool::new(false),
+        }
+    }
+}
+
+/// Sends one call at a time.
+pub(crate) struct Sender<'a> {
+    actions: &'a Actions,
+    /// The action on whose behalf it sends.
+    context: Option<&'a Context>,
+    /// The end user whom it calls functions as.
+    caller: Option<Caller>,
+    /// The issue time of that user's token.
+    issued_ms: Option<u64>,
+    /// Whether the last response came from a receipt.
+    replayed: AtomicBool,
+}
+
+impl<'a> Sender<'a> {
+    fn of(context: &'a Context, call: &Call) -> Self {
+        let has_token = call.user.as_ref().is_some_and(|user| user.has_token);
+        Self {
+            context: Some(context),
+            issued_ms: context.issued_ms.lock().filter(|_| has_token),
+            caller: call.caller(),
+            ..context.actions.sender()
+        }
+    }
+
+    pub async fn mutate(
+        &self,
+        partition: &Partition,
+        (name, key): (&str, &str),
+        args: String,
+    ) -> Result<String> {
+        let path = format!("/v1/p/{partition}/m/{name}");
+        let leased_at = self
+            .context
+            .and_then(|context| context.leased_at(partition));
+        let leased_at = leased_at.map(|revision| revision.to_string());
+        let mut headers = vec![(header::IDEMPOTENCY_KEY, key)];
+        headers.extend(leased_at.as_deref().map(|revision| (LEASED_AT, revision)));
+        self.send(&path, &headers, Some(args.into())).await
+    }
+
+    /// The stored outcome of a mutation; `None` if it is still running, or has ended without one.
+    async fn outcome(&self, partition: &Partition, key: &str) -> Result<Option<Result<String>>> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Receipt {
+            result: Option<Box<RawValue>>,
+            result_kept: Option<bool>,
+            problem: Option<Box<Problem>>,
+        }
+        let path = format!("/v1/p/{partition}/receipts/{key}");
+        let receipt = match self.send(&path, &[], None).await {
+            Err(problem) if problem.code == code::UNKNOWN_RECEIPT => return Ok(None),
+            receipt => receipt?,
+        };
+        let receipt: Receipt = serde_json::from_str(&receipt).map_err(|_| lost())?;
+        Ok(match (receipt.problem, receipt.result_kept) {
+            (Some(fault), _) => Some(Err(fault)),
+            (None, None) => None,
+            (None, Some(false)) => Some(Err(result_not_kept())),
+            (None, Some(true)) => Some(Ok(receipt
+                .result
+                .map_or("null".into(), |json| json.get().to_owned()))),
+        })
+    }
+
+    /// Repeats a request until it has a definite outcome, or the timeout has passed.
+    async fn send(
+        &self,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Option<Bytes>,
+    ) -> Result<String> {
+        let group = &self.actions.node.group;
+        let scope = self.context.map(|context| &context.call.scope);
+        // The node's own calls renew leases, and must not wait for those of the jobs.
+        let _turn = match self.context {
+            Some(Context { call, .. }) => {
+                let account = Account::new(call.partition.name(), &call.caller);
+                let partition = path.split('/').nth(3).unwrap_or_default();
+                Some(self.actions.call_turns.take(partition, account).await)
+            }
+            None => None,
+        };
+        let (deadline, mut pause) = (group.now() + RETRY_TIMEOUT, FIRST_PAUSE);
+        loop {
+            self.context.map_or(Ok(()), Context::check_partition)?;
+            let method = if body.is_some() {
+                Method::POST
+            } else {
+                Method::GET
+            };
+            let mut request = http::Request::builder().method(method).uri(path);
+            let id = scope
+                .and_then(LogScope::request_id)
+                .map(|id| (header::REQUEST_ID, id));
+            for (name, value) in headers.iter().copied().chain(id) {
+                request = request.header(name, value);
+            }
+            let state = scope.and_then(LogScope::trace_state);
+            for (name, value) in otlp::headers(scope.and_then(LogScope::trace), state) {
+                request = request.header(name, value);
+            }
+            if let Some(issued_ms) = self.issued_ms {
+                request = request.header(ISSUED_MS, issued_ms);
+            }
+            // Receipts are the action's own.
+            if let Some(caller) = self.caller.clone().filter(|_| body.is_some()) {
+                request = request.extension(caller);
+            }
+            let request = request.body(Body::from(body.clone().unwrap_or_default()));
+            match self
+                .attempt(request.map_err(|why| malformed(why.to_string()))?)
+                .await
+            {
+                Err(problem) if is_transient(&problem) && group.now() + pause < deadline => {}
+                result => return result,
+            }
+            group.env.sleep(pause).await;
+            pause = MAX_PAUSE.min(2 * pause);
+        }
+    }
+
+    async fn attempt(&self, request: http::Request<Body>) -> Result<String> {
+        let (head, body) = self.actions.gateway.call(request).await.into_parts();
+        let replayed = head.headers.get(header::REPLAYED);
+        self.replayed.store(
+            replayed.is_some_and(|value| value == "true"),
+            Ordering::Relaxed,
+        );
+        let body = axum::body::to_bytes(body, usize::MAX)
+            .await
+            .map_err(|_| lost())?;
+        match head.status.is_success() {
+            true if head.headers.contains_key(header::RESULT) => Err(result_not_kept()),
+            true => String::from_utf8(body.into()).map_err(|_| lost()),
+            false => Err(serde_json::from_slice(&body).unwrap_or_else(|_| lost())),
+        }
+    }
+}
+
+fn lost() -> Box<Problem> {
+    Box::new(flower_group::write::unknown())
+}
+
+fn is_transient(problem: &Problem) -> bool {
+    problem.retryable || problem.outcome == Outcome::Unknown && problem.status >= 500
+}

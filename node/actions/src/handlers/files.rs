@@ -1,0 +1,201 @@
+//! `ctx.writeFile`, `ctx.readFile` and `ctx.fileUrl`. They act as the service, in the action's partition.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::response::IntoResponse;
+use flower_api::{access::Caller, files::code, wire::Problem};
+use flower_cluster::files::{File, FileCaller, Files, Gateway, Rows, Upload, grant};
+use flower_runtime::net::problem::malformed;
+use http::{HeaderValue, StatusCode, header};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::{
+    context::Context,
+    streams::Source,
+    wire::{WireBody, to_wire},
+};
+
+type Result<T> = std::result::Result<T, Box<Problem>>;
+
+#[derive(Deserialize)]
+pub(crate) struct FileRequest {
+    kind: String,
+    #[serde(flatten)]
+    operation: Operation,
+}
+
+#[derive(Deserialize)]
+#[serde(
+    tag = "method",
+    rename_all = "camelCase",
+    rename_all_fields = "camelCase"
+)]
+enum Operation {
+    /// Returns the id.
+    Write {
+        name: String,
+        media_type: String,
+        /// JSON.
+        fields: String,
+        body: Option<WireBody>,
+    },
+    /// Returns a response, or null. `range` is a `Range` header.
+    Read { file: String, range: Option<String> },
+    /// Returns a URL, or null.
+    Link {
+        file: String,
+        expires_in_ms: Option<u64>,
+    },
+}
+
+impl FileRequest {
+    /// Whether it is a write that can finish after its action has ended.
+    pub fn is_independent_write(&self) -> bool {
+        matches!(&self.operation, Operation::Write { body, .. } if !matches!(body, Some(WireBody::Pipe(_))))
+    }
+}
+
+/// The files of one kind, as an action reaches them.
+struct Access<'a> {
+    context: &'a Context,
+    files: &'a Arc<Files>,
+    rows: Rows,
+    kind: String,
+    who: FileCaller,
+}
+
+pub(crate) async fn perform(context: &Arc<Context>, request: FileRequest) -> Result<Value> {
+    let (actions, call, kind) = (&context.actions, &context.call, request.kind);
+    let access = Access {
+        context,
+        files: actions.node.files.as_ref().ok_or_else(Files::disabled)?,
+        rows: Rows {
+            gateway: gateway(context.clone()),
+            env: actions.node.group.env.clone(),
+            partition: call.partition.clone(),
+            request_id: call.scope.request_id().map(Arc::from),
+        },
+        kind,
+        who: FileCaller::of(&Caller::Action),
+    };
+    match request.operation {
+        Operation::Write {
+            name,
+            media_type,
+            fields,
+            body,
+        } => {
+            let upload = Upload::new(
+                &access.kind,
+                access.who.clone(),
+                &name,
+                &media_type,
+                &fields,
+            )?;
+            Box::pin(access.write(upload, body)).await
+        }
+        Operation::Read { file, range } => Box::pin(access.read(&file, range.as_deref())).await,
+        Operation::Link {
+            file,
+            expires_in_ms,
+        } => Box::pin(access.link(&file, expires_in_ms)).await,
+    }
+}
+
+/// Refuses requests once the action's partition has been deleted, because its name may be reused.
+fn gateway(context: Arc<Context>) -> Gateway {
+    Arc::new(move |request| match context.check_partition() {
+        Ok(()) => context.actions.gateway.call(request),
+        Err(problem) => {
+            let response = (StatusCode::NOT_FOUND, json!(problem).to_string());
+            Box::pin(std::future::ready(response.into_response()))
+        }
+    })
+}
+
+impl Access<'_> {
+    /// Only the action's own time limit applies to its transfers.
+    fn time_left(&self) -> Duration {
+        let now = self.context.actions.node.group.now();
+        self.context.deadline().max(now) - now
+    }
+
+    async fn write(&self, mut upload: Upload, body: Option<WireBody>) -> Result<Value> {
+        let Source { chunks, length } = self.context.streams.take(body).map_err(malformed)?;
+        (upload.length, upload.stall, upload.max_wait) =
+            (length, self.time_left(), self.time_left());
+        let uploaded = self.files.upload(&self.rows, &upload, chunks).await?;
+        Ok(uploaded.row.decode::<Value>()?["id"].take())
+    }
+
+    async fn open(&self, id: &str) -> Result<Option<File>> {
+        let opened = self.rows.open(&self.who, &self.kind, id).await;
+        // The read has brought this node up to date.
+        self.context.check_partition()?;
+        match opened {
+            Err(problem) if problem.code == code::UNKNOWN_FILE => {
+                let deployment = self.context.actions.deployment(&self.rows.partition)?;
+                match deployment.manifest.files.contains_key(&self.kind) {
+                    true => Ok(None),
+                    false => Err(malformed(format!(
+                        "'{:.64}' is not a kind of file",
+                        self.kind
+                    ))),
+                }
+            }
+            opened => opened.map(Some),
+        }
+    }
+
+    async fn read(&self, id: &str, range: Option<&str>) -> Result<Value> {
+        let Some(file) = self.open(id).await? else {
+            return Ok(Value::Null);
+        };
+        let Ok(range) = file.range(range) else {
+            let headers = [("content-range", format!("bytes */{}", file.size))];
+            return Ok(json!({ "status": 416, "headers": headers, "body": null }));
+        };
+        let mut headers = file.headers(false);
+        let status = if range.is_some() { 206 } else { 200 };
+        let part = range.as_ref().map(|range| file.content_range(range));
+        let part = part.and_then(|text| HeaderValue::try_from(text).ok());
+        headers.extend(part.map(|value| (header::CONTENT_RANGE, value)));
+        let range = range.unwrap_or(0..file.size);
+        let length = range.end - range.start;
+        headers.insert(header::CONTENT_LENGTH, length.into());
+        let chunks = (self.files).download(&self.rows, &file, range, None, self.time_left());
+        let source = Source {
+            chunks: chunks.await?,
+            length: Some(length),
+        };
+        let body = self.context.streams.add(source);
+        Ok(json!({ "status": status, "headers": to_wire(&headers), "body": body }))
+    }
+
+    async fn link(&self, id: &str, lifetime_ms: Option<u64>) -> Result<Value> {
+        let base = self
+            .context
+            .actions
+            .node
+            .group
+            .options
+            .app
+            .public_url
+            .as_ref();
+        let base = base.ok_or_else(|| {
+            malformed("ctx.fileUrl() needs FLOWER_PUBLIC_URL, or spec.endUsers.publicUrl")
+        })?;
+        let Some(file) = self.open(id).await? else {
+            return Ok(Value::Null);
+        };
+        let path = grant::path(&self.rows.partition, &self.kind, id);
+        let lifetime_ms = lifetime_ms.unwrap_or(grant::DEFAULT_LIFETIME_MS);
+        let issue = grant::Issue {
+            predecessor_ms: file.predecessor_ms,
+            seen: None,
+        };
+        let link = self.files.link(&path, &self.who, issue, lifetime_ms)?;
+        Ok(format!("{}{}", base.origin().ascii_serialization(), link.path).into())
+    }
+}

@@ -1,5 +1,0 @@
-//! Manual recovery from quorum loss.
-
-pub(super) mod inquiry;
-pub(super) mod recover;
-pub(super) mod revive;
