@@ -36,6 +36,7 @@ pub mod plain;
 pub mod ports;
 pub mod report;
 pub mod schedule;
+pub mod settings;
 pub mod sizing;
 pub mod staging;
 pub mod tls;
