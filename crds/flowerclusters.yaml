@@ -49,7 +49,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'A replicated Flower database: its size, its resources and the application that it runs.'
+        description: "A replicated Flower database: its size, its resources and the application that it runs."
         properties:
           spec:
             description: A replicated Flower database.
@@ -82,7 +82,7 @@ spec:
                             minLength: 1
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                            - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                               rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                         required:
                         - key
@@ -115,7 +115,7 @@ spec:
                             minLength: 1
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                            - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                               rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           key:
                             default: ca.crt
@@ -153,7 +153,7 @@ spec:
                               minLength: 1
                               type: string
                               x-kubernetes-validations:
-                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                                 rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           required:
                           - name
@@ -168,7 +168,7 @@ spec:
                               minLength: 1
                               type: string
                               x-kubernetes-validations:
-                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                                 rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           required:
                           - name
@@ -205,7 +205,7 @@ spec:
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                    - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                 type: object
               autoscaling:
@@ -320,7 +320,7 @@ spec:
                             nullable: true
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                            - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                               rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           endpoint:
                             description: |-
@@ -341,7 +341,7 @@ spec:
                             nullable: true
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                            - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                               rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           url:
                             description: |-
@@ -377,7 +377,7 @@ spec:
                         minLength: 1
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                     required:
                     - secretName
@@ -425,7 +425,7 @@ spec:
                               minLength: 1
                               type: string
                               x-kubernetes-validations:
-                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                                 rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           required:
                           - secretName
@@ -440,7 +440,7 @@ spec:
                               nullable: true
                               type: string
                               x-kubernetes-validations:
-                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                                 rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                             endpoint:
                               description: |-
@@ -461,7 +461,7 @@ spec:
                               nullable: true
                               type: string
                               x-kubernetes-validations:
-                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                                 rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                             url:
                               description: |-
@@ -503,7 +503,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       endpoint:
                         description: |-
@@ -524,7 +524,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       url:
                         description: |-
@@ -563,7 +563,7 @@ spec:
                     type: integer
                   mode:
                     default: Auto
-                    description: '`Auto` derives the cache sizes from the memory limit; `Fixed` uses the sizes given here.'
+                    description: "`Auto` derives the cache sizes from the memory limit; `Fixed` uses the sizes given here."
                     enum:
                     - Auto
                     - Fixed
@@ -682,7 +682,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       partitionClaim:
                         description: The claim that names a user's partitions, or a path such as `o.id`; `partition` if absent.
@@ -850,7 +850,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       endpoint:
                         description: |-
@@ -871,7 +871,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       url:
                         description: |-
@@ -930,7 +930,7 @@ spec:
                       minLength: 1
                       type: string
                       x-kubernetes-validations:
-                      - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                      - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                         rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                   required:
                   - name
@@ -1854,7 +1854,7 @@ spec:
                                 type: string
                                 x-kubernetes-validations:
                                 - message: the port names client, peer and admin are reserved for the database
-                                  rule: '!(self in [''client'', ''peer'', ''admin''])'
+                                  rule: "!(self in ['client', 'peer', 'admin'])"
                               protocol:
                                 default: TCP
                                 description: TCP or UDP.
@@ -2025,7 +2025,7 @@ spec:
                           maxItems: 16
                           type: array
                           x-kubernetes-validations:
-                          - message: 'the volumes data and auth can be mounted only with readOnly: true'
+                          - message: "the volumes data and auth can be mounted only with readOnly: true"
                             rule: self.all(one, !(one.name in ['data', 'auth']) || (has(one.readOnly) && one.readOnly))
                         workingDir:
                           description: Working directory.
@@ -2094,7 +2094,7 @@ spec:
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                    - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                   sidecars:
                     description: Containers that start before the database and stop after it.
@@ -2337,7 +2337,7 @@ spec:
                                 type: string
                                 x-kubernetes-validations:
                                 - message: the port names client, peer and admin are reserved for the database
-                                  rule: '!(self in [''client'', ''peer'', ''admin''])'
+                                  rule: "!(self in ['client', 'peer', 'admin'])"
                               protocol:
                                 default: TCP
                                 description: TCP or UDP.
@@ -2508,7 +2508,7 @@ spec:
                           maxItems: 16
                           type: array
                           x-kubernetes-validations:
-                          - message: 'the volumes data and auth can be mounted only with readOnly: true'
+                          - message: "the volumes data and auth can be mounted only with readOnly: true"
                             rule: self.all(one, !(one.name in ['data', 'auth']) || (has(one.readOnly) && one.readOnly))
                         workingDir:
                           description: Working directory.
@@ -2754,7 +2754,7 @@ spec:
                           type: string
                           x-kubernetes-validations:
                           - message: the volume names data, auth, tmp, app-env, egress-ca, jwt, tls, backup, restore and flower-* are reserved for the operator
-                            rule: '!(self in [''data'', ''auth'', ''tmp'', ''app-env'', ''egress-ca'', ''jwt'', ''tls'', ''backup'', ''restore'']) && !self.startsWith(''flower-'')'
+                            rule: "!(self in ['data', 'auth', 'tmp', 'app-env', 'egress-ca', 'jwt', 'tls', 'backup', 'restore']) && !self.startsWith('flower-')"
                         persistentVolumeClaim:
                           description: A claim that all pods share.
                           nullable: true
@@ -2955,7 +2955,7 @@ spec:
                       type: object
                       x-kubernetes-validations:
                       - message: set exactly one of configMap, csi, downwardAPI, emptyDir, persistentVolumeClaim, projected and secret
-                        rule: '[has(self.configMap), has(self.csi), has(self.downwardAPI), has(self.emptyDir), has(self.persistentVolumeClaim), has(self.projected), has(self.secret)].exists_one(source, source)'
+                        rule: "[has(self.configMap), has(self.csi), has(self.downwardAPI), has(self.emptyDir), has(self.persistentVolumeClaim), has(self.projected), has(self.secret)].exists_one(source, source)"
                     maxItems: 16
                     type: array
                 type: object
@@ -3014,7 +3014,7 @@ spec:
               receipts:
                 default:
                   retention: 24h
-                description: 'Receipts: the stored mutation results that make retries idempotent.'
+                description: "Receipts: the stored mutation results that make retries idempotent."
                 properties:
                   retention:
                     default: 24h
@@ -3025,7 +3025,7 @@ spec:
                 type: object
               replicas:
                 default: 3
-                description: 'Number of voting replicas in each group: 1, 3, 5 or 7.'
+                description: "Number of voting replicas in each group: 1, 3, 5 or 7."
                 format: int32
                 maximum: 7.0
                 minimum: 1.0
@@ -3062,7 +3062,7 @@ spec:
                       them off. Its writes since then are lost, and the promotion does not stop it.
                     type: boolean
                   clusterId:
-                    description: '`status.clusterId` of the source. Required if the location holds several clusters.'
+                    description: "`status.clusterId` of the source. Required if the location holds several clusters."
                     maxLength: 64
                     minLength: 1
                     nullable: true
@@ -3079,7 +3079,7 @@ spec:
                         minLength: 1
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                     required:
                     - secretName
@@ -3116,7 +3116,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       endpoint:
                         description: |-
@@ -3137,7 +3137,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       url:
                         description: |-
@@ -3163,7 +3163,7 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: set at most one of restore.time and restore.revision
-                  rule: '!(has(self.time) && has(self.revision))'
+                  rule: "!(has(self.time) && has(self.revision))"
               rollout:
                 description: Rollouts that are checked and rolled back. Disabled when absent.
                 nullable: true
@@ -3196,7 +3196,7 @@ spec:
                         type: integer
                         maximum: 2147483647
                       partitions:
-                        description: 'The canaries: 1 to 32 named partitions.'
+                        description: "The canaries: 1 to 32 named partitions."
                         items:
                           maxLength: 63
                           pattern: ^[a-z0-9][-_a-z0-9]*$
@@ -3367,7 +3367,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: storage.size must be between 128Mi and 1Pi; for mebibytes write Mi, as in 500Mi (500m is half a byte)
-                      rule: '(self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''128Mi'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''1Pi'')) <= 0'
+                      rule: "(self == string(self) ? quantity(self) : quantity('0').add(int(self))).compareTo(quantity('128Mi')) >= 0 && (self == string(self) ? quantity(self) : quantity('0').add(int(self))).compareTo(quantity('1Pi')) <= 0"
                   storageClassName:
                     description: |-
                       StorageClass; the cluster's default when absent. Naming another one replaces the members
@@ -3411,7 +3411,7 @@ spec:
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                    - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                 type: object
               volumeClaims:
@@ -3432,9 +3432,9 @@ spec:
             type: object
             x-kubernetes-validations:
             - message: restore cannot be added to an existing cluster; create a new FlowerCluster
-              rule: '!has(self.restore) || has(oldSelf.restore)'
+              rule: "!has(self.restore) || has(oldSelf.restore)"
             - message: set only one of restore and backup.autoRestore
-              rule: '!(has(self.restore) && has(self.backup) && has(self.backup.autoRestore) && self.backup.autoRestore)'
+              rule: "!(has(self.restore) && has(self.backup) && has(self.backup.autoRestore) && self.backup.autoRestore)"
           status:
             description: Observed state of the cluster.
             properties:
@@ -3889,7 +3889,7 @@ spec:
                           nullable: true
                           type: string
                         target:
-                          description: '`NAMESPACE/NAME` of the FlowerCluster that requested the fork.'
+                          description: "`NAMESPACE/NAME` of the FlowerCluster that requested the fork."
                           type: string
                       required:
                       - member
@@ -4375,7 +4375,7 @@ spec:
                   mode:
                     description: The stage that all pods have reached.
                     enum:
-                    - 'Off'
+                    - "Off"
                     - Accept
                     - Dial
                     - Require
@@ -4397,9 +4397,9 @@ spec:
         title: FlowerCluster
         type: object
         x-kubernetes-validations:
-        - message: 'metadata.name may have at most 40 characters: pods and Services are named after it'
+        - message: "metadata.name may have at most 40 characters: pods and Services are named after it"
           rule: size(self.metadata.name) <= 40
-        - message: 'metadata.name must be a DNS label that begins with a letter: Services are named after it'
+        - message: "metadata.name must be a DNS label that begins with a letter: Services are named after it"
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
     served: true
     storage: true
@@ -4564,7 +4564,7 @@ spec:
                 nullable: true
                 properties:
                   time:
-                    description: 'Its time: the value for `spec.time` of a FlowerRestore.'
+                    description: "Its time: the value for `spec.time` of a FlowerRestore."
                     type: string
                   until:
                     description: When the pin ends, unless it is released. Absent until the state is in the store.
@@ -4626,7 +4626,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'One tenant of a FlowerCluster: its partition, group and quota.'
+        description: "One tenant of a FlowerCluster: its partition, group and quota."
         properties:
           spec:
             description: A tenant's partition, with its placement and quota.
@@ -4702,7 +4702,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - message: partitionName cannot change; create another FlowerPartition
-              rule: 'has(self.partitionName) ? has(oldSelf.partitionName) && self.partitionName == oldSelf.partitionName : !has(oldSelf.partitionName)'
+              rule: "has(self.partitionName) ? has(oldSelf.partitionName) && self.partitionName == oldSelf.partitionName : !has(oldSelf.partitionName)"
           status:
             description: Observed state of the partition.
             properties:
@@ -4761,7 +4761,7 @@ spec:
                 nullable: true
                 type: integer
               size:
-                description: '`storedBytes` with a unit.'
+                description: "`storedBytes` with a unit."
                 nullable: true
                 type: string
               state:
@@ -4891,7 +4891,7 @@ spec:
             - message: undo cannot be taken back; create another FlowerRestore
               rule: self.undo || !oldSelf.undo
             - message: set at most one of undo and discardUndo
-              rule: '!(self.undo && self.discardUndo)'
+              rule: "!(self.undo && self.discardUndo)"
           status:
             description: Progress and result of a FlowerRestore.
             properties:

@@ -51,7 +51,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'A replicated Flower database: its size, its resources and the application that it runs.'
+        description: "A replicated Flower database: its size, its resources and the application that it runs."
         properties:
           spec:
             description: A replicated Flower database.
@@ -84,7 +84,7 @@ spec:
                             minLength: 1
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                            - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                               rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                         required:
                         - key
@@ -117,7 +117,7 @@ spec:
                             minLength: 1
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                            - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                               rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           key:
                             default: ca.crt
@@ -155,7 +155,7 @@ spec:
                               minLength: 1
                               type: string
                               x-kubernetes-validations:
-                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                                 rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           required:
                           - name
@@ -170,7 +170,7 @@ spec:
                               minLength: 1
                               type: string
                               x-kubernetes-validations:
-                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                                 rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           required:
                           - name
@@ -207,7 +207,7 @@ spec:
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                    - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                 type: object
               autoscaling:
@@ -322,7 +322,7 @@ spec:
                             nullable: true
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                            - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                               rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           endpoint:
                             description: |-
@@ -343,7 +343,7 @@ spec:
                             nullable: true
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                            - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                               rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           url:
                             description: |-
@@ -379,7 +379,7 @@ spec:
                         minLength: 1
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                     required:
                     - secretName
@@ -427,7 +427,7 @@ spec:
                               minLength: 1
                               type: string
                               x-kubernetes-validations:
-                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                                 rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                           required:
                           - secretName
@@ -442,7 +442,7 @@ spec:
                               nullable: true
                               type: string
                               x-kubernetes-validations:
-                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                                 rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                             endpoint:
                               description: |-
@@ -463,7 +463,7 @@ spec:
                               nullable: true
                               type: string
                               x-kubernetes-validations:
-                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                                 rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                             url:
                               description: |-
@@ -505,7 +505,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       endpoint:
                         description: |-
@@ -526,7 +526,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       url:
                         description: |-
@@ -565,7 +565,7 @@ spec:
                     type: integer
                   mode:
                     default: Auto
-                    description: '`Auto` derives the cache sizes from the memory limit; `Fixed` uses the sizes given here.'
+                    description: "`Auto` derives the cache sizes from the memory limit; `Fixed` uses the sizes given here."
                     enum:
                     - Auto
                     - Fixed
@@ -684,7 +684,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       partitionClaim:
                         description: The claim that names a user's partitions, or a path such as `o.id`; `partition` if absent.
@@ -852,7 +852,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       endpoint:
                         description: |-
@@ -873,7 +873,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       url:
                         description: |-
@@ -932,7 +932,7 @@ spec:
                       minLength: 1
                       type: string
                       x-kubernetes-validations:
-                      - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                      - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                         rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                   required:
                   - name
@@ -1856,7 +1856,7 @@ spec:
                                 type: string
                                 x-kubernetes-validations:
                                 - message: the port names client, peer and admin are reserved for the database
-                                  rule: '!(self in [''client'', ''peer'', ''admin''])'
+                                  rule: "!(self in ['client', 'peer', 'admin'])"
                               protocol:
                                 default: TCP
                                 description: TCP or UDP.
@@ -2027,7 +2027,7 @@ spec:
                           maxItems: 16
                           type: array
                           x-kubernetes-validations:
-                          - message: 'the volumes data and auth can be mounted only with readOnly: true'
+                          - message: "the volumes data and auth can be mounted only with readOnly: true"
                             rule: self.all(one, !(one.name in ['data', 'auth']) || (has(one.readOnly) && one.readOnly))
                         workingDir:
                           description: Working directory.
@@ -2096,7 +2096,7 @@ spec:
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                    - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                   sidecars:
                     description: Containers that start before the database and stop after it.
@@ -2339,7 +2339,7 @@ spec:
                                 type: string
                                 x-kubernetes-validations:
                                 - message: the port names client, peer and admin are reserved for the database
-                                  rule: '!(self in [''client'', ''peer'', ''admin''])'
+                                  rule: "!(self in ['client', 'peer', 'admin'])"
                               protocol:
                                 default: TCP
                                 description: TCP or UDP.
@@ -2510,7 +2510,7 @@ spec:
                           maxItems: 16
                           type: array
                           x-kubernetes-validations:
-                          - message: 'the volumes data and auth can be mounted only with readOnly: true'
+                          - message: "the volumes data and auth can be mounted only with readOnly: true"
                             rule: self.all(one, !(one.name in ['data', 'auth']) || (has(one.readOnly) && one.readOnly))
                         workingDir:
                           description: Working directory.
@@ -2756,7 +2756,7 @@ spec:
                           type: string
                           x-kubernetes-validations:
                           - message: the volume names data, auth, tmp, app-env, egress-ca, jwt, tls, backup, restore and flower-* are reserved for the operator
-                            rule: '!(self in [''data'', ''auth'', ''tmp'', ''app-env'', ''egress-ca'', ''jwt'', ''tls'', ''backup'', ''restore'']) && !self.startsWith(''flower-'')'
+                            rule: "!(self in ['data', 'auth', 'tmp', 'app-env', 'egress-ca', 'jwt', 'tls', 'backup', 'restore']) && !self.startsWith('flower-')"
                         persistentVolumeClaim:
                           description: A claim that all pods share.
                           nullable: true
@@ -2957,7 +2957,7 @@ spec:
                       type: object
                       x-kubernetes-validations:
                       - message: set exactly one of configMap, csi, downwardAPI, emptyDir, persistentVolumeClaim, projected and secret
-                        rule: '[has(self.configMap), has(self.csi), has(self.downwardAPI), has(self.emptyDir), has(self.persistentVolumeClaim), has(self.projected), has(self.secret)].exists_one(source, source)'
+                        rule: "[has(self.configMap), has(self.csi), has(self.downwardAPI), has(self.emptyDir), has(self.persistentVolumeClaim), has(self.projected), has(self.secret)].exists_one(source, source)"
                     maxItems: 16
                     type: array
                 type: object
@@ -3016,7 +3016,7 @@ spec:
               receipts:
                 default:
                   retention: 24h
-                description: 'Receipts: the stored mutation results that make retries idempotent.'
+                description: "Receipts: the stored mutation results that make retries idempotent."
                 properties:
                   retention:
                     default: 24h
@@ -3027,7 +3027,7 @@ spec:
                 type: object
               replicas:
                 default: 3
-                description: 'Number of voting replicas in each group: 1, 3, 5 or 7.'
+                description: "Number of voting replicas in each group: 1, 3, 5 or 7."
                 format: int32
                 maximum: 7.0
                 minimum: 1.0
@@ -3064,7 +3064,7 @@ spec:
                       them off. Its writes since then are lost, and the promotion does not stop it.
                     type: boolean
                   clusterId:
-                    description: '`status.clusterId` of the source. Required if the location holds several clusters.'
+                    description: "`status.clusterId` of the source. Required if the location holds several clusters."
                     maxLength: 64
                     minLength: 1
                     nullable: true
@@ -3081,7 +3081,7 @@ spec:
                         minLength: 1
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                     required:
                     - secretName
@@ -3118,7 +3118,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       endpoint:
                         description: |-
@@ -3139,7 +3139,7 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                        - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                       url:
                         description: |-
@@ -3165,7 +3165,7 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: set at most one of restore.time and restore.revision
-                  rule: '!(has(self.time) && has(self.revision))'
+                  rule: "!(has(self.time) && has(self.revision))"
               rollout:
                 description: Rollouts that are checked and rolled back. Disabled when absent.
                 nullable: true
@@ -3198,7 +3198,7 @@ spec:
                         type: integer
                         maximum: 2147483647
                       partitions:
-                        description: 'The canaries: 1 to 32 named partitions.'
+                        description: "The canaries: 1 to 32 named partitions."
                         items:
                           maxLength: 63
                           pattern: ^[a-z0-9][-_a-z0-9]*$
@@ -3369,7 +3369,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: storage.size must be between 128Mi and 1Pi; for mebibytes write Mi, as in 500Mi (500m is half a byte)
-                      rule: '(self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''128Mi'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''1Pi'')) <= 0'
+                      rule: "(self == string(self) ? quantity(self) : quantity('0').add(int(self))).compareTo(quantity('128Mi')) >= 0 && (self == string(self) ? quantity(self) : quantity('0').add(int(self))).compareTo(quantity('1Pi')) <= 0"
                   storageClassName:
                     description: |-
                       StorageClass; the cluster's default when absent. Naming another one replaces the members
@@ -3413,7 +3413,7 @@ spec:
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                    - message: "must be a valid object name: lowercase letters, digits, '-' and '.'"
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                 type: object
               volumeClaims:
@@ -3434,9 +3434,9 @@ spec:
             type: object
             x-kubernetes-validations:
             - message: restore cannot be added to an existing cluster; create a new FlowerCluster
-              rule: '!has(self.restore) || has(oldSelf.restore)'
+              rule: "!has(self.restore) || has(oldSelf.restore)"
             - message: set only one of restore and backup.autoRestore
-              rule: '!(has(self.restore) && has(self.backup) && has(self.backup.autoRestore) && self.backup.autoRestore)'
+              rule: "!(has(self.restore) && has(self.backup) && has(self.backup.autoRestore) && self.backup.autoRestore)"
           status:
             description: Observed state of the cluster.
             properties:
@@ -3891,7 +3891,7 @@ spec:
                           nullable: true
                           type: string
                         target:
-                          description: '`NAMESPACE/NAME` of the FlowerCluster that requested the fork.'
+                          description: "`NAMESPACE/NAME` of the FlowerCluster that requested the fork."
                           type: string
                       required:
                       - member
@@ -4377,7 +4377,7 @@ spec:
                   mode:
                     description: The stage that all pods have reached.
                     enum:
-                    - 'Off'
+                    - "Off"
                     - Accept
                     - Dial
                     - Require
@@ -4399,9 +4399,9 @@ spec:
         title: FlowerCluster
         type: object
         x-kubernetes-validations:
-        - message: 'metadata.name may have at most 40 characters: pods and Services are named after it'
+        - message: "metadata.name may have at most 40 characters: pods and Services are named after it"
           rule: size(self.metadata.name) <= 40
-        - message: 'metadata.name must be a DNS label that begins with a letter: Services are named after it'
+        - message: "metadata.name must be a DNS label that begins with a letter: Services are named after it"
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
     served: true
     storage: true
@@ -4568,7 +4568,7 @@ spec:
                 nullable: true
                 properties:
                   time:
-                    description: 'Its time: the value for `spec.time` of a FlowerRestore.'
+                    description: "Its time: the value for `spec.time` of a FlowerRestore."
                     type: string
                   until:
                     description: When the pin ends, unless it is released. Absent until the state is in the store.
@@ -4632,7 +4632,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'One tenant of a FlowerCluster: its partition, group and quota.'
+        description: "One tenant of a FlowerCluster: its partition, group and quota."
         properties:
           spec:
             description: A tenant's partition, with its placement and quota.
@@ -4708,7 +4708,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - message: partitionName cannot change; create another FlowerPartition
-              rule: 'has(self.partitionName) ? has(oldSelf.partitionName) && self.partitionName == oldSelf.partitionName : !has(oldSelf.partitionName)'
+              rule: "has(self.partitionName) ? has(oldSelf.partitionName) && self.partitionName == oldSelf.partitionName : !has(oldSelf.partitionName)"
           status:
             description: Observed state of the partition.
             properties:
@@ -4767,7 +4767,7 @@ spec:
                 nullable: true
                 type: integer
               size:
-                description: '`storedBytes` with a unit.'
+                description: "`storedBytes` with a unit."
                 nullable: true
                 type: string
               state:
@@ -4899,7 +4899,7 @@ spec:
             - message: undo cannot be taken back; create another FlowerRestore
               rule: self.undo || !oldSelf.undo
             - message: set at most one of undo and discardUndo
-              rule: '!(self.undo && self.discardUndo)'
+              rule: "!(self.undo && self.discardUndo)"
           status:
             description: Progress and result of a FlowerRestore.
             properties:

@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/managed-by: flower-operator
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   name: orders-g0-peers
   namespace: shop
   ownerReferences:
@@ -47,7 +47,7 @@ spec:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   ports:
   - name: client
     port: 7700
@@ -118,7 +118,7 @@ spec:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
     flowerdb.dev/role: leader
   ports:
   - name: client
@@ -135,7 +135,7 @@ metadata:
     app.kubernetes.io/managed-by: flower-operator
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   name: orders-g0
   namespace: shop
   ownerReferences:
@@ -154,7 +154,7 @@ spec:
       app.kubernetes.io/instance: orders
       app.kubernetes.io/name: flower
       flowerdb.dev/cluster: orders
-      flowerdb.dev/group: '0'
+      flowerdb.dev/group: "0"
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -201,7 +201,7 @@ metadata:
     app.kubernetes.io/managed-by: flower-operator
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   name: orders-g0
   namespace: shop
   ownerReferences:
@@ -227,7 +227,7 @@ spec:
       app.kubernetes.io/instance: orders
       app.kubernetes.io/name: flower
       flowerdb.dev/cluster: orders
-      flowerdb.dev/group: '0'
+      flowerdb.dev/group: "0"
   template:
     metadata:
       labels:
@@ -236,7 +236,7 @@ spec:
         app.kubernetes.io/managed-by: flower-operator
         app.kubernetes.io/name: flower
         flowerdb.dev/cluster: orders
-        flowerdb.dev/group: '0'
+        flowerdb.dev/group: "0"
         team: shop
       annotations:
         note: x
@@ -268,7 +268,7 @@ spec:
                   app.kubernetes.io/instance: orders
                   app.kubernetes.io/name: flower
                   flowerdb.dev/cluster: orders
-                  flowerdb.dev/group: '0'
+                  flowerdb.dev/group: "0"
       containers:
       - name: flower
         image: registry.example/flower:9
@@ -291,7 +291,7 @@ spec:
         - name: FLOWER_NAME
           value: $(POD_NAME)
         - name: FLOWER_GROUP
-          value: '0'
+          value: "0"
         - name: FLOWER_ADVERTISE
           value: $(POD_NAME).orders-g0-peers.$(POD_OWN_NAMESPACE).svc:7701
         - name: FLOWER_AUTH_DIR
@@ -299,15 +299,15 @@ spec:
         - name: FLOWER_CACHE_MODE
           value: auto
         - name: FLOWER_HEADROOM_PERCENT
-          value: '20'
+          value: "20"
         - name: FLOWER_SNAPSHOT_AFTER_LOG_BYTES
-          value: '16777216'
+          value: "16777216"
         - name: FLOWER_RECEIPT_RETENTION_MS
-          value: '86400000'
+          value: "86400000"
         - name: FLOWER_LOG_FORMAT
           value: json
         - name: FLOWER_STOP_GRACE_MS
-          value: '5000'
+          value: "5000"
         - name: FLOWER_LOG
           value: debug
         - name: NODE
@@ -401,7 +401,7 @@ spec:
         app.kubernetes.io/managed-by: flower-operator
         app.kubernetes.io/name: flower
         flowerdb.dev/cluster: orders
-        flowerdb.dev/group: '0'
+        flowerdb.dev/group: "0"
     spec:
       accessModes:
       - ReadWriteOnce

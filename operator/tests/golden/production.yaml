@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/managed-by: flower-operator
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   name: orders-g0-peers
   namespace: shop
   ownerReferences:
@@ -47,7 +47,7 @@ spec:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   ports:
   - name: client
     port: 7700
@@ -118,7 +118,7 @@ spec:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
     flowerdb.dev/role: leader
   ports:
   - name: client
@@ -135,7 +135,7 @@ metadata:
     app.kubernetes.io/managed-by: flower-operator
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   name: orders-g0
   namespace: shop
   ownerReferences:
@@ -154,7 +154,7 @@ spec:
       app.kubernetes.io/instance: orders
       app.kubernetes.io/name: flower
       flowerdb.dev/cluster: orders
-      flowerdb.dev/group: '0'
+      flowerdb.dev/group: "0"
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -236,7 +236,7 @@ spec:
   - from:
     - namespaceSelector:
         matchLabels:
-          kubernetes.io/metadata.name: ''
+          kubernetes.io/metadata.name: ""
       podSelector:
         matchLabels:
           app.kubernetes.io/component: operator
@@ -267,7 +267,7 @@ metadata:
     app.kubernetes.io/managed-by: flower-operator
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   name: orders-g0
   namespace: shop
   ownerReferences:
@@ -293,7 +293,7 @@ spec:
       app.kubernetes.io/instance: orders
       app.kubernetes.io/name: flower
       flowerdb.dev/cluster: orders
-      flowerdb.dev/group: '0'
+      flowerdb.dev/group: "0"
   template:
     metadata:
       labels:
@@ -302,7 +302,7 @@ spec:
         app.kubernetes.io/managed-by: flower-operator
         app.kubernetes.io/name: flower
         flowerdb.dev/cluster: orders
-        flowerdb.dev/group: '0'
+        flowerdb.dev/group: "0"
       annotations:
         flowerdb.dev/template-hash: 2906b2b6c3a17108
         flowerdb.dev/template-value-hash: 95edad1021e79ef4
@@ -332,7 +332,7 @@ spec:
                   app.kubernetes.io/instance: orders
                   app.kubernetes.io/name: flower
                   flowerdb.dev/cluster: orders
-                  flowerdb.dev/group: '0'
+                  flowerdb.dev/group: "0"
       containers:
       - name: flower
         image: registry.example/flower:test
@@ -355,7 +355,7 @@ spec:
         - name: FLOWER_NAME
           value: $(POD_NAME)
         - name: FLOWER_GROUP
-          value: '0'
+          value: "0"
         - name: FLOWER_ADVERTISE
           value: $(POD_NAME).orders-g0-peers.$(POD_OWN_NAMESPACE).svc:7701
         - name: FLOWER_AUTH_DIR
@@ -363,15 +363,15 @@ spec:
         - name: FLOWER_CACHE_MODE
           value: auto
         - name: FLOWER_HEADROOM_PERCENT
-          value: '20'
+          value: "20"
         - name: FLOWER_SNAPSHOT_AFTER_LOG_BYTES
-          value: '16777216'
+          value: "16777216"
         - name: FLOWER_RECEIPT_RETENTION_MS
-          value: '86400000'
+          value: "86400000"
         - name: FLOWER_LOG_FORMAT
           value: json
         - name: FLOWER_STOP_GRACE_MS
-          value: '5000'
+          value: "5000"
         - name: FLOWER_TLS_DIR
           value: /etc/flower/tls
         - name: FLOWER_BACKUP_URL
@@ -385,9 +385,9 @@ spec:
         - name: FLOWER_BACKUP_DRILL_SCHEDULE
           value: 0 4 * * 0
         - name: FLOWER_BACKUP_RETENTION_MS
-          value: '1209600000'
+          value: "1209600000"
         - name: FLOWER_BACKUP_INTERVAL_MS
-          value: '2000'
+          value: "2000"
         ports:
         - name: client
           containerPort: 7700
@@ -402,7 +402,7 @@ spec:
           limits:
             memory: 2Gi
           requests:
-            cpu: '2'
+            cpu: "2"
             memory: 2Gi
         securityContext:
           allowPrivilegeEscalation: false
@@ -486,7 +486,7 @@ spec:
             app.kubernetes.io/instance: orders
             app.kubernetes.io/name: flower
             flowerdb.dev/cluster: orders
-            flowerdb.dev/group: '0'
+            flowerdb.dev/group: "0"
   volumeClaimTemplates:
   - metadata:
       name: data
@@ -496,7 +496,7 @@ spec:
         app.kubernetes.io/managed-by: flower-operator
         app.kubernetes.io/name: flower
         flowerdb.dev/cluster: orders
-        flowerdb.dev/group: '0'
+        flowerdb.dev/group: "0"
     spec:
       accessModes:
       - ReadWriteOnce

@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/managed-by: flower-operator
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   name: orders-g0-peers
   namespace: shop
   ownerReferences:
@@ -47,7 +47,7 @@ spec:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   ports:
   - name: client
     port: 7700
@@ -72,7 +72,7 @@ metadata:
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
   annotations:
-    example.com/internal: 'true'
+    example.com/internal: "true"
     flowerdb.dev/applied-hash: fd56b02bb6d31186
   name: orders
   namespace: shop
@@ -119,7 +119,7 @@ spec:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
     flowerdb.dev/role: leader
   ports:
   - name: client
@@ -136,7 +136,7 @@ metadata:
     app.kubernetes.io/managed-by: flower-operator
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   name: orders-g0
   namespace: shop
   ownerReferences:
@@ -155,7 +155,7 @@ spec:
       app.kubernetes.io/instance: orders
       app.kubernetes.io/name: flower
       flowerdb.dev/cluster: orders
-      flowerdb.dev/group: '0'
+      flowerdb.dev/group: "0"
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -203,7 +203,7 @@ metadata:
     app.kubernetes.io/managed-by: flower-operator
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
-    flowerdb.dev/group: '0'
+    flowerdb.dev/group: "0"
   name: orders-g0
   namespace: shop
   ownerReferences:
@@ -229,7 +229,7 @@ spec:
       app.kubernetes.io/instance: orders
       app.kubernetes.io/name: flower
       flowerdb.dev/cluster: orders
-      flowerdb.dev/group: '0'
+      flowerdb.dev/group: "0"
   template:
     metadata:
       labels:
@@ -238,7 +238,7 @@ spec:
         app.kubernetes.io/managed-by: flower-operator
         app.kubernetes.io/name: flower
         flowerdb.dev/cluster: orders
-        flowerdb.dev/group: '0'
+        flowerdb.dev/group: "0"
       annotations:
         flowerdb.dev/template-hash: 5392a1fdaa744a95
         flowerdb.dev/template-value-hash: 082e74f353382cc3
@@ -268,7 +268,7 @@ spec:
                   app.kubernetes.io/instance: orders
                   app.kubernetes.io/name: flower
                   flowerdb.dev/cluster: orders
-                  flowerdb.dev/group: '0'
+                  flowerdb.dev/group: "0"
       containers:
       - name: flower
         image: registry.example/flower:test
@@ -291,7 +291,7 @@ spec:
         - name: FLOWER_NAME
           value: $(POD_NAME)
         - name: FLOWER_GROUP
-          value: '0'
+          value: "0"
         - name: FLOWER_ADVERTISE
           value: $(POD_NAME).orders-g0-peers.$(POD_OWN_NAMESPACE).svc:7701
         - name: FLOWER_AUTH_DIR
@@ -299,15 +299,15 @@ spec:
         - name: FLOWER_CACHE_MODE
           value: auto
         - name: FLOWER_HEADROOM_PERCENT
-          value: '20'
+          value: "20"
         - name: FLOWER_SNAPSHOT_AFTER_LOG_BYTES
-          value: '16777216'
+          value: "16777216"
         - name: FLOWER_RECEIPT_RETENTION_MS
-          value: '86400000'
+          value: "86400000"
         - name: FLOWER_LOG_FORMAT
           value: json
         - name: FLOWER_STOP_GRACE_MS
-          value: '5000'
+          value: "5000"
         ports:
         - name: client
           containerPort: 7700
@@ -383,7 +383,7 @@ spec:
             app.kubernetes.io/instance: orders
             app.kubernetes.io/name: flower
             flowerdb.dev/cluster: orders
-            flowerdb.dev/group: '0'
+            flowerdb.dev/group: "0"
   volumeClaimTemplates:
   - metadata:
       name: data
@@ -393,7 +393,7 @@ spec:
         app.kubernetes.io/managed-by: flower-operator
         app.kubernetes.io/name: flower
         flowerdb.dev/cluster: orders
-        flowerdb.dev/group: '0'
+        flowerdb.dev/group: "0"
     spec:
       accessModes:
       - ReadWriteOnce

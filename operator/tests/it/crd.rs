@@ -52,7 +52,10 @@ fn the_crd_is_small_and_uses_only_formats_known_to_kubernetes() {
     let applied = generate::flower_clusters().to_string().len();
     assert!(applied < 200_000, "{applied} bytes");
     assert!(!yaml.contains("format: uint"), "an unsigned format");
-    assert!(yaml.contains("- 'Off'"), "YAML 1.1 would read it as false");
+    assert!(
+        yaml.contains(r#"- "Off""#),
+        "YAML 1.1 would read it as false"
+    );
     let crd = generate::flower_clusters();
     let version = &crd["spec"]["versions"][0];
     assert!(version["subresources"]["scale"].is_object());
