@@ -18,21 +18,21 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 150
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.27"
           cache: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - run: rustup toolchain install && rustup component add llvm-tools
       - name: Check that the tag names the version, and that the changelog has it
         run: test "$GITHUB_REF_NAME" = "v$(cargo pkgid flower-node | sed 's/.*[#@]//')" && grep -qx "## ${GITHUB_REF_NAME#v}" CHANGELOG.md
-      - uses: sigstore/cosign-installer@v4.0.0
-      - uses: imjasonh/setup-crane@v0.4
+      - uses: sigstore/cosign-installer@v4.1.4
+      - uses: imjasonh/setup-crane@v0.7
       - name: Name this repository in the npm packages, as trusted publishing requires
         run: |
           for folder in node/sdk node/sdk/client node/sdk/auth; do
@@ -53,7 +53,7 @@ jobs:
           done
           tar -xzf "target/dist/flower-$version-linux-arm64.tar.gz" --strip-components=1 -C "$RUNNER_TEMP"
           e2e/suites/packaging/smoke "$PWD/docs/examples/counter.js" "$RUNNER_TEMP/flower"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dist-${{ matrix.arch }}
           path: target/dist/${{ matrix.files }}
@@ -69,22 +69,22 @@ jobs:
       # For keyless signatures and npm's trusted publishing.
       id-token: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: dist-*
           merge-multiple: true
           path: target/dist
       - run: sha256sum -- *-linux-arm64.* >>SHA256SUMS
         working-directory: target/dist
-      - uses: sigstore/cosign-installer@v4.0.0
-      - uses: imjasonh/setup-crane@v0.4
-      - uses: azure/setup-helm@v4
+      - uses: sigstore/cosign-installer@v4.1.4
+      - uses: imjasonh/setup-crane@v0.7
+      - uses: azure/setup-helm@v5
         with:
-          version: v3.20.2
-      - uses: actions/setup-node@v4
+          version: v4.3.3
+      - uses: actions/setup-node@v7
         with:
           # Trusted publishing needs npm 11.5.1 or later.
           node-version: 26
