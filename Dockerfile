@@ -2,8 +2,8 @@
 #   docker build --target flower -t flowerdb.dev/flower:0.7.0 .
 #   docker build --target flower-operator -t flowerdb.dev/flower-operator:0.7.0 .
 
-ARG RUST_IMAGE=docker.io/library/rust:1.100.1-bookworm
-ARG RUNTIME_IMAGE=docker.io/library/debian:bookworm-slim
+ARG RUST_IMAGE=docker.io/library/rust:1.100.1-trixie
+ARG RUNTIME_IMAGE=docker.io/library/debian:trixie-slim
 
 FROM ${RUST_IMAGE} AS build
 ARG TARGETARCH

@@ -20,13 +20,13 @@ require() {
     exit 1
 }
 
-# bootstrap FOLDER OPTION...: unpacks Debian 12 into FOLDER with mmdebstrap, unless it exists.
+# bootstrap FOLDER OPTION...: unpacks Debian 13 into FOLDER with mmdebstrap, unless it exists.
 bootstrap() {
     local folder=$1
     shift
     [ ! -d "$folder" ] || return 0
     rm -rf --one-file-system "$folder.part"
     mkdir -p "$folder.part"
-    mmdebstrap "$@" bookworm "$folder.part" >&2
+    mmdebstrap "$@" trixie "$folder.part" >&2
     mv "$folder.part" "$folder"
 }
