@@ -2,10 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flower_api::{
-    features::FeatureLevel,
-    report::{Lifecycle, Report},
-};
+use flower_api::report::{Lifecycle, Report};
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
 use super::{Facts, image_rollout::live_image, replacement};
@@ -161,8 +158,9 @@ pub(super) fn begin(
         },
         image: canary.image.clone(),
         previous_image: previous_image.to_owned(),
-        previous_feature_level: (old_reports.map(supported_level).max())
-            .map(i32::from)
+        previous_feature_level: old_reports
+            .filter_map(|report| Some(i32::from(report.feature_levels?.supported)))
+            .max()
             .or(earlier.map(|one| one.previous_feature_level))
             .unwrap_or(0),
         canary_group: canary.group,
@@ -174,15 +172,6 @@ pub(super) fn begin(
         leader_since: None,
         failure: None,
     })
-}
-
-/// The two releases that report no levels differ in their support for partitions.
-fn supported_level(report: &Report) -> u16 {
-    match (report.feature_levels, &report.partitioning) {
-        (Some(levels), _) => levels.supported,
-        (None, Some(_)) => FeatureLevel::APPLICATIONS.0,
-        (None, None) => FeatureLevel::BASE.0,
-    }
 }
 
 /// Runs the checks of the current phase and records their progress. Applies the timeout.
@@ -342,15 +331,8 @@ pub(super) fn rollback_risk(trials: &[Trial<'_>], rollout: &RolloutStatus) -> Op
         let pod = facts.pod(crashed?);
         // A level rises only once the members run an image that supports it.
         let may_have_risen = !rollout.verified.is_empty() || trial.updated.len() > 1;
-        if observed.reports().next().is_none() && may_have_risen {
-            return Some(format!(
-                "neither pod {pod} nor its peers report their feature level"
-            ));
-        }
-        // Only the release without feature levels predates the journal.
-        (rollout.previous_feature_level == 0).then(|| {
-            format!("pod {pod} may have an open journal, which the previous image cannot read")
-        })
+        (observed.reports().next().is_none() && may_have_risen)
+            .then(|| format!("neither pod {pod} nor its peers report their feature level"))
     })
 }
 
