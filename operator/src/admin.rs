@@ -1,24 +1,17 @@
 //! HTTP client for the nodes' admin API. Every call has a timeout and none is retried. A call
 //! without a response may have taken effect, which the next reconciliation observes.
 
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
+use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use flower_api::{
-    admin::{AdminApi, AdminError, Endpoint},
+    admin::{AdminError, Endpoint},
     transport::{AdminRequest, AdminResponse, AdminTransport, TimeoutClass},
 };
-use http::{Method, Request, StatusCode, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Bytes;
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
+use reqwest::{Certificate, Client, ClientBuilder, StatusCode, header, redirect, retry};
 
 use crate::context::{Connect, Trust};
-
-mod https;
 
 /// Timeout for reads, which a healthy node serves immediately.
 const READ: Duration = Duration::from_secs(2);
@@ -29,55 +22,49 @@ const DEPLOY: Duration = Duration::from_secs(60);
 /// Maximum size of a response body.
 const RESPONSE_BYTES: usize = 8 << 20;
 
-/// Creates clients that share one connection pool.
+/// Creates clients that share one pool of plaintext connections.
 #[derive(Clone)]
 pub struct HttpConnect {
-    client: Client<HttpConnector, Full<Bytes>>,
+    plaintext: Client,
 }
 
-impl Default for HttpConnect {
-    fn default() -> Self {
-        let mut connector = HttpConnector::new();
-        connector.set_connect_timeout(Some(Duration::from_secs(1)));
-        connector.set_nodelay(true);
-        Self {
-            client: Client::builder(TokioExecutor::new())
-                .pool_idle_timeout(Duration::from_secs(30))
-                .build(connector),
-        }
+impl HttpConnect {
+    /// Creates the pool.
+    ///
+    /// # Errors
+    /// If the HTTP client cannot be set up.
+    pub fn new() -> Result<Self> {
+        let plaintext = builder(Vec::new())
+            .connect_timeout(Duration::from_secs(1))
+            .pool_idle_timeout(Duration::from_secs(30))
+            .build()
+            .context("cannot set up the HTTP client for the nodes")?;
+        Ok(Self { plaintext })
     }
 }
 
 impl Connect for HttpConnect {
-    fn connect(&self, tokens: &[String]) -> Arc<dyn AdminApi> {
+    fn connect(&self, tokens: &[String], trust: Option<Trust>) -> Arc<dyn AdminTransport> {
         Arc::new(HttpAdmin {
-            client: self.client.clone(),
-            tokens: tokens.to_vec(),
-            trust: None,
-        })
-    }
-    fn connect_tls(&self, tokens: &[String], trust: Trust) -> Arc<dyn AdminApi> {
-        Arc::new(HttpAdmin {
-            client: self.client.clone(),
-            tokens: tokens.to_vec(),
-            trust: Some(trust),
-        })
-    }
-    fn transport(
-        &self,
-        tokens: &[String],
-        trust: Option<Trust>,
-    ) -> Option<Arc<dyn AdminTransport>> {
-        Some(Arc::new(HttpAdmin {
-            client: self.client.clone(),
+            plaintext: self.plaintext.clone(),
             tokens: tokens.to_vec(),
             trust,
-        }))
+        })
     }
 }
 
+/// A client that trusts only `roots`, and sends each request once and to its own address only.
+fn builder(roots: Vec<Certificate>) -> ClientBuilder {
+    Client::builder()
+        .http1_only()
+        .no_proxy()
+        .redirect(redirect::Policy::none())
+        .retry(retry::never())
+        .tls_certs_only(roots)
+}
+
 struct HttpAdmin {
-    client: Client<HttpConnector, Full<Bytes>>,
+    plaintext: Client,
     tokens: Vec<String>,
     trust: Option<Trust>,
 }
@@ -96,23 +83,18 @@ impl AdminTransport for HttpAdmin {
             TimeoutClass::Change => CHANGE,
             TimeoutClass::Long => DEPLOY,
         };
-        let body = request.body.map(Bytes::from);
         let mut response = None;
         for token in &self.tokens {
-            let sent = self.send(at, request.path, body.clone(), token);
-            let (status, text) = tokio::time::timeout(limit, sent)
+            let received = tokio::time::timeout(limit, self.send(at, &request, token))
                 .await
-                .unwrap_or_else(|_| {
-                    Err(AdminError::Unreachable {
-                        endpoint: at.0.clone(),
-                        why: format!("no response within {} s", limit.as_secs()),
-                    })
+                .map_err(|_| format!("no response within {} s", limit.as_secs()))
+                .and_then(|sent| sent.map_err(|error| error.root_cause().to_string()))
+                .map_err(|why| AdminError::Unreachable {
+                    endpoint: at.0.clone(),
+                    why,
                 })?;
-            let refused = status == StatusCode::UNAUTHORIZED;
-            response = Some(AdminResponse {
-                status: status.as_u16(),
-                body: text.into(),
-            });
+            let refused = received.status == StatusCode::UNAUTHORIZED.as_u16();
+            response = Some(received);
             if !refused {
                 break;
             }
@@ -125,39 +107,50 @@ impl AdminTransport for HttpAdmin {
 }
 
 impl HttpAdmin {
+    /// The client and the base URL for an endpoint. Each HTTPS request has its own connection, so
+    /// that every call checks the current certificate.
+    fn route(&self, at: &Endpoint) -> Result<(Client, String)> {
+        let Some(address) = at.0.strip_prefix("https://") else {
+            return Ok((self.plaintext.clone(), at.0.clone()));
+        };
+        let trust = self.trust.as_ref().context("the cluster's CA is unknown")?;
+        let address: SocketAddr = address.parse()?;
+        let client = builder(Certificate::from_pem_bundle(trust.ca_bundle.as_bytes())?)
+            .resolve(&trust.server_name, address)
+            .build()?;
+        Ok((
+            client,
+            format!("https://{}:{}", trust.server_name, address.port()),
+        ))
+    }
+
     async fn send(
         &self,
         at: &Endpoint,
-        path: &str,
-        body: Option<Bytes>,
+        request: &AdminRequest,
         token: &str,
-    ) -> Result<(StatusCode, Bytes), AdminError> {
-        let unreachable = |why: String| AdminError::Unreachable {
-            endpoint: at.0.clone(),
-            why,
+    ) -> Result<AdminResponse> {
+        let (client, base) = self.route(at)?;
+        let url = format!("{base}{}", request.path);
+        let builder = match &request.body {
+            Some(body) => client.post(url).body(body.clone()),
+            None => client.get(url),
         };
-        let method = if body.is_some() {
-            Method::POST
-        } else {
-            Method::GET
-        };
-        let request = Request::builder()
-            .method(method)
-            .uri(format!("{}{path}", at.0))
-            .header(header::AUTHORIZATION, format!("Bearer {token}"))
+        let mut response = builder
+            .bearer_auth(token)
             .header(header::CONTENT_TYPE, "application/json")
-            .body(Full::new(body.unwrap_or_default()))
-            .map_err(|error| unreachable(error.to_string()))?;
-        let response = match self.trust.as_ref().filter(|_| at.0.starts_with("https:")) {
-            Some(trust) => https::send(trust, request).await,
-            None => self.client.request(request).await.map_err(Into::into),
-        };
-        let response = response.map_err(|error| unreachable(error.root_cause().to_string()))?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), RESPONSE_BYTES)
-            .collect()
-            .await
-            .map_err(|error| unreachable(error.to_string()))?;
-        Ok((status, body.to_bytes()))
+            .send()
+            .await?;
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await? {
+            ensure!(
+                body.len() + chunk.len() <= RESPONSE_BYTES,
+                "the response is larger than {} MiB",
+                RESPONSE_BYTES >> 20
+            );
+            body.extend_from_slice(&chunk);
+        }
+        let status = response.status().as_u16();
+        Ok(AdminResponse { status, body })
     }
 }

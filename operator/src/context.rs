@@ -7,9 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use flower_api::{
-    admin::AdminApi, ids::Revision, report::FailedBuildInfo, transport::AdminTransport,
-};
+use flower_api::{ids::Revision, report::FailedBuildInfo, transport::AdminTransport};
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;
 use parking_lot::Mutex;
@@ -18,20 +16,8 @@ use crate::{backoff::Backoff, events::Events, metrics::Metrics};
 
 /// Creates admin clients that present the given tokens, newest first.
 pub trait Connect: Send + Sync {
-    /// Creates a plaintext client.
-    fn connect(&self, tokens: &[String]) -> Arc<dyn AdminApi>;
-    /// A client that can also reach `https` endpoints.
-    fn connect_tls(&self, tokens: &[String], _trust: Trust) -> Arc<dyn AdminApi> {
-        self.connect(tokens)
-    }
-    /// A transport for the routes that [`AdminApi`] lacks. FlowerPartitions need one.
-    fn transport(
-        &self,
-        _tokens: &[String],
-        _trust: Option<Trust>,
-    ) -> Option<Arc<dyn AdminTransport>> {
-        None
-    }
+    /// Creates a client. It reaches `https` endpoints only with `trust`.
+    fn connect(&self, tokens: &[String], trust: Option<Trust>) -> Arc<dyn AdminTransport>;
 }
 
 /// How to verify the pods of a cluster, which are dialed by IP address.

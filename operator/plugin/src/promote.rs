@@ -2,8 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use flower_api::{
-    admin::{AdminApi, OfMember, Preconditions},
+    admin::{OfMember, Preconditions},
     report::Report,
+    request::Request,
+    requests,
 };
 
 use crate::{args::Member, cluster::Cluster, kubectl::text, tunnel::Admin};
@@ -21,7 +23,7 @@ pub async fn run(cluster: &Cluster, Member { pod, wait, .. }: &Member) -> Result
     let (leader, report) = Admin::leader(cluster, &tokens, group).await?;
     // The leader may reach a pod that kubectl cannot, so only a report can stop the transfer.
     if let Ok(target) = Admin::open(cluster, &tokens, pod).await
-        && let Ok(target) = target.report(&target.endpoint).await
+        && let Ok(target) = target.report().await
     {
         check_clock(&target)?;
     }
@@ -50,8 +52,8 @@ pub async fn run(cluster: &Cluster, Member { pod, wait, .. }: &Member) -> Result
         generation: 0,
         adopt: false,
     };
-    let transferred = leader
-        .transfer(&leader.endpoint, &OfMember { fence, member })
+    let transferred = requests::Transfer
+        .send(&leader, &leader.endpoint, &OfMember { fence, member })
         .await;
     let follower = if transferred.is_ok() {
         &report.identity.name

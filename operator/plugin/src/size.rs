@@ -6,7 +6,6 @@ mod verdict;
 
 use anyhow::{Context, Result, bail, ensure};
 use flower_api::{
-    admin::AdminApi,
     human::duration_text,
     report::{
         Lifecycle,
@@ -89,7 +88,7 @@ fn pod_names(cluster: &Cluster) -> Vec<&str> {
 
 async fn ask(cluster: &Cluster, tokens: &Tokens, pod: &str) -> Result<MemoryAdvice> {
     let admin = Admin::open(cluster, tokens, pod).await?;
-    let report = admin.report(&admin.endpoint).await?;
+    let report = admin.report().await?;
     ensure!(
         report.identity.lifecycle == Lifecycle::Member,
         "it is not a working member of its group; see `kubectl flower status {}`",

@@ -1,7 +1,7 @@
 //! `promote-standby`, and the lag that it and `status` show.
 
 use anyhow::{Context, Result, ensure};
-use flower_api::{admin::AdminApi, backup::moved::Moved};
+use flower_api::backup::moved::Moved;
 use serde_json::json;
 
 use crate::{
@@ -55,7 +55,7 @@ async fn current_progress(cluster: &Cluster) -> Result<Progress> {
         let number = &group["group"];
         let pod = format!("{}-g{number}-0", cluster.name);
         let admin = Admin::open(cluster, &tokens, &pod).await?;
-        let report = admin.report(&admin.endpoint).await?;
+        let report = admin.report().await?;
         let backup = report.backup.unwrap_or_default();
         moved = moved.or(backup.source_moved);
         let (revision, lag_ms) = backup

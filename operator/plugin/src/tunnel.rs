@@ -4,9 +4,11 @@ use std::{net::Ipv4Addr, time::Duration};
 
 use anyhow::{Context, Result, bail};
 use flower_api::{
-    admin::{AdminApi, AdminError, Endpoint},
+    admin::{AdminError, Endpoint},
     ports,
     report::{Report, Role},
+    request::Request,
+    requests,
     transport::{AdminRequest, AdminResponse, AdminTransport},
 };
 use tokio::{
@@ -90,7 +92,6 @@ impl Admin {
     /// Connects to a pod. Only the cluster's own CAs are trusted.
     pub async fn open(cluster: &Cluster, tokens: &Tokens, pod: &str) -> Result<Self> {
         let tunnel = Tunnel::open(cluster, pod).await?;
-        // This fails only if a provider is already installed.
         let (scheme, (bundle, host)) = cluster
             .tls()
             .map_or(("http", ("", "localhost")), |tls| ("https", tls));
@@ -118,7 +119,7 @@ impl Admin {
         {
             let ask = async {
                 let admin = Self::open(cluster, tokens, &pod.name).await?;
-                let report = admin.report(&admin.endpoint).await?;
+                let report = admin.report().await?;
                 anyhow::Ok((admin, report))
             };
             match ask.await {
@@ -130,6 +131,11 @@ impl Admin {
             }
         }
         bail!("group {group} has no reachable leader{errors}")
+    }
+
+    /// Reads the pod's report.
+    pub async fn report(&self) -> Result<Report, AdminError> {
+        requests::GetReport.send(self, &self.endpoint, &()).await
     }
 
     /// Reads a path as text.

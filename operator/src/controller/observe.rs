@@ -26,9 +26,11 @@ use std::{
 };
 
 use flower_api::{
-    admin::{AdminApi, AdminError, Endpoint},
+    admin::{AdminError, Endpoint},
     limits::CONFIG_MAP_BUNDLE_BYTES,
     ports,
+    request::Request,
+    requests,
     transport::AdminTransport,
     wire,
 };
@@ -114,7 +116,7 @@ pub async fn observe(
     let mut observed = objects(ctx, cluster, status).await?;
     pinned::note_gone(ctx, &mut observed).await?;
     if let Some(admin) = connect(ctx, cluster, &observed) {
-        let (nodes, locked_out) = nodes(ctx, &admin, cluster, &observed.pods).await;
+        let (nodes, locked_out) = nodes(ctx, &*admin, cluster, &observed.pods).await;
         observed.nodes = nodes;
         observed.foreign_addresses = groups::foreign_addresses(cluster, &observed);
         // Nodes load a changed Secret one by one, so the leader may be among those that reject the
@@ -305,26 +307,11 @@ fn connect(
     ctx: &Ctx,
     cluster: &ValidatedCluster,
     observed: &Observed,
-) -> Option<Arc<dyn AdminApi>> {
-    let AuthView::Present(tokens) = &observed.auth else {
-        return None;
-    };
-    Some(match trust(cluster, observed) {
-        Some(trust) => ctx.connect.connect_tls(tokens, trust),
-        None => ctx.connect.connect(tokens),
-    })
-}
-
-/// Like [`connect`], for the routes that [`AdminApi`] lacks.
-pub(super) fn transport(
-    ctx: &Ctx,
-    cluster: &ValidatedCluster,
-    observed: &Observed,
 ) -> Option<Arc<dyn AdminTransport>> {
     let AuthView::Present(tokens) = &observed.auth else {
         return None;
     };
-    ctx.connect.transport(tokens, trust(cluster, observed))
+    Some(ctx.connect.connect(tokens, trust(cluster, observed)))
 }
 
 fn trust(cluster: &ValidatedCluster, observed: &Observed) -> Option<Trust> {
@@ -340,7 +327,7 @@ pub(super) fn reach(
     cluster: &ValidatedCluster,
     observed: &Observed,
     ordinal: Ordinal,
-) -> Option<(Arc<dyn AdminApi>, Endpoint)> {
+) -> Option<(Arc<dyn AdminTransport>, Endpoint)> {
     connect(ctx, cluster, observed).zip(observed.pods.get(&ordinal)?.endpoint())
 }
 
@@ -396,7 +383,7 @@ async fn app(
 /// returns whether any pod rejected all tokens.
 async fn nodes(
     ctx: &Ctx,
-    admin: &Arc<dyn AdminApi>,
+    admin: &dyn AdminTransport,
     cluster: &ValidatedCluster,
     pods: &BTreeMap<Ordinal, PodView>,
 ) -> (BTreeMap<Ordinal, NodeView>, bool) {
@@ -404,8 +391,8 @@ async fn nodes(
         let endpoint = pod.endpoint()?;
         let name = cluster.name.pod(cluster.group, *ordinal);
         Some(async move {
-            let response =
-                tokio::time::timeout(ctx.settings.report_timeout, admin.report(&endpoint)).await;
+            let request = requests::GetReport.send(admin, &endpoint, &());
+            let response = tokio::time::timeout(ctx.settings.report_timeout, request).await;
             let locked_out = matches!(
                 &response,
                 Ok(Err(error)) if error.code() == Some(wire::code::UNAUTHENTICATED)

@@ -354,7 +354,7 @@ fn memory_plan(limit: u64, cache: CachePolicy, pod: &Pod) -> Result<MemoryPlan, 
     };
     let profile = sizing::Profile::named(variable("FLOWER_PROFILE"));
     let load = Workload::of_variables(variable);
-    profile.split_for(limit, cache, load, files::are_enabled(pod))
+    profile.split(limit, cache, load, files::are_enabled(pod))
 }
 
 fn check_storage(size: &Amount) -> Result<(), Refusal> {

@@ -23,7 +23,7 @@ fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>> {
     Ok(all)
 }
 
-pub(crate) fn roots(bundle: &str) -> Result<RootCertStore> {
+fn roots(bundle: &str) -> Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(bundle)? {
         roots.add(certificate)?;

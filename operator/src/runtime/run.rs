@@ -128,7 +128,7 @@ fn patient(mut config: Config) -> kube::Result<Client> {
 fn context(args: &RunArgs, client: Client) -> anyhow::Result<Ctx> {
     Ok(Ctx {
         events: Events::new(client.clone(), Some(args.identity.clone())),
-        connect: Arc::new(HttpConnect::default()),
+        connect: Arc::new(HttpConnect::new()?),
         metrics: Metrics::new()?,
         settings: Settings {
             default_image: args.node_image.clone(),

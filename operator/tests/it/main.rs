@@ -1,5 +1,6 @@
 //! Integration tests of the operator. They share one binary, which is compiled and linked once.
 
+mod admin;
 mod app_growth;
 mod app_rollout;
 mod backup;

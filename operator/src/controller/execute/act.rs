@@ -1,16 +1,16 @@
 //! Executes the plan's step, and makes no decisions. A rejection or a missing response from a node
 //! is not a failure: the next reconciliation observes the result and plans again.
 
-use std::sync::Arc;
-
 use flower_api::{
     admin::{
-        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Endpoint, Fork, OfMember,
-        Preconditions, code,
+        AddLearner, AdminError, Bootstrap, Deploy, Endpoint, Fork, OfMember, Preconditions, code,
     },
     ids::{ClusterId, MemberId, Revision},
     partitions,
     report::ConfigVersion,
+    request::Request,
+    requests,
+    transport::AdminTransport,
 };
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
@@ -315,7 +315,7 @@ async fn call(stage: &Stage<'_>, plan: &Plan) -> Result<StepOutcome, Error> {
     let response = send(
         stage,
         &plan.step,
-        &admin,
+        &*admin,
         &at,
         stage.preconditions(plan.configuration),
     )
@@ -333,7 +333,7 @@ async fn call(stage: &Stage<'_>, plan: &Plan) -> Result<StepOutcome, Error> {
 async fn send(
     stage: &Stage<'_>,
     step: &Step,
-    admin: &Arc<dyn AdminApi>,
+    admin: &dyn AdminTransport,
     at: &Endpoint,
     fence: Preconditions,
 ) -> Result<&'static str, AdminError> {
@@ -344,7 +344,7 @@ async fn send(
     let point = match step {
         Step::Bootstrap { cluster, member } => {
             let call = bootstrap(stage, cluster, *member, loose(fence));
-            admin.bootstrap(at, &call).await?;
+            requests::Bootstrap.send(admin, at, &call).await?;
             "bootstrap"
         }
         Step::Fork {
@@ -354,7 +354,7 @@ async fn send(
                 member: *member,
                 cluster: cluster.clone(),
             };
-            admin.fork(at, &call).await?;
+            requests::Fork.send(admin, at, &call).await?;
             "fork"
         }
         Step::AddLearner { ordinal, member } => {
@@ -363,36 +363,36 @@ async fn send(
                 member: *member,
                 address: address(stage.cluster, *ordinal),
             };
-            admin.add_learner(at, &call).await?;
+            requests::AddLearner.send(admin, at, &call).await?;
             "add"
         }
         Step::Promote { member, .. } => {
-            admin.promote(at, &of(member)).await?;
+            requests::Promote.send(admin, at, &of(member)).await?;
             "promote"
         }
         Step::Transfer { member, .. } => {
-            admin.transfer(at, &of(member)).await?;
+            requests::Transfer.send(admin, at, &of(member)).await?;
             "transfer"
         }
         Step::Remove { member, .. } => {
-            admin.remove(at, &of(member)).await?;
+            requests::Remove.send(admin, at, &of(member)).await?;
             "remove"
         }
         // If the group is already formed, the call only records the owner and its generation.
         Step::MarkFormed | Step::NoteGeneration => {
-            admin.formed(at, &fence).await?;
+            requests::MarkFormed.send(admin, at, &fence).await?;
             "formed"
         }
         Step::ReleaseApp => {
-            admin.release_app(at, &loose(fence)).await?;
+            requests::ReleaseApp.send(admin, at, &loose(fence)).await?;
             "release-app"
         }
         Step::Deploy { hash } => {
             super::app_expiry::before_deployment(stage, hash).await?;
             let call = deploy(stage, loose(fence));
             let result = match allows_partial(stage) {
-                true => admin.deploy_partial(at, &call).await,
-                false => admin.deploy(at, &call).await,
+                true => requests::DeployPartial.send(admin, at, &call).await,
+                false => requests::Deploy.send(admin, at, &call).await,
             };
             super::app_warnings::publish(stage.ctx, stage.object, &result).await;
             result?;

@@ -1,4 +1,4 @@
-//! Requests to the leader of group 0 on routes that [`AdminApi`](flower_api::admin::AdminApi) lacks.
+//! Requests to the leader of group 0.
 
 use std::sync::Arc;
 
@@ -42,10 +42,16 @@ impl Leader {
     }
 
     pub fn at(stage: &Stage<'_>) -> Self {
-        let pod = (stage.view).and_then(|view| stage.observed.pods.get(&view.leader_ordinal));
-        let transport = observe::transport(stage.ctx, stage.cluster, stage.observed);
+        let route = stage.view.and_then(|view| {
+            observe::reach(
+                stage.ctx,
+                stage.cluster,
+                stage.observed,
+                view.leader_ordinal,
+            )
+        });
         Self {
-            route: transport.zip(pod.and_then(|pod| pod.endpoint())),
+            route,
             fence: stage.preconditions(None),
         }
     }

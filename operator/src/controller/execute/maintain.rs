@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flower_api::{
-    admin::{AdminApi, AdminError, Endpoint, OfMember, code},
+    admin::{AdminError, Endpoint, OfMember, code},
     backup::Schedules,
     capacity::{Compact, LowerMemory, Tune},
     ids::MemberId,
@@ -11,6 +11,7 @@ use flower_api::{
     report::health::Withdraw,
     request::Request,
     requests,
+    transport::AdminTransport,
 };
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
@@ -114,8 +115,8 @@ impl Runner<'_> {
                     member,
                     snapshot_bandwidth_bytes: bandwidth,
                 };
-                admin
-                    .tune(&at, &call)
+                requests::Tune
+                    .send(&*admin, &at, &call)
                     .await
                     .map(drop)
                     .map_err(self.failed("setting the snapshot bandwidth of", ordinal))
@@ -156,16 +157,14 @@ impl Runner<'_> {
     }
 
     async fn withdraw(&self, ordinal: Ordinal, request: &Withdraw) -> Result<(), Error> {
-        let (_, at) = self.admin(ordinal)?;
-        let transport = observe::transport(self.stage.ctx, self.facts.cluster, self.facts.observed);
-        let transport = transport.ok_or(Error::Incomplete("an accepted admin token"))?;
-        let sent = requests::Withdraw.send(&*transport, &at, request).await;
+        let (admin, at) = self.admin(ordinal)?;
+        let sent = requests::Withdraw.send(&*admin, &at, request).await;
         sent.map(drop).map_err(self.failed("withdrawing", ordinal))
     }
 
     async fn set_schedules(&self, leader: Ordinal, change: &Schedules) -> Result<(), Error> {
         let (admin, at) = self.admin(leader)?;
-        let sent = admin.set_schedules(&at, change).await;
+        let sent = requests::SetSchedules.send(&*admin, &at, change).await;
         sent.map(drop)
             .map_err(self.failed("setting the backup schedules of", leader))
     }
@@ -179,8 +178,8 @@ impl Runner<'_> {
             fence: self.stage.preconditions(None),
             groups: groups.to_vec(),
         };
-        admin
-            .set_groups(&at, &call)
+        requests::SetGroups
+            .send(&*admin, &at, &call)
             .await
             .map_err(self.failed("registering the groups with", view.leader_ordinal))?;
         let note = format!("registered the addresses of {} groups", groups.len());
@@ -194,8 +193,8 @@ impl Runner<'_> {
         };
         let (admin, at) = self.admin(view.leader_ordinal)?;
         let fence = self.stage.preconditions(Some(view.configuration.version));
-        admin
-            .transfer(&at, &OfMember { fence, member })
+        requests::Transfer
+            .send(&*admin, &at, &OfMember { fence, member })
             .await
             .map_err(self.failed("transferring leadership to", ordinal))?;
         let pod = self.facts.pod(ordinal);
@@ -230,16 +229,11 @@ impl Runner<'_> {
                 .member(ordinal)
                 .ok_or(Error::Incomplete("a pod's member id"))?;
             let (admin, at) = self.admin(ordinal)?;
-            match admin
-                .lower_memory(
-                    &at,
-                    &LowerMemory {
-                        member,
-                        limit_bytes,
-                    },
-                )
-                .await
-            {
+            let call = LowerMemory {
+                member,
+                limit_bytes,
+            };
+            match requests::LowerMemory.send(&*admin, &at, &call).await {
                 Ok(_) => {}
                 // It is still freeing memory.
                 Err(AdminError::Refused(problem)) if problem.retryable => return Ok(()),
@@ -316,7 +310,10 @@ impl Runner<'_> {
         }
         let (admin, at) = self.admin(view.leader_ordinal)?;
         let fence = self.stage.preconditions(Some(view.configuration.version));
-        match admin.catch_up(&at, &OfMember { fence, member }).await {
+        match requests::CatchUp
+            .send(&*admin, &at, &OfMember { fence, member })
+            .await
+        {
             Ok(_) => {
                 let pod = self.facts.pod(ordinal);
                 let costs = costs.map_or(String::new(), |costs| format!(": {costs}"));
@@ -341,8 +338,8 @@ impl Runner<'_> {
 
     async fn compact(&self, ordinal: Ordinal, member: MemberId) -> Result<(), Error> {
         let (admin, at) = self.admin(ordinal)?;
-        admin
-            .compact(&at, &Compact { member })
+        requests::Compact
+            .send(&*admin, &at, &Compact { member })
             .await
             .map_err(self.failed("scheduling a compaction of", ordinal))?;
         let pod = self.facts.pod(ordinal);
@@ -414,7 +411,7 @@ impl Runner<'_> {
         metadata::patch(self.stage.ctx, self.facts.cluster, "Pod", live, patch).await
     }
 
-    fn admin(&self, ordinal: Ordinal) -> Result<(Arc<dyn AdminApi>, Endpoint), Error> {
+    fn admin(&self, ordinal: Ordinal) -> Result<(Arc<dyn AdminTransport>, Endpoint), Error> {
         observe::reach(
             self.stage.ctx,
             self.facts.cluster,

@@ -5,6 +5,7 @@ use flower_api::{
     backup::{Job, TakeBackup, moved::MarkMoved},
     growth::PredictGrowth,
     partitions::{CanaryList, InspectCanaries, Shrink, StartCanaries},
+    request::Request,
     requests,
 };
 use futures::future::join_all;
@@ -107,13 +108,10 @@ async fn mark_moved(ctx: &Ctx, object: &FlowerCluster, group: &Group, call: &Mar
     let leader = (group.view.as_ref())
         .and_then(|view| observe::reach(ctx, &group.cluster, &group.observed, view.leader_ordinal));
     let Some((admin, at)) = leader else { return };
-    let why = match admin.mark_moved(&at, call).await {
-        Ok(_) => return,
-        Err(error) if observe::is_unsupported(&error) => {
-            "the running version does not support it".to_owned()
-        }
-        Err(error) => error.to_string(),
+    let Err(error) = requests::MarkMoved.send(&*admin, &at, call).await else {
+        return;
     };
+    let why = error.to_string();
     let note = match call.moved {
         Some(_) => format!(
             "cannot mark the archive that this cluster leaves, so do not promote a standby that still follows it: {why:.700}"
@@ -185,14 +183,12 @@ pub(in crate::controller) async fn back_up(
         .filter(|view| view.formed)
         .and_then(|view| observe::reach(ctx, &group.cluster, &group.observed, view.leader_ordinal))
         .ok_or("waiting for a leader")?;
-    admin
-        .backup(
-            &at,
-            &TakeBackup {
-                name,
-                verify: false,
-            },
-        )
+    let call = TakeBackup {
+        name,
+        verify: false,
+    };
+    requests::TakeBackup
+        .send(&*admin, &at, &call)
         .await
         .map_err(|error| error.to_string())
 }

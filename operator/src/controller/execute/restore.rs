@@ -1,13 +1,16 @@
 //! Starts and polls the restore of a group's first member, and its follower in a standby.
 
 use flower_api::{
-    admin::{AdminApi, AdminError, Bootstrap, Endpoint},
+    admin::{AdminError, Bootstrap, Endpoint},
     backup::{
         Job, Phase, Restore, Target,
         standby::{Follow, FollowerStatus, PromotionKind},
     },
     ids::{GroupId, Revision},
     ports,
+    request::Request,
+    requests,
+    transport::AdminTransport,
 };
 
 use super::act::{Stage, StepOutcome};
@@ -23,7 +26,7 @@ use crate::{
 /// The node retries a failed restore when the call is repeated, and stays empty until one succeeds.
 pub(in crate::controller) async fn poll(
     stage: &Stage<'_>,
-    admin: &dyn AdminApi,
+    admin: &dyn AdminTransport,
     at: &Endpoint,
     bootstrap: Bootstrap,
 ) -> Result<StepOutcome, AdminError> {
@@ -39,7 +42,7 @@ pub(in crate::controller) async fn poll(
         groups: stage.observed.status.restored_groups.unsigned_abs(),
     };
     let Some(promoted) = standby::promoted(stage.observed) else {
-        return admin.restore(at, &call).await.map(outcome);
+        return requests::Restore.send(admin, at, &call).await.map(outcome);
     };
     let Some(group) = promoted
         .groups
@@ -51,7 +54,10 @@ pub(in crate::controller) async fn poll(
     };
     call.source.clone_from(&promoted.source);
     call.target = Target::Revision(Revision(group.revision));
-    admin.promote_standby(at, &call).await.map(outcome)
+    requests::PromoteStandby
+        .send(admin, at, &call)
+        .await
+        .map(outcome)
 }
 
 /// Starts or polls the follower in a standby's first pod.
@@ -86,13 +92,13 @@ pub(in crate::controller) async fn follow(
         followers: (0..cluster.groups).map(address).collect(),
         promotion,
     };
-    admin.follow(&at, &call).await
+    requests::Follow.send(&*admin, &at, &call).await
 }
 
 /// Like [`poll`], for one lost group of a running cluster, which continues its own archive.
 pub(in crate::controller) async fn poll_rejoin(
     stage: &Stage<'_>,
-    admin: &dyn AdminApi,
+    admin: &dyn AdminTransport,
     at: &Endpoint,
     bootstrap: Bootstrap,
 ) -> Result<StepOutcome, AdminError> {
@@ -107,7 +113,7 @@ pub(in crate::controller) async fn poll_rejoin(
         kept_snapshot: None,
         groups: stage.cluster.groups,
     };
-    admin.rejoin(at, &call).await.map(outcome)
+    requests::Rejoin.send(admin, at, &call).await.map(outcome)
 }
 
 fn outcome(job: Job) -> StepOutcome {

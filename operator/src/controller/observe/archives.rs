@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use flower_api::backup::{Archives, ListArchives, Store};
+use flower_api::{
+    backup::{Archives, ListArchives, Store},
+    request::Request,
+    requests,
+};
 
 use super::groups::Group;
 use crate::{
@@ -31,15 +35,10 @@ pub(in crate::controller) async fn list(
     let call = ListArchives {
         store: store.clone(),
     };
-    admin
-        .archives(&at, &call)
+    requests::ListArchives
+        .send(&*admin, &at, &call)
         .await
-        .map_err(|error| match error.code() {
-            Some(flower_api::wire::code::NOT_FOUND) => {
-                "the running version does not support it; upgrade spec.image".to_owned()
-            }
-            _ => error.to_string(),
-        })
+        .map_err(|error| error.to_string())
 }
 
 /// The listings of a standby's two stores; `None` for one that its pods do not have.

@@ -128,7 +128,7 @@ pub(crate) fn floor(cluster: &ValidatedCluster) -> Option<u64> {
     );
     let limit = Sizes::of(&cluster.resources).memory_bytes()?;
     let files = crate::controller::validate::files::are_enabled(&cluster.pod);
-    let plan = profile.split_for(limit, cluster.cache, load, files).ok()?;
+    let plan = profile.split(limit, cluster.cache, load, files).ok()?;
     Some(sizing::min_limit(&plan, cluster.cache, load))
 }
 

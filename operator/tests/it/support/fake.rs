@@ -6,8 +6,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flower_api::{
     admin::{
-        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fork,
-        OfMember, Preconditions, code,
+        AddLearner, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fork, OfMember,
+        Preconditions, code,
     },
     backup::{
         self, Archives, Job, ListArchives, Phase, Restore, Schedules, Source, TakeBackup,
@@ -18,9 +18,12 @@ use flower_api::{
     ids::Revision,
     partitions::{self, SetGroups},
     report::{ConfigVersion, Configuration, Identity, Report},
+    request::Request,
+    requests,
+    transport::{AdminRequest, AdminResponse, AdminTransport},
     wire::{self, Problem},
 };
-use flower_operator::context::Connect;
+use flower_operator::context::{Connect, Trust};
 use parking_lot::Mutex;
 
 use super::admin::{Group, hash, locate, refuse};
@@ -30,7 +33,7 @@ use super::admin::{Group, hash, locate, refuse};
 pub struct Fake(pub Arc<Mutex<Group>>);
 
 impl Connect for Fake {
-    fn connect(&self, _: &[String]) -> Arc<dyn AdminApi> {
+    fn connect(&self, _: &[String], _: Option<Trust>) -> Arc<dyn AdminTransport> {
         Arc::new(self.clone())
     }
 }
@@ -87,11 +90,82 @@ fn unreachable(at: &Endpoint) -> AdminError {
 }
 
 #[async_trait]
-impl AdminApi for Fake {
-    async fn identity(&self, at: &Endpoint) -> Result<Identity, AdminError> {
-        Ok(self.report(at).await?.identity)
+impl AdminTransport for Fake {
+    /// The partition routes are unreachable.
+    async fn exchange(
+        &self,
+        at: &Endpoint,
+        request: AdminRequest,
+    ) -> Result<AdminResponse, AdminError> {
+        self.serve(at, &request)
+            .unwrap_or_else(|| Err(unreachable(at)))
     }
-    async fn report(&self, at: &Endpoint) -> Result<Report, AdminError> {
+}
+
+/// Runs `handler` on the body if the request is an `R`.
+fn route<R: Request>(
+    request: &AdminRequest,
+    handler: impl FnOnce(&R::Body) -> Result<R::Response, AdminError>,
+) -> Option<Result<AdminResponse, AdminError>> {
+    if request.path != R::ROUTE.path || request.body.is_none() != (R::ROUTE.method == "GET") {
+        return None;
+    }
+    let body = serde_json::from_slice(request.body.as_deref().unwrap_or(b"null"));
+    Some(
+        handler(&body.expect("the route's body")).map(|response| AdminResponse {
+            status: 200,
+            body: serde_json::to_vec(&response).expect("JSON"),
+        }),
+    )
+}
+
+impl Fake {
+    /// `None` for a route that is not about one group.
+    pub(super) fn serve(
+        &self,
+        at: &Endpoint,
+        request: &AdminRequest,
+    ) -> Option<Result<AdminResponse, AdminError>> {
+        macro_rules! routes {
+            ($($request:ident => $handler:ident,)*) => {
+                None$(.or_else(|| route::<requests::$request>(request, |call| self.$handler(at, call))))*
+            };
+        }
+        routes! {
+            GetIdentity => identity,
+            GetReport => report,
+            Bootstrap => bootstrap,
+            AddLearner => add_learner,
+            Promote => promote,
+            Remove => remove,
+            Transfer => transfer,
+            MarkFormed => formed,
+            ReleaseApp => release_app,
+            Fork => fork,
+            CatchUp => catch_up,
+            Compact => compact,
+            Tune => tune,
+            LowerMemory => lower_memory,
+            SetGroups => set_groups,
+            TakeBackup => backup,
+            PinSnapshot => pin_snapshot,
+            SetSchedules => set_schedules,
+            MarkMoved => mark_moved,
+            Restore => restore,
+            Rejoin => rejoin,
+            ListArchives => archives,
+            Follow => follow,
+            PromoteStandby => promote_standby,
+            Deploy => deploy,
+            DeployPartial => deploy_partial,
+        }
+    }
+
+    fn identity(&self, at: &Endpoint, (): &()) -> Result<Identity, AdminError> {
+        Ok(self.report(at, &())?.identity)
+    }
+
+    pub(super) fn report(&self, at: &Endpoint, (): &()) -> Result<Report, AdminError> {
         if self.0.lock().locked.contains(&address(at)) {
             return Err(refuse(wire::code::UNAUTHENTICATED, "no such token"));
         }
@@ -101,7 +175,8 @@ impl AdminApi for Fake {
             .report(&address(at))
             .ok_or_else(|| unreachable(at))
     }
-    async fn bootstrap(&self, at: &Endpoint, call: &Bootstrap) -> Result<Done, AdminError> {
+
+    fn bootstrap(&self, at: &Endpoint, call: &Bootstrap) -> Result<Done, AdminError> {
         self.change(at, format!("bootstrap {}", call.member), |group, at| {
             let index = group.committed + 1;
             group.owner = Some((call.fence.uid.clone(), call.fence.generation));
@@ -127,7 +202,8 @@ impl AdminApi for Fake {
             })
         })
     }
-    async fn fork(&self, at: &Endpoint, call: &Fork) -> Result<Done, AdminError> {
+
+    fn fork(&self, at: &Endpoint, call: &Fork) -> Result<Done, AdminError> {
         self.change(at, format!("fork {}", address(at)), |group, at| {
             let version = ConfigVersion {
                 term: group.term + 1,
@@ -153,7 +229,7 @@ impl AdminApi for Fake {
         })
     }
 
-    async fn catch_up(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
+    fn catch_up(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
         self.change(at, format!("catch-up {}", call.member), |group, at| {
             assert!(group.reports_capacity);
             group.check_preconditions(at, &call.fence)?;
@@ -170,7 +246,8 @@ impl AdminApi for Fake {
             })
         })
     }
-    async fn compact(&self, at: &Endpoint, call: &Compact) -> Result<Done, AdminError> {
+
+    fn compact(&self, at: &Endpoint, call: &Compact) -> Result<Done, AdminError> {
         self.change(at, format!("compact {}", address(at)), |group, at| {
             let node = group.nodes.get_mut(at).expect("reachable");
             assert!(group.reports_capacity && node.member == call.member);
@@ -180,7 +257,8 @@ impl AdminApi for Fake {
             })
         })
     }
-    async fn tune(&self, at: &Endpoint, call: &Tune) -> Result<Done, AdminError> {
+
+    fn tune(&self, at: &Endpoint, call: &Tune) -> Result<Done, AdminError> {
         self.change(at, format!("tune {}", address(at)), |group, at| {
             let node = group.nodes.get_mut(at).expect("reachable");
             assert!(group.reports_capacity && node.member == call.member);
@@ -190,7 +268,8 @@ impl AdminApi for Fake {
             })
         })
     }
-    async fn lower_memory(
+
+    fn lower_memory(
         &self,
         at: &Endpoint,
         call: &flower_api::capacity::LowerMemory,
@@ -213,14 +292,16 @@ impl AdminApi for Fake {
             },
         )
     }
-    async fn add_learner(&self, at: &Endpoint, call: &AddLearner) -> Result<Done, AdminError> {
+
+    fn add_learner(&self, at: &Endpoint, call: &AddLearner) -> Result<Done, AdminError> {
         self.change(at, format!("add {}", call.member), |group, at| {
             let mut next = group.check_preconditions(at, &call.fence)?;
             next.members.insert(call.member, call.address.clone());
             group.commit(at, next)
         })
     }
-    async fn promote(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
+
+    fn promote(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
         self.change(at, format!("promote {}", call.member), |group, at| {
             let mut next = group.check_preconditions(at, &call.fence)?;
             let learner = group.nodes.values().find(|node| node.member == call.member);
@@ -231,7 +312,8 @@ impl AdminApi for Fake {
             group.commit(at, next)
         })
     }
-    async fn remove(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
+
+    fn remove(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
         self.change(at, format!("remove {}", call.member), |group, at| {
             let mut next = group.check_preconditions(at, &call.fence)?;
             assert_ne!(
@@ -243,7 +325,8 @@ impl AdminApi for Fake {
             group.commit(at, next)
         })
     }
-    async fn transfer(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
+
+    fn transfer(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
         self.change(at, format!("transfer {}", call.member), |group, at| {
             let configuration = group.check_preconditions(at, &call.fence)?;
             let to = group
@@ -262,7 +345,8 @@ impl AdminApi for Fake {
             })
         })
     }
-    async fn formed(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError> {
+
+    fn formed(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError> {
         self.change(at, "formed".to_owned(), |group, at| {
             let configuration = group.check_preconditions(at, fence)?;
             group.nodes.get_mut(at).expect("the leader").formed = true;
@@ -273,7 +357,8 @@ impl AdminApi for Fake {
             })
         })
     }
-    async fn set_groups(&self, at: &Endpoint, call: &SetGroups) -> Result<Done, AdminError> {
+
+    fn set_groups(&self, at: &Endpoint, call: &SetGroups) -> Result<Done, AdminError> {
         self.change(at, format!("groups {}", call.groups.len()), |group, at| {
             assert!(!group.released && call.groups.len() >= group.partitioning.groups.len());
             group.check_preconditions(at, &call.fence)?;
@@ -288,7 +373,8 @@ impl AdminApi for Fake {
             })
         })
     }
-    async fn set_schedules(&self, at: &Endpoint, call: &Schedules) -> Result<Done, AdminError> {
+
+    fn set_schedules(&self, at: &Endpoint, call: &Schedules) -> Result<Done, AdminError> {
         self.change(at, "schedules".to_owned(), |group, at| {
             assert!(group.backup.live_schedules && group.leader.as_deref() == Some(at));
             group.backup.schedules = Some(call.clone());
@@ -297,7 +383,8 @@ impl AdminApi for Fake {
             })
         })
     }
-    async fn mark_moved(&self, at: &Endpoint, call: &MarkMoved) -> Result<Done, AdminError> {
+
+    fn mark_moved(&self, at: &Endpoint, call: &MarkMoved) -> Result<Done, AdminError> {
         if self.0.lock().archives.is_none() {
             return Err(refuse(backup::STORE_UNAVAILABLE, "503 Slow Down"));
         }
@@ -308,10 +395,12 @@ impl AdminApi for Fake {
             })
         })
     }
-    async fn backup(&self, at: &Endpoint, call: &TakeBackup) -> Result<Job, AdminError> {
+
+    fn backup(&self, at: &Endpoint, call: &TakeBackup) -> Result<Job, AdminError> {
         Ok(self.job(at, format!("backup {}", call.name)))
     }
-    async fn pin_snapshot(
+
+    fn pin_snapshot(
         &self,
         at: &Endpoint,
         call: &backup::kept::PinSnapshot,
@@ -319,7 +408,8 @@ impl AdminApi for Fake {
         let (name, time_ms, days) = (&call.name, call.time_ms, call.keep_ms / 86_400_000);
         Ok(self.job(at, format!("pin {name} {time_ms:?} {days}")))
     }
-    async fn restore(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
+
+    fn restore(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
         let job = self.job(
             at,
             format!(
@@ -331,7 +421,7 @@ impl AdminApi for Fake {
             self.job(at, format!("kept {name}"));
         }
         if job.phase == Phase::Completed {
-            self.bootstrap(at, &call.bootstrap).await?;
+            self.bootstrap(at, &call.bootstrap)?;
             self.group_at(at).0.lock().backup.restored_from =
                 call.source.clone().map(|cluster| Source {
                     cluster,
@@ -342,7 +432,8 @@ impl AdminApi for Fake {
         }
         Ok(job)
     }
-    async fn rejoin(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
+
+    fn rejoin(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
         let source = Some(call.bootstrap.cluster.clone());
         self.restore(
             at,
@@ -351,9 +442,9 @@ impl AdminApi for Fake {
                 ..call.clone()
             },
         )
-        .await
     }
-    async fn follow(&self, at: &Endpoint, call: &Follow) -> Result<FollowerStatus, AdminError> {
+
+    fn follow(&self, at: &Endpoint, call: &Follow) -> Result<FollowerStatus, AdminError> {
         let fake = self.group_at(at);
         let mut group = fake.0.lock();
         group.promotion = call.promotion;
@@ -362,17 +453,20 @@ impl AdminApi for Fake {
         status.cut.take_if(|_| call.promotion.is_none());
         Ok(status)
     }
-    async fn promote_standby(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
+
+    fn promote_standby(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
         self.job(at, format!("install {:?}", call.target));
-        self.restore(at, call).await
+        self.restore(at, call)
     }
-    async fn archives(&self, _: &Endpoint, _: &ListArchives) -> Result<Archives, AdminError> {
+
+    fn archives(&self, _: &Endpoint, _: &ListArchives) -> Result<Archives, AdminError> {
         let archives = self.0.lock().archives.clone();
         let archives =
             archives.ok_or_else(|| refuse(backup::STORE_UNAVAILABLE, "503 Slow Down"))?;
         Ok(Archives { archives })
     }
-    async fn release_app(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError> {
+
+    fn release_app(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError> {
         self.change(at, "release".to_owned(), |group, at| {
             let configuration = group.check_preconditions(at, fence)?;
             group.nodes.get_mut(at).expect("the leader").managed_by = None;
@@ -383,7 +477,8 @@ impl AdminApi for Fake {
             })
         })
     }
-    async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
+
+    fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
         if call.source.contains("stricter") && !self.0.lock().importing {
             self.0.lock().log.push("validate".to_owned());
             let mut problem = Problem::new(
@@ -395,9 +490,10 @@ impl AdminApi for Fake {
             problem.data = Some(serde_json::json!({ "deployed": false }));
             return Err(AdminError::Refused(Box::new(problem)));
         }
-        self.deploy_partial(at, call).await
+        self.deploy_partial(at, call)
     }
-    async fn deploy_partial(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
+
+    fn deploy_partial(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
         let source = call.source.clone();
         self.change(at, "deploy".to_owned(), |group, at| {
             let configuration = group.check_preconditions(at, &call.fence)?;

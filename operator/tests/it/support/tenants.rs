@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration}
 
 use async_trait::async_trait;
 use flower_api::{
-    admin::{self, AdminApi, AdminError, Endpoint},
+    admin::{self, AdminError, Endpoint},
     partitions::{DECLARED_PATH, Quota, SPACE_SETTING, SetQuota, Usage, code, path},
     report::Disk,
     transport::{AdminRequest, AdminResponse, AdminTransport},
@@ -40,7 +40,7 @@ pub struct Catalog {
     pub down: Vec<u32>,
     /// Moves last until the test ends them.
     pub slow_moves: bool,
-    /// The free space that the members of a group report. That of other groups is unknown.
+    /// The free space that the members of a group report, in place of their own.
     pub free_bytes: BTreeMap<u32, u64>,
     /// The nodes find no room for any move, whatever they report.
     pub refuses_moves: bool,
@@ -141,11 +141,8 @@ struct Nodes {
 }
 
 impl Connect for Nodes {
-    fn connect(&self, tokens: &[String]) -> Arc<dyn AdminApi> {
-        self.members.connect(tokens)
-    }
-    fn transport(&self, _: &[String], _: Option<Trust>) -> Option<Arc<dyn AdminTransport>> {
-        Some(Arc::new(self.clone()))
+    fn connect(&self, _: &[String], _: Option<Trust>) -> Arc<dyn AdminTransport> {
+        Arc::new(self.clone())
     }
 }
 
@@ -156,22 +153,22 @@ impl AdminTransport for Nodes {
         at: &Endpoint,
         request: AdminRequest,
     ) -> Result<AdminResponse, AdminError> {
-        let identity = self.members.identity(at).await?;
+        if request.path != admin::path::REPORT
+            && let Some(response) = self.members.serve(at, &request)
+        {
+            return response;
+        }
+        let mut report = self.members.report(at, &())?;
         let response = match request.body {
-            None if request.path == admin::path::IDENTITY => json!(identity),
             None if request.path == admin::path::REPORT => {
-                let mut report = self.members.report(at).await?;
-                let free = self
-                    .catalog
-                    .lock()
-                    .free_bytes
-                    .get(&identity.group.0)
-                    .copied();
-                report.disk = free.map_or_else(Disk::default, |free_bytes| Disk {
-                    capacity_bytes: 10 << 30,
-                    free_bytes,
-                    reserve_bytes: 512 << 20,
-                });
+                let group = report.identity.group.0;
+                if let Some(&free_bytes) = self.catalog.lock().free_bytes.get(&group) {
+                    report.disk = Disk {
+                        capacity_bytes: 10 << 30,
+                        free_bytes,
+                        reserve_bytes: 512 << 20,
+                    };
+                }
                 json!(report)
             }
             None => self.catalog.lock().list(),

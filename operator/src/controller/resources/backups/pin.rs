@@ -1,9 +1,13 @@
 //! `spec.keepFor` of a FlowerBackup. Group 0 pins the state at the time of the last group's
 //! snapshot. The pin lives in the store, so it does not depend on the object.
 
-use flower_api::backup::{
-    Phase,
-    kept::{PinSnapshot, parse_period},
+use flower_api::{
+    backup::{
+        Phase,
+        kept::{PinSnapshot, parse_period},
+    },
+    request::Request,
+    requests,
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -83,7 +87,7 @@ pub(super) async fn advance(
     let Some((admin, at)) = leader else {
         return Some("waiting for the leader of group 0 to pin the snapshots".to_owned());
     };
-    let job = match admin.pin_snapshot(&at, &call).await {
+    let job = match requests::PinSnapshot.send(&*admin, &at, &call).await {
         Ok(job) => job,
         Err(why) => return Some(format!("waiting to pin the snapshots: {why}")),
     };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flower_api::{
-    admin::{AdminApi, AdminError, Endpoint},
+    admin::{AdminError, Endpoint},
     files::SetFileQuota,
     ids::GroupId,
     partitions::{
@@ -61,7 +61,7 @@ impl Client {
 
     /// Checks that the address still belongs to the cluster. Another one may accept the same token.
     pub async fn verify(&self, cluster: &Cluster) -> Result<(), String> {
-        let identity = self.transport.as_ref().identity(&self.at).await;
+        let identity = self.post(requests::GetIdentity, ()).await;
         let identity = identity.map_err(|error| error.to_string())?;
         if identity.cluster.is_none() || identity.cluster != cluster.id {
             return Err(format!("{} is not one of its members", identity.name));
@@ -92,7 +92,9 @@ impl Client {
             let is_wanted = group.is_some_and(|group| groups.contains(&group));
             if let Some(at) = PodView::of(&pod).endpoint().filter(|_| is_wanted) {
                 let transport = Arc::clone(&self.transport);
-                requests.push(async move { transport.as_ref().report(&at).await.ok() });
+                requests.push(
+                    async move { requests::GetReport.send(&*transport, &at, &()).await.ok() },
+                );
             }
         }
         let responses = stream::iter(requests).buffered(CONCURRENT_REPORTS);
@@ -178,8 +180,7 @@ async fn transport(
             server_name: cluster.name.server_name(&objects.key.namespace),
         });
     }
-    let transport = objects.ctx.connect.transport(&tokens, trust);
-    transport.ok_or_else(|| "this admin client does not support partitions".to_owned())
+    Ok(objects.ctx.connect.connect(&tokens, trust))
 }
 
 async fn secret(objects: &Objects, name: &str) -> Result<Secret, String> {
