@@ -29,7 +29,7 @@ pub async fn check() -> Result<String> {
     let sources = sources().await?;
     let compiled = rust_tests::list(None).await?;
     let mut unselected = compiled.clone();
-    let mut problems = rust_tests::stale_defaults(&compiled);
+    let mut problems = Vec::new();
     let checks = parts::ALL.iter().flat_map(Part::all_checks);
     for (name, selection) in checks.filter_map(|check| Some((check.name, check.selection()?))) {
         let selected = rust_tests::list(Some(selection)).await?;

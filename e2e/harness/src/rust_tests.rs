@@ -1,4 +1,4 @@
-//! Runs the Rust tests with nextest, or with `cargo test` where that cannot be installed.
+//! Runs the Rust tests with nextest, whose profiles in `nextest.toml` select them.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -8,74 +8,18 @@ use serde_json::Value;
 
 use crate::build::Tests;
 use crate::checks::{command, figures, fresh_seed};
-use crate::flavor::Flavor;
 use crate::paths::{root, target};
-use crate::progress::note;
-use crate::report::Unavailable;
 use crate::run::{capture, last_lines, output, run};
 
-const NEXTEST: &str = "e2e/harness/with-tool cargo-nextest nextest";
-
-/// The integration tests of the default part: packages, and the prefixes of their tests' names.
-const DEFAULT: [(&str, &[&str]); 5] = [
-    (
-        "flower-store",
-        &[
-            "contracts::",
-            "journal::",
-            "log::",
-            "state::",
-            "write_buffer::",
-        ],
-    ),
-    (
-        "flower-engine",
-        &[
-            "sequencer::",
-            "sequencer_model::",
-            "differential::unique_list",
-        ],
-    ),
-    (
-        "flower-operator",
-        &[
-            "backup::",
-            "catch_up::",
-            "golden::",
-            "plan::",
-            "reconcile::",
-            "resize::",
-            "rollout::",
-        ],
-    ),
-    ("flower-sim", &["smoke::"]),
-    (
-        "flower-node",
-        &[
-            "cli::",
-            "serve::",
-            "released::",
-            "reference::",
-            "group::",
-            "three::",
-            "project::the_readme",
-            "project::the_test_helper",
-        ],
-    ),
-];
-/// The test that needs the executable of the first release.
-const FIRST_RELEASE: &str = "jobs::gate::the_previous_release";
-/// The integration test modules that `--quick` runs beside the unit tests.
-const QUICK_MODULES: [&str; 4] = ["cli", "serve", "released", "reference"];
 /// Lines of failure output that an error includes. The log has the rest.
 const FAILURE_LINES: usize = 300;
 
 /// Which tests to run.
 #[derive(Clone, Copy)]
 pub enum Selection {
-    /// The unit tests and [`QUICK_MODULES`].
+    /// The profile `quick`.
     Quick,
-    /// Those in [`DEFAULT`].
+    /// The profile `layers`.
     Default,
     /// All others that are not ignored.
     Remainder,
@@ -85,69 +29,21 @@ pub enum Selection {
     Searches,
     /// The ignored integration tests whose names contain this text.
     Ignored(&'static str),
-    /// [`FIRST_RELEASE`], after building that release.
-    FirstRelease,
 }
 
 impl Selection {
-    async fn environment(self) -> Result<String> {
-        Ok(match self {
-            Self::FreshSeed => format!("PROPTEST_RNG_SEED={}", fresh_seed()),
-            Self::FirstRelease => {
-                let binaries = Flavor::Previous("ae76e98").compile().await?;
-                format!("PREVIOUS_FLOWER={}/flower", binaries.display())
-            }
-            _ => String::new(),
-        })
-    }
-
-    fn build(self) -> Tests {
-        match self {
-            Self::Default | Self::Ignored(_) | Self::FirstRelease => Tests::Integration,
-            Self::Quick | Self::Remainder | Self::FreshSeed | Self::Searches => Tests::All,
-        }
-    }
-
-    fn nextest_args(self) -> String {
-        let default = DEFAULT.map(|(package, prefixes)| {
-            format!(
-                "(binary_id({package}::it)&test(/^({})/))",
-                prefixes.join("|")
-            )
-        });
-        match self {
-            Self::Quick => {
-                let modules = QUICK_MODULES.join("|");
-                format!("-E kind(lib)|kind(bin)|test(/^({modules})::/)")
-            }
-            Self::Default => format!("-E {}", default.join("|")),
-            Self::Remainder => format!("-E !({})", default.join("|")),
-            Self::FreshSeed => String::new(),
-            Self::Searches => "--profile=searches --run-ignored=only -E test(searches::)".into(),
-            Self::Ignored(name) => format!("--run-ignored=only {name}"),
-            Self::FirstRelease => Self::Ignored(FIRST_RELEASE).nextest_args(),
-        }
-    }
-
-    /// The arguments of each `cargo test` command. Its filters are coarser, so more tests may run.
-    fn cargo_test_args(self) -> Vec<String> {
+    /// Nextest's arguments, with the targets to build.
+    fn args(self) -> String {
         let [integration, all] = [Tests::Integration, Tests::All].map(Tests::args);
         match self {
-            Self::Quick => vec![
-                format!("{all} --lib --bins"),
-                format!("{integration} -- {}::", QUICK_MODULES.join(":: ")),
-            ],
-            // The harness enables the features of the shared build.
-            Self::Default => Vec::from(DEFAULT.map(|(package, prefixes)| {
-                format!(
-                    "-p flower-e2e -p {package} --test it -- {}",
-                    prefixes.join(" ")
-                )
-            })),
-            Self::Remainder | Self::FreshSeed => vec![format!("{all} --tests")],
-            Self::Searches => vec![format!("{all} --tests -- --ignored searches::")],
-            Self::Ignored(name) => vec![format!("{integration} -- --ignored {name}")],
-            Self::FirstRelease => Self::Ignored(FIRST_RELEASE).cargo_test_args(),
+            Self::Quick => format!("{all} --profile=quick"),
+            Self::Default => format!("{integration} --profile=layers"),
+            Self::Remainder => {
+                format!("{all} --profile=layers --ignore-default-filter -E !default()")
+            }
+            Self::FreshSeed => all,
+            Self::Searches => format!("{all} --profile=searches --run-ignored=only"),
+            Self::Ignored(name) => format!("{integration} --run-ignored=only {name}"),
         }
     }
 }
@@ -163,21 +59,19 @@ pub struct Listed {
     pub name: String,
 }
 
-/// The start of a nextest command line. Installs nextest if it is missing.
-async fn nextest(subcommand: &str) -> Result<String> {
-    let version = output(command(&format!("{NEXTEST} --version")), None).await;
-    version.map_err(|why| Unavailable(format!("nextest is unavailable: {why:#}")))?;
-    Ok(format!(
-        "{NEXTEST} {subcommand} --config-file=e2e/harness/nextest.toml --color=never"
-    ))
+/// A nextest command line, which installs nextest if it is missing.
+fn nextest(subcommand: &str, args: &str) -> String {
+    format!(
+        "e2e/harness/with-tool cargo-nextest nextest {subcommand} \
+         --config-file=e2e/harness/nextest.toml --color=never {args}"
+    )
 }
 
 /// The tests of a selection, or else all tests, including the ignored ones.
 pub async fn list(selection: Option<Selection>) -> Result<BTreeSet<Listed>> {
-    let args = selection.map_or("--run-ignored=all".to_owned(), Selection::nextest_args);
-    let nextest = nextest("list").await?;
-    let build = selection.map_or(Tests::All, Selection::build).args();
-    let line = format!("{nextest} --message-format=json {build} {args}");
+    let all = || format!("{} --run-ignored=all", Tests::All.args());
+    let args = selection.map_or_else(all, Selection::args);
+    let line = nextest("list --message-format=json", &args);
     listed(&output(command(&line), None).await?)
 }
 
@@ -199,47 +93,21 @@ fn listed(json: &str) -> Result<BTreeSet<Listed>> {
     Ok(tests)
 }
 
-/// Describes the entries of [`DEFAULT`] that select none of these tests.
-pub fn stale_defaults(tests: &BTreeSet<Listed>) -> Vec<String> {
-    let mut stale = Vec::new();
-    for (package, prefixes) in DEFAULT {
-        let binary = format!("{package}::it");
-        for prefix in prefixes {
-            let matches = |test: &Listed| test.binary == binary && test.name.starts_with(prefix);
-            if !tests.iter().any(matches) {
-                stale.push(format!("{}: {binary} has no test '{prefix}'", file!()));
-            }
-        }
-    }
-    stale
-}
-
 /// Runs tests, and returns their count and the figures that they printed.
 pub async fn execute(name: &str, selection: Selection) -> Result<String> {
     // Installs the npm packages now, outside any test's time limit.
     run(root().join("node/tests/npm/install"), &[] as &[&str]).await?;
-    let environment = selection.environment().await?;
-    let nextest = match nextest("run").await {
-        Ok(nextest) => nextest,
-        Err(why) => {
-            note(&format!("using `cargo test`, because {why:#}"));
-            for args in selection.cargo_test_args() {
-                let line = format!("{environment} cargo test --quiet --no-fail-fast {args}");
-                output(command(&line), None).await?;
-            }
-            return Ok("with `cargo test`, which has no time limits".to_owned());
-        }
-    };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = match selection {
         Selection::Searches => cores,
         // Many tests wait for servers, so there are more of them than cores.
         _ => 2 * cores,
     };
-    let args = selection.nextest_args();
+    let mut line = nextest(&format!("run --test-threads={threads}"), &selection.args());
+    if let Selection::FreshSeed = selection {
+        line = format!("PROPTEST_RNG_SEED={} {line}", fresh_seed());
+    }
     let log = target().join(format!("{name}.log"));
-    let build = selection.build().args();
-    let line = format!("{environment} {nextest} --test-threads={threads} {build} {args}");
     let result = capture(command(&line), None).await?;
     let printed = String::from_utf8_lossy(&result.stderr);
     std::fs::write(&log, &*printed).with_context(|| format!("writing {}", log.display()))?;
@@ -247,9 +115,8 @@ pub async fn execute(name: &str, selection: Selection) -> Result<String> {
     let summary = ending.lines().next().unwrap_or_default();
     ensure!(
         result.status.success(),
-        "{summary}\n{}\nThe command was:\n{}\nThe whole output is in {}",
+        "{summary}\n{}\nThe command was:\n{line}\nThe whole output is in {}",
         last_lines(ending, FAILURE_LINES),
-        line.trim(),
         log.display()
     );
     Ok(format!("{summary}\n{}", figures(&printed))

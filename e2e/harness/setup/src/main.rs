@@ -6,7 +6,7 @@ use std::io::Result;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
-use flower_e2e_setup::folders::{on_path, root};
+use flower_e2e_setup::folders::root;
 use flower_e2e_setup::{cargo, debian, host, programs, state, step};
 
 /// The commands whose needs are known in advance. For others, the harness installs tools on demand.
@@ -119,11 +119,8 @@ fn unpack_packages() -> Result<()> {
 fn test_tools() -> Result<()> {
     let mut npm = Command::new(root().join("node/tests/npm/install"));
     step::run("npm packages", &mut npm)?;
-    if on_path("micromamba") {
-        let mut nextest = Command::new(root().join("e2e/harness/with-tool"));
-        step::run("nextest", nextest.args(["cargo-nextest", "--version"]))?;
-    }
-    Ok(())
+    let mut nextest = Command::new(root().join("e2e/harness/with-tool"));
+    step::run("nextest", nextest.args(["cargo-nextest", "--version"])).map(drop)
 }
 
 #[cfg(test)]
