@@ -102,7 +102,7 @@ pub enum Name {
     Traceparent,
     /// Memory, open files and disk space over 30 minutes of mixed load; runs only when named or published
     Soak,
-    /// Check the counts in budgets.json; needs the count-allocations feature
+    /// Check the counts in budgets.json; needs a debug build of flower
     Budgets,
 }
 

@@ -118,7 +118,7 @@ async fn measure(options: &Options, budgets: &[Budget]) -> Result<Vec<Measuremen
     setup.settings = &SETTINGS;
     let group = setup.start().await?;
     if group.counters(0, &mut []).await?.allocations.is_none() {
-        eprintln!("warning: flower was built without the count-allocations feature");
+        eprintln!("warning: only a debug build of flower counts its allocations");
     }
     let mut rows = Vec::new();
     let mut record = |row: &Row, mut values: Values| {

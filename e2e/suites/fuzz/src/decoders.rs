@@ -98,7 +98,7 @@ pub const SETTINGS: Target = Target {
     },
     run: |input| {
         let text = String::from_utf8_lossy(input);
-        flower_api::dotenv::parse(&text).is_ok()
+        flower_runtime::env::external::parse_dotenv(&text).is_ok()
             | text.parse::<flower_api::egress::Policy>().is_ok()
     },
 };

@@ -11,7 +11,7 @@ import { Container } from "./container.mjs";
 const SAMPLE_MS = 250;
 const LOG_LINES = 30;
 /** Emulation is too slow for the default time limits of calls. */
-const ENVIRONMENT = { PATH: process.env.PATH ?? "", FLOWER_LIMIT_WALL_MS: "60000", FLOWER_LIMIT_BUILD_WALL_MS: "60000" };
+const ENVIRONMENT = { PATH: process.env.PATH ?? "", FLOWER_LIMIT_WALL_MS: "60000" };
 
 /** @param {string} text */
 export function say(text) {

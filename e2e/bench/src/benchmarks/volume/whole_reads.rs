@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use flower_api::admin::{AddLearner, AdminApi, Preconditions};
+use flower_api::admin::{AddLearner, Preconditions};
+use flower_api::{request::Request as _, requests};
 use http::Method;
 
 use super::servers::Servers;
@@ -91,7 +92,9 @@ pub async fn snapshot(
     let transfer = async {
         let end = Instant::now() + duration;
         let leader = endpoint(group.admin_ports[0]);
-        Loopback.add_learner(&leader, &learner).await?;
+        requests::AddLearner
+            .send(&Loopback, &leader, &learner)
+            .await?;
         follow_transfer(group, end).await
     };
     measure(&servers.volumes[0], transfer).await

@@ -2,8 +2,10 @@
 
 use anyhow::Result;
 use async_trait::async_trait;
-use flower_api::admin::{AdminApi, AdminError, Endpoint};
+use flower_api::admin::{AdminError, Endpoint};
 use flower_api::report::Report;
+use flower_api::request::Request as _;
+use flower_api::requests;
 use flower_api::transport::{AdminRequest, AdminResponse, AdminTransport};
 use http::Method;
 use serde_json::Value;
@@ -43,7 +45,9 @@ impl AdminTransport for Loopback {
 
 /// A node's report.
 pub async fn report(port: u16) -> Result<Report> {
-    Ok(Loopback.report(&endpoint(port)).await?)
+    Ok(requests::GetReport
+        .send(&Loopback, &endpoint(port), &())
+        .await?)
 }
 
 /// Posts to `/v1/admin/{action}`.
