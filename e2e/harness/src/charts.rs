@@ -125,7 +125,7 @@ pub async fn templates(paths: &Paths) -> Result<String> {
 }
 
 /// Replaces exact copies of the CRDs and the dashboards, which have checks of their own, with the
-/// names of their files.
+/// names of their files. It drops the empty lines between documents, which vary with Helm's version.
 fn abridged(mut rendering: String) -> Result<String> {
     let mut sources = vec![(
         root().join("charts/flower-crds/templates/flowerclusters.yaml"),
@@ -141,7 +141,8 @@ fn abridged(mut rendering: String) -> Result<String> {
             rendering = rendering.replace(&copy, &format!("# {name}, document {}", index + 1));
         }
     }
-    Ok(rendering)
+    let documents = Vec::from_iter(rendering.split("\n---\n").map(str::trim_end));
+    Ok(documents.join("\n---\n") + "\n")
 }
 
 /// Runs the alert rules' unit tests on the chart's rendered rules.

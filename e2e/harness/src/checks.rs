@@ -26,6 +26,8 @@ pub struct Context {
     pub paths: Paths,
     /// Why this host cannot run Kubernetes, if it cannot.
     pub unsupported: Option<String>,
+    /// Whether a local cluster existed before this run, which then must not remove it.
+    pub had_cluster: bool,
     /// The folder of the release under test, once it is given or built.
     release: OnceCell<PathBuf>,
 }
@@ -36,6 +38,7 @@ impl Context {
         Self {
             paths: paths.clone(),
             unsupported: host::check(paths.state()).err(),
+            had_cluster: paths.exists(),
             release: OnceCell::new_with(release),
         }
     }

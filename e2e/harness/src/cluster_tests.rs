@@ -1,11 +1,12 @@
 //! Runs the cluster tests of a part, side by side where they allow it.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
+use flower_e2e_setup::state;
 use futures::{StreamExt as _, stream};
 use k8s_openapi::jiff::Timestamp;
-use tokio::sync::OnceCell;
 
 use crate::checks::Context;
 use crate::cluster::{Cluster, Fixture};
@@ -22,18 +23,19 @@ const TEST_LIMIT: Duration = Duration::from_secs(1_200);
 pub struct Schedule {
     concurrent: Vec<Vec<&'static Test>>,
     exclusive: Vec<&'static Test>,
+    newest: bool,
 }
 
 impl Schedule {
     /// Selects tests by name.
     pub fn new(part: &Part, wanted: impl Fn(&str) -> bool) -> Self {
-        let select = |tests: &'static [Test]| -> Vec<_> {
-            tests.iter().filter(|test| wanted(test.name)).collect()
-        };
-        let sequences = part.concurrent.iter().map(|tests| select(tests));
+        let is_wanted = |test: &&Test| wanted(test.name);
+        let select = |tests: &'static [Test]| Vec::from_iter(tests.iter().filter(is_wanted));
+        let sequences = part.sequences().map(select);
         Self {
             concurrent: sequences.filter(|tests| !tests.is_empty()).collect(),
-            exclusive: select(part.exclusive),
+            exclusive: part.exclusive_tests().filter(is_wanted).collect(),
+            newest: part.newest,
         }
     }
 
@@ -43,7 +45,7 @@ impl Schedule {
         if empty || context.unsupported.is_some() {
             return None;
         }
-        Some(Row::timed("cluster", start(context)).await)
+        Some(Row::timed("cluster", start(context, self.newest)).await)
     }
 
     /// Runs the tests, at most `jobs` at a time. `started` is the result of [`Self::start`].
@@ -70,15 +72,32 @@ impl Schedule {
     }
 }
 
-/// Starts Kubernetes and installs Flower, once per run.
-async fn start(context: &Context) -> Result<String> {
-    static STARTED: OnceCell<()> = OnceCell::const_new();
-    let up = || async {
-        crate::up(&context.paths, false).await?;
-        deploy::installed(&context.paths).await
-    };
-    STARTED.get_or_try_init(up).await?;
-    Ok(String::new())
+/// Starts Kubernetes and installs Flower, unless this run has done so with the same versions.
+async fn start(context: &Context, newest: bool) -> Result<String> {
+    static STARTED: AtomicBool = AtomicBool::new(false);
+    let paths = &context.paths;
+    if paths.exists() && state::has_newest(paths.state()) != newest {
+        ensure!(
+            !context.had_cluster,
+            "the local cluster runs another version of Kubernetes than this part needs; run `cargo e2e down` first"
+        );
+        STARTED.store(false, Relaxed);
+        crate::down::down(paths).await?;
+    }
+    if !STARTED.load(Relaxed) {
+        if newest {
+            paths.create()?;
+            paths.write(state::NEWEST, "")?;
+        }
+        crate::up(paths, false).await?;
+        deploy::installed(paths).await?;
+        STARTED.store(true, Relaxed);
+    }
+    let version = crate::kube::client(paths)
+        .await?
+        .apiserver_version()
+        .await?;
+    Ok(format!("Kubernetes {}", version.git_version))
 }
 
 async fn row(test: &Test, work: impl Future<Output = Result<String>>) -> Row {
@@ -115,11 +134,7 @@ async fn exclusive(context: &Context, test: &Test) -> Result<String> {
     // Built outside the test's time limit.
     match test.installs() {
         Installs::Nothing => {}
-        Installs::Images(flavors) => {
-            for flavor in flavors {
-                deploy::import(paths, &image::build_all(flavor).await?).await?;
-            }
-        }
+        Installs::Images(flavor) => deploy::import(paths, &image::build_all(flavor).await?).await?,
         Installs::Release => tests::release::stage(paths, context.release().await?).await?,
     }
     let fixture = open(context, test).await?;

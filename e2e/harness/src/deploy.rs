@@ -154,7 +154,8 @@ async fn upgrade(
     let chart = chart.display().to_string();
     let mut args = vec!["upgrade", "--install", release, &chart, "--reset-values"];
     args.extend(["--namespace", OPERATOR_NAMESPACE, "--create-namespace"]);
-    args.extend(["--wait", "--timeout", "10m"]);
+    // Helm applies on the server, and tests change the operator's objects with kubectl.
+    args.extend(["--force-conflicts", "--wait", "--timeout", "10m"]);
     args.extend(flags);
     args.extend(values.iter().flat_map(|value| ["--set-string", value]));
     helm(paths, &args).await.map(drop)

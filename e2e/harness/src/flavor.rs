@@ -1,4 +1,4 @@
-//! The builds that go into images: release, test, and earlier releases.
+//! The builds that go into images: release, test, and an earlier release.
 
 use std::path::{Path, PathBuf};
 
@@ -129,7 +129,7 @@ pub fn release_build(packages: &[&str]) -> Command {
         .args(["build", "--locked"])
         .args(RELEASE)
         .args(packages)
-        // Features of the other workspace members would enable the test hooks.
+        // The other workspace members would add the features of the tests.
         .env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION")
         .current_dir(root());
     cargo
@@ -164,7 +164,7 @@ pub async fn check_hooks(binaries: &Path, expected: bool) -> Result<()> {
             .await?;
         ensure!(
             grep.code() == Some(i32::from(!expected)),
-            "{} must {} the test hook {marker}; check the cargo features",
+            "{} must {} the test hook {marker}; hooks belong in exactly the builds with debug assertions",
             file.display(),
             if expected { "contain" } else { "not contain" }
         );

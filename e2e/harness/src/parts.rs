@@ -24,6 +24,10 @@ pub struct Part {
     pub concurrent: &'static [&'static [Test]],
     /// Cluster tests that run alone, because they disturb the operator, the nodes or Kubernetes.
     pub exclusive: &'static [Test],
+    /// Whether it needs a cluster of the newest Kubernetes and Prometheus.
+    pub newest: bool,
+    /// Parts whose cluster tests it runs too.
+    pub repeats: &'static [Part],
 }
 
 const EMPTY: Part = Part {
@@ -35,6 +39,8 @@ const EMPTY: Part = Part {
     background: &[],
     concurrent: &[],
     exclusive: &[],
+    newest: false,
+    repeats: &[],
 };
 
 const FORMAT: Check = Check::command("format", "cargo fmt --all --check");
@@ -106,6 +112,7 @@ const CI: Part = Part {
         FORMAT,
         JAVASCRIPT,
         TYPES,
+        Check::function("one-build", |_| Box::pin(build::check_features())),
         Check::function("crd-drift", |_| Box::pin(charts::crd_drift())),
         Check::function("versions", |_| Box::pin(version::check())),
         Check::function("helm-lint", |run| Box::pin(charts::lint(&run.paths))),
@@ -157,6 +164,12 @@ pub const ALL: &[Part] = &[
     },
     DEFAULT,
     CI,
+    Part {
+        name: "newest",
+        newest: true,
+        repeats: &[DEFAULT, CI],
+        ..EMPTY
+    },
     Part {
         name: "compatibility",
         checks: &[
@@ -407,7 +420,6 @@ pub const ALL: &[Part] = &[
         concurrent: &[
             &[t::memory::TEST],
             &[capacity::compaction::TEST],
-            &[capacity::conversion::TEST],
             &[capacity::deployment::TEST],
             &[capacity::forecast::TEST],
             &[capacity::volumes::TEST],
@@ -497,25 +509,11 @@ pub const ALL: &[Part] = &[
         ..EMPTY
     },
     Part {
-        checks: &[Check::rust_tests("first-release", Selection::FirstRelease)],
-        ..upgrade(&[t::upgrade::FROM_AE76E98])
-    },
-    upgrade(&[t::upgrade::FROM_26CF4D7]),
-    upgrade(&[t::upgrade::FROM_DDBD74A]),
-    upgrade(&[t::upgrade::FROM_F759853]),
-    upgrade(&[t::upgrade::FROM_5B47ADB]),
-    upgrade(&[t::upgrade::FROM_83964B5]),
-    upgrade(&[t::upgrade::FROM_C5342E0]),
-];
-
-/// An upgrade test is a part of its own, because it first builds two versions.
-const fn upgrade(test: &'static [Test; 1]) -> Part {
-    Part {
-        name: test[0].name,
-        exclusive: test,
+        name: "upgrade-c5342e0",
+        exclusive: &[t::upgrade::DENSE, t::upgrade::PLAIN],
         ..EMPTY
-    }
-}
+    },
+];
 
 impl Part {
     /// Its checks.
@@ -530,12 +528,20 @@ impl Part {
         .flatten()
     }
 
+    /// Its sequences of concurrent tests, with those that it repeats.
+    pub fn sequences(&self) -> impl Iterator<Item = &'static [Test]> {
+        let repeated = self.repeats.iter().flat_map(|part| part.concurrent);
+        self.concurrent.iter().chain(repeated).copied()
+    }
+
+    /// Its exclusive tests, with those that it repeats.
+    pub fn exclusive_tests(&self) -> impl Iterator<Item = &'static Test> {
+        let repeated = self.repeats.iter().flat_map(|part| part.exclusive);
+        self.exclusive.iter().chain(repeated)
+    }
+
     /// Its cluster tests.
     pub fn tests(&self) -> impl Iterator<Item = &'static Test> {
-        self.concurrent
-            .iter()
-            .copied()
-            .flatten()
-            .chain(self.exclusive)
+        self.sequences().flatten().chain(self.exclusive_tests())
     }
 }

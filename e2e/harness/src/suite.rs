@@ -57,7 +57,8 @@ impl Options {
         self.filter.is_empty() || self.filter.iter().any(|word| name.contains(word.as_str()))
     }
 
-    /// The selected parts. Names and `--list` apply to all parts unless some are given.
+    /// The selected parts. Names and `--list` apply to all parts unless some are given, but a name
+    /// runs its test only once.
     fn parts(&self) -> Vec<&'static Part> {
         let all = parts::ALL.iter();
         if self.quick {
@@ -65,8 +66,10 @@ impl Options {
         } else if !self.part.is_empty() {
             let named = |part: &&Part| self.part.iter().any(|name| name == part.name);
             all.filter(named).collect()
-        } else if self.all || self.list || !self.filter.is_empty() {
+        } else if self.all || self.list {
             all.collect()
+        } else if !self.filter.is_empty() {
+            all.filter(|part| part.repeats.is_empty()).collect()
         } else {
             vec![&parts::DEFAULT]
         }
@@ -90,11 +93,16 @@ pub async fn run(paths: &Paths, options: &Options) -> Result<bool> {
     if context.unsupported.is_none() && !options.quick {
         crate::programs::unpack().await?;
     }
-    let had_cluster = paths.exists();
     let mut rows = Vec::new();
     for part in &selected {
         let start = Instant::now();
-        rows.extend(run_part(&context, options, part).await);
+        let mut results = run_part(&context, options, part).await;
+        if !part.repeats.is_empty() {
+            for row in &mut results {
+                row.name = format!("{}/{}", part.name, row.name);
+            }
+        }
+        rows.extend(results);
         let took = seconds(start.elapsed());
         if options.filter.is_empty() {
             heading(&format!("The part {} took {took}", part.name));
@@ -106,7 +114,7 @@ pub async fn run(paths: &Paths, options: &Options) -> Result<bool> {
         }
     }
     let has_failed = rows.iter().any(|row| row.outcome == Outcome::Failed);
-    if paths.exists() && !had_cluster && !has_failed && !options.keep {
+    if paths.exists() && !context.had_cluster && !has_failed && !options.keep {
         let down = async { crate::down::down(paths).await.map(|()| String::new()) };
         rows.push(Row::timed("cluster-down", down).await);
     }
@@ -210,7 +218,8 @@ mod tests {
     #[test]
     fn names_are_unique() {
         let mut seen = BTreeSet::new();
-        for name in parts::ALL.iter().flat_map(names) {
+        let parts = parts::ALL.iter().filter(|part| part.repeats.is_empty());
+        for name in parts.flat_map(names) {
             assert!(seen.insert(name), "{name} appears twice");
         }
     }

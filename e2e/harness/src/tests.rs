@@ -105,8 +105,8 @@ pub struct Test {
 pub enum Installs {
     /// Nothing: it uses the test images.
     Nothing,
-    /// These builds of the images, with their charts.
-    Images([Flavor; 2]),
+    /// This build of the images beside the test images, with its charts.
+    Images(Flavor),
     /// The files of `cargo e2e dist`.
     Release,
 }
@@ -129,9 +129,9 @@ impl Test {
         if [release::CHARTS.name, release::PLAIN.name].contains(&self.name) {
             return Installs::Release;
         }
-        match self.name.strip_prefix("upgrade-") {
-            Some(commit) => Installs::Images([Flavor::Release, Flavor::Previous(commit)]),
-            None => Installs::Nothing,
+        if [upgrade::DENSE.name, upgrade::PLAIN.name].contains(&self.name) {
+            return Installs::Images(upgrade::PREVIOUS);
         }
+        Installs::Nothing
     }
 }

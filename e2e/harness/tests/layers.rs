@@ -34,7 +34,7 @@ const CRATES: &[(&str, &str)] = &[
     ),
     (
         "node/cluster/src",
-        "dispatch background registry placement files deploy coordinator validator groups protocol",
+        "dispatch background levels registry placement files deploy coordinator validator groups protocol",
     ),
     (
         "node/actions/src",

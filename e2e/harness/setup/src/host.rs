@@ -68,8 +68,10 @@ fn tools() -> Vec<String> {
         }
     }
     if !on_path("go") && !programs::cluster_is_installed() {
-        problems
-            .push("go is not on the PATH; install Go 1.27, which builds etcd and CoreDNS".into());
+        problems.push(
+            "go is not on the PATH; install Go 1.27, which builds the programs without a package"
+                .into(),
+        );
     }
     let missing = debian::unavailable();
     if !missing.is_empty() {

@@ -1,5 +1,6 @@
 //! The Kubernetes programs, installed from conda-forge or built from pinned Go modules into a cache.
-//! `FLOWER_KUBE_BIN` may name a folder that already has them.
+//! The modules pin the newest versions, and the packages are older. `FLOWER_KUBE_BIN` may name a
+//! folder that already has the programs.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::{Error, Result};
@@ -8,7 +9,7 @@ use std::process::Command;
 use std::sync::Mutex;
 
 use crate::folders::{on_path, program_cache, root};
-use crate::step;
+use crate::{state, step};
 
 /// Held while a program is added, because checks that run side by side may need the same one.
 static CACHE: Mutex<()> = Mutex::new(());
@@ -18,7 +19,7 @@ struct Module {
     folder: &'static str,
     /// The dependency whose version names the build. Our own modules have none.
     pinned: Option<&'static str>,
-    /// The version and names of conda-forge's packages of its programs, if they are current.
+    /// The version and names of conda-forge's packages of its programs.
     packaged: Option<(&'static str, &'static [&'static str])>,
     /// Program names and the packages that they are built from.
     programs: &'static [(&'static str, &'static str)],
@@ -34,7 +35,7 @@ const MODULES: &[Module] = &[
     Module {
         folder: "etcd",
         pinned: Some("go.etcd.io/etcd/server/v3"),
-        packaged: None,
+        packaged: Some(("3.4.16", &["etcd"])),
         programs: &[("etcd", "go.etcd.io/etcd/server/v3")],
     },
     Module {
@@ -59,14 +60,14 @@ const MODULES: &[Module] = &[
     Module {
         folder: "coredns",
         pinned: Some("github.com/coredns/coredns"),
-        packaged: None,
+        packaged: Some(("1.8.4", &["coredns"])),
         programs: &[("coredns", ".")],
     },
     Module {
         folder: "helm",
-        pinned: Some("helm.sh/helm/v3"),
-        packaged: Some(("3.19.0", &["kubernetes-helm"])),
-        programs: &[("helm", "helm.sh/helm/v3/cmd/helm")],
+        pinned: Some("helm.sh/helm/v4"),
+        packaged: Some(("4.2.0", &["kubernetes-helm"])),
+        programs: &[("helm", "helm.sh/helm/v4/cmd/helm")],
     },
     Module {
         folder: "kube-router",
@@ -77,7 +78,25 @@ const MODULES: &[Module] = &[
             "github.com/cloudnativelabs/kube-router/v2/cmd/kube-router",
         )],
     },
+    Module {
+        folder: "prometheus",
+        pinned: Some("github.com/prometheus/prometheus"),
+        packaged: None,
+        programs: &[(
+            "prometheus",
+            "github.com/prometheus/prometheus/cmd/prometheus",
+        )],
+    },
 ];
+
+/// The modules that a cluster of the newest versions builds even if it could have packages.
+const NEWEST: [&str; 3] = ["etcd", "kubernetes", "prometheus"];
+
+impl Module {
+    fn must_be_built(&self) -> bool {
+        NEWEST.contains(&self.folder) && state::has_newest(&state::folder())
+    }
+}
 
 /// Where a program is, or will be once it is built.
 pub fn path(program: &str) -> Result<PathBuf> {
@@ -85,6 +104,10 @@ pub fn path(program: &str) -> Result<PathBuf> {
         .iter()
         .find(|module| module.programs.iter().any(|(name, _)| *name == program))
         .ok_or_else(|| Error::other(format!("no module builds {program}")))?;
+    let built = program_cache().join(build_name(module)?).join("bin");
+    if module.must_be_built() {
+        return Ok(built.join(program));
+    }
     let given = std::env::var_os("FLOWER_KUBE_BIN").map(PathBuf::from);
     let packaged = module
         .packaged
@@ -93,7 +116,6 @@ pub fn path(program: &str) -> Result<PathBuf> {
         .into_iter()
         .chain(packaged)
         .map(|bin| bin.join(program));
-    let built = program_cache().join(build_name(module)?).join("bin");
     Ok(candidates
         .find(|file| file.exists())
         .unwrap_or(built.join(program)))
@@ -103,9 +125,13 @@ fn prefix(module: &Module, version: &str) -> PathBuf {
     program_cache().join(format!("{}-{version}-packages", module.folder))
 }
 
-/// All programs but the firewall, which only one test needs.
+/// Only one test needs the firewall, and Prometheus usually comes from Debian.
 fn is_in_cluster(program: &str) -> bool {
-    program != "kube-router"
+    match program {
+        "kube-router" => false,
+        "prometheus" => state::has_newest(&state::folder()),
+        _ => true,
+    }
 }
 
 /// Installs the missing programs of the local Kubernetes.
@@ -124,7 +150,8 @@ pub fn cluster_is_installed() -> bool {
 pub fn install(wanted: impl Fn(&str) -> bool) -> Result<()> {
     let _turn = CACHE.lock();
     for module in MODULES {
-        let mut packaged = module.packaged.filter(|_| on_path("micromamba"));
+        let may_install = on_path("micromamba") && !module.must_be_built();
+        let mut packaged = module.packaged.filter(|_| may_install);
         for (program, package) in module.programs {
             if !wanted(program) || path(program)?.exists() {
                 continue;
@@ -159,6 +186,10 @@ fn build(module: &Module, package: &str, path: &Path) -> Result<()> {
     if module.folder == "coredns" {
         // Most of its code is the Kubernetes client, which it hardly runs.
         go.arg("-gcflags=k8s.io/...=-dwarf=false -N -l");
+    }
+    if module.folder == "prometheus" {
+        // The agent finds the targets, so no cloud's SDK is needed.
+        go.arg("-tags=remove_all_sd");
     }
     go.args(["-ldflags", &link_flags(module)?, "-o"]);
     go.arg(&part).arg(package);
@@ -206,46 +237,18 @@ fn pinned_version(module: &Module) -> Result<Option<String>> {
     })?))
 }
 
-/// Linker flags that embed the version. Without them, Kubernetes reports v0.0.0, and Helm renders
-/// offline for a very old cluster.
+/// Linker flags. Kubernetes reports v0.0.0 unless they embed its version.
 fn link_flags(module: &Module) -> Result<String> {
-    let kubernetes = MODULES.iter().find(|module| module.folder == "kubernetes");
-    let version = kubernetes
-        .map(pinned_version)
-        .transpose()?
-        .flatten()
-        .unwrap_or_default();
-    let mut numbers = version.trim_start_matches('v').split('.');
-    let (major, minor) = (numbers.next().unwrap_or("1"), numbers.next().unwrap_or("0"));
-    let values: Vec<(&str, &str, &str)> = match module.folder {
-        "kubernetes" => [
-            "k8s.io/component-base/version",
-            "k8s.io/client-go/pkg/version",
-        ]
-        .into_iter()
-        .flat_map(|package| {
-            [
-                ("gitVersion", version.as_str()),
-                ("gitMajor", major),
-                ("gitMinor", minor),
-            ]
-            .map(|(name, value)| (package, name, value))
-        })
-        .collect(),
-        "helm" => [
-            "helm.sh/helm/v3/pkg/chartutil",
-            "helm.sh/helm/v3/pkg/lint/rules",
-        ]
-        .into_iter()
-        .flat_map(|package| {
-            [("k8sVersionMajor", major), ("k8sVersionMinor", minor)]
-                .map(|(name, value)| (package, name, value))
-        })
-        .collect(),
-        _ => Vec::new(),
-    };
-    let variables = values
-        .iter()
-        .map(|(package, name, value)| format!(" -X {package}.{name}={value}"));
-    Ok(format!("-s -w{}", variables.collect::<String>()))
+    let mut flags = "-s -w".to_owned();
+    if module.folder == "kubernetes"
+        && let Some(version) = pinned_version(module)?
+    {
+        let minor = version.split('.').nth(1).unwrap_or("0");
+        for package in ["component-base/version", "client-go/pkg/version"] {
+            for (name, value) in [("Version", &*version), ("Major", "1"), ("Minor", minor)] {
+                flags += &format!(" -X k8s.io/{package}.git{name}={value}");
+            }
+        }
+    }
+    Ok(flags)
 }

@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 
 /// The file that shows that the harness created a folder's contents, and may delete them.
 pub const MARKER: &str = "created-by-cargo-e2e";
+
+/// The file that makes a cluster run the newest Kubernetes and Prometheus.
+pub const NEWEST: &str = "newest";
 /// The only entry of a new ext4 file system.
 pub const LOST_AND_FOUND: &str = "lost+found";
 /// The paths of sockets inside the folder must not exceed 107 bytes.
@@ -87,4 +90,9 @@ pub fn check_owner(state: &Path) -> Result<(), String> {
     } else {
         format!("{shown} holds other files; set FLOWER_E2E_STATE to a new folder")
     })
+}
+
+/// Whether the cluster in this folder runs the newest Kubernetes and Prometheus.
+pub fn has_newest(state: &Path) -> bool {
+    state.join(NEWEST).exists()
 }

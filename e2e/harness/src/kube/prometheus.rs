@@ -1,12 +1,13 @@
 //! Prometheus on the bridge's address. The agent maintains its configuration.
 
 use anyhow::Result;
-use flower_e2e_setup::debian::PROMETHEUS;
+use flower_e2e_setup::{debian::PROMETHEUS, state};
 
 use super::namespaces::start;
 use crate::net::{GATEWAY, PROMETHEUS_PORT};
 use crate::paths::Paths;
 use crate::process::{Daemon, check};
+use crate::programs;
 use crate::progress::wait_for;
 
 /// Starts it with nothing to scrape; the agent then fills the configuration in.
@@ -18,9 +19,14 @@ pub async fn up(paths: &Paths) -> Result<()> {
             &crate::agent::monitors::config(paths, &[]),
         )?;
     }
+    let newest = state::has_newest(paths.state());
     let mut daemon = Daemon {
         name: "prometheus".to_owned(),
-        exe: PROMETHEUS.program("prometheus")?,
+        exe: if newest {
+            programs::path("prometheus")?
+        } else {
+            PROMETHEUS.program("prometheus")?
+        },
         args: vec![
             format!("--config.file={}", config.display()),
             format!(
@@ -37,7 +43,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
     };
     // Debian's build does not embed its web pages.
     let pages = PROMETHEUS.root()?.join("usr/share/prometheus/web");
-    if pages.exists() {
+    if pages.exists() && !newest {
         let flag = format!("--web.local-assets={}", pages.display());
         daemon.args.push(flag);
     }

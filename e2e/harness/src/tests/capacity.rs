@@ -14,7 +14,6 @@ use crate::workload::Caller;
 
 pub mod catch_up;
 pub mod compaction;
-pub mod conversion;
 pub mod deployment;
 pub mod forecast;
 pub mod no_room;
@@ -80,7 +79,7 @@ async fn call_batches(flower: &Flower, name: &str, numbers: Range<u32>) -> Resul
 }
 
 /// Waits until `count` ready members satisfy `check`, and returns their reports.
-async fn members(
+pub(super) async fn members(
     flower: &Flower,
     what: &str,
     count: usize,

@@ -26,7 +26,7 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const GATEWAY_API: &str = "sigs.k8s.io/gateway-api@v1.5.1";
+const GATEWAY_API: &str = "sigs.k8s.io/gateway-api@v1.7.1";
 const PORT: u16 = 18_380;
 
 /// Installs the Gateway API's CRDs from its Go module.

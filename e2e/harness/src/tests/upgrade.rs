@@ -1,125 +1,131 @@
-//! A cluster created by an earlier release is upgraded and rolled back under load. It is then
-//! upgraded again and uses its first timer, which locks out a release without timers and still
-//! lets any other be rolled back to. Finally it gets a second group and tenants.
+//! A cluster created by the previous release is upgraded and rolled back under load. It is then
+//! upgraded again, uses its first timer, and can still be rolled back. Finally it gets a second
+//! group and tenants. Both versions are debug builds, because this proves formats and not speed.
 
 use anyhow::{Context, Result, ensure};
+use flower_api::{capacity::StorageFormat, report::Report};
 use serde_json::{Value, json};
 
 use super::{
-    Test, groups,
+    Test,
+    capacity::members,
+    groups,
     loaded::{self, Load},
 };
 use crate::cluster::Fixture;
 use crate::deploy::{CRDS, OPERATOR, OPERATOR_NAMESPACE, install};
-use crate::flavor::Flavor::{self, Previous, Release};
+use crate::flavor::Flavor;
 use crate::flower::{Flower, JOBS};
 use crate::progress::{step, wait_for};
 use crate::workload::Caller;
 
-/// From the first release, which supports only feature level 0.
-pub const FROM_AE76E98: Test = Test {
-    name: "upgrade-ae76e98",
-    description: "CRD, operator and image go from ae76e98 to this version and back under load, with a snapshot each way, then up again to a first timer, a lock-out, a second group and tenants",
-    run: |fixture| Box::pin(run(fixture, WITHOUT_TIMERS)),
+/// With the default storage settings.
+pub const DENSE: Test = Test {
+    name: "upgrade-c5342e0-dense",
+    description: "CRD, operator and image go from 0.6.0 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
+    run: |fixture| Box::pin(run(fixture, StorageFormat::Dense)),
 };
 
-/// From the second release, which supports feature levels up to 3.
-pub const FROM_26CF4D7: Test = Test {
-    name: "upgrade-26cf4d7",
-    description: "CRD, operator and image go from 26cf4d7 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
-    run: |fixture| Box::pin(run(fixture, Previous("26cf4d7"))),
+/// With state files that this version no longer creates.
+pub const PLAIN: Test = Test {
+    name: "upgrade-c5342e0-plain",
+    description: "the same for plain state files without checksums, which get checksums in the upgrade and become dense at the end",
+    run: |fixture| Box::pin(run(fixture, StorageFormat::Plain)),
 };
 
-/// From release 0.2.0, which supports feature levels up to 4 and dense storage.
-pub const FROM_DDBD74A: Test = Test {
-    name: "upgrade-ddbd74a",
-    description: "CRD, operator and image go from ddbd74a to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
-    run: |fixture| Box::pin(run(fixture, Previous("ddbd74a"))),
-};
+/// Release 0.6.0.
+pub const PREVIOUS: Flavor = Flavor::Previous("c5342e0");
+const CURRENT: Flavor = Flavor::Test;
+/// The highest feature level that both versions support. The next one waits for a day.
+const SHARED_LEVEL: u16 = 5;
 
-/// From release 0.3.0, which supports feature levels up to 5 and page checksums.
-pub const FROM_F759853: Test = Test {
-    name: "upgrade-f759853",
-    description: "CRD, operator and image go from f759853 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
-    run: |fixture| Box::pin(run(fixture, Previous("f759853"))),
-};
-
-/// From release 0.4.0, which has the formats and feature levels of 0.3.0.
-pub const FROM_5B47ADB: Test = Test {
-    name: "upgrade-5b47adb",
-    description: "CRD, operator and image go from 5b47adb to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
-    run: |fixture| Box::pin(run(fixture, Previous("5b47adb"))),
-};
-
-/// From release 0.5.0, which has the feature levels of 0.3.0.
-pub const FROM_83964B5: Test = Test {
-    name: "upgrade-83964b5",
-    description: "CRD, operator and image go from 83964b5 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
-    run: |fixture| Box::pin(run(fixture, Previous("83964b5"))),
-};
-
-/// From release 0.6.0, which has the feature levels of 0.3.0.
-pub const FROM_C5342E0: Test = Test {
-    name: "upgrade-c5342e0",
-    description: "CRD, operator and image go from c5342e0 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
-    run: |fixture| Box::pin(run(fixture, Previous("c5342e0"))),
-};
-
-const WITHOUT_TIMERS: Flavor = Previous("ae76e98");
-
-async fn run(fixture: Fixture, previous: Flavor) -> Result<String> {
-    allow_owner_changes(&fixture).await?;
-    install_operator(&fixture, previous).await?;
-    install_crd(&fixture, previous).await?;
+async fn run(fixture: Fixture, format: StorageFormat) -> Result<String> {
+    install_operator(&fixture, PREVIOUS).await?;
+    install_crd(&fixture, PREVIOUS).await?;
     let flower = Flower::new(&fixture, "db");
-    let spec = json!({"replicas": 3, "snapshot": {"afterLogBytes": "1Mi"}});
+    let is_plain = format == StorageFormat::Plain;
+    let mut spec = json!({"replicas": 3, "snapshot": {"afterLogBytes": "1Mi"}});
+    if is_plain {
+        spec["storage"] = json!({"format": format, "checksums": false});
+    }
     let load = Load::with(&flower, 8, spec).await?;
+    members(
+        &flower,
+        "the files are as the spec says, at level 0",
+        3,
+        |report| {
+            has_format(report, format)
+                && has_checksums(report) != is_plain
+                && level(report) == Some(0)
+        },
+    )
+    .await?;
 
-    install_crd(&fixture, Release).await?;
-    step("operator upgrade", switch_operator(&flower, Release)).await?;
-    step("image upgrade", roll(&flower, Release)).await?;
+    install_crd(&fixture, CURRENT).await?;
+    step("operator upgrade", switch_operator(&flower, CURRENT)).await?;
+    step("image upgrade", upgrade(&flower)).await?;
     load.wait_for_writes().await?;
-    step("snapshot from old to new", snapshot_from(&flower, previous)).await?;
-    step("image rollback", roll(&flower, previous)).await?;
+    step("snapshot from old to new", snapshot_from(&flower, PREVIOUS)).await?;
+    step("image rollback", roll(&flower, PREVIOUS)).await?;
     load.wait_for_writes().await?;
-    step("operator rollback", switch_operator(&flower, previous)).await?;
-    install_crd(&fixture, previous).await?;
-    step("snapshot from new to old", snapshot_from(&flower, Release)).await?;
+    step("operator rollback", switch_operator(&flower, PREVIOUS)).await?;
+    install_crd(&fixture, PREVIOUS).await?;
+    step("snapshot from new to old", snapshot_from(&flower, CURRENT)).await?;
     load.wait_for_writes().await?;
 
-    install_crd(&fixture, Release).await?;
-    install_operator(&fixture, Release).await?;
-    step("second image upgrade", roll(&flower, Release)).await?;
+    install_crd(&fixture, CURRENT).await?;
+    install_operator(&fixture, CURRENT).await?;
+    step("second image upgrade", upgrade(&flower)).await?;
     step("first timer", first_timer(&flower)).await?;
-    if previous == WITHOUT_TIMERS {
-        step("lock-out", is_locked_out(&flower, previous)).await?;
-    } else {
-        step("image rollback with timers", roll(&flower, previous)).await?;
-        load.wait_for_writes().await?;
-        step("third image upgrade", roll(&flower, Release)).await?;
+    step("image rollback with timers", roll(&flower, PREVIOUS)).await?;
+    load.wait_for_writes().await?;
+    step("third image upgrade", upgrade(&flower)).await?;
+    if is_plain {
+        step("conversion", make_dense(&flower)).await?;
     }
     let tenants = step("second group and tenants", groups::grow(&flower)).await?;
     load.wait_for_writes().await?;
+    for (pod, report) in flower.all_reports().await? {
+        let level = level(&report);
+        ensure!(
+            level <= Some(SHARED_LEVEL),
+            "{pod} has the level {level:?}, which rules out a rollback"
+        );
+    }
     Ok(format!("{}; {tenants}", load.finish().await?))
 }
 
-/// The local API server enforces OwnerReferencesPermissionEnforcement, which the roles of releases
-/// before 0.3.0 do not allow for. The test `rbac` checks that the current role does.
-async fn allow_owner_changes(fixture: &Fixture) -> Result<()> {
-    let (group, name) = ("rbac.authorization.k8s.io", "owner-references");
-    let (version, metadata) = (format!("{group}/v1"), json!({"name": name}));
-    let role = json!({
-        "apiVersion": version, "kind": "Role", "metadata": metadata,
-        "rules": [{"apiGroups": [""], "resources": ["secrets", "serviceaccounts"], "verbs": ["delete"]}],
-    });
-    let binding = json!({
-        "apiVersion": version, "kind": "RoleBinding", "metadata": metadata,
-        "roleRef": {"apiGroup": group, "kind": "Role", "name": name},
-        "subjects": [{"kind": "ServiceAccount", "namespace": OPERATOR_NAMESPACE, "name": OPERATOR}],
-    });
-    fixture.apply(&role).await?;
-    fixture.apply(&binding).await?;
-    Ok(())
+/// Changes to this version's image, which raises the level and adds checksums by itself.
+async fn upgrade(flower: &Flower) -> Result<()> {
+    roll(flower, CURRENT).await?;
+    let what = format!("the files have checksums, at level {SHARED_LEVEL}");
+    let is_upgraded =
+        |report: &Report| has_checksums(report) && level(report) == Some(SHARED_LEVEL);
+    members(flower, &what, 3, is_upgraded).await.map(drop)
+}
+
+async fn make_dense(flower: &Flower) -> Result<()> {
+    let dense = StorageFormat::Dense;
+    flower.change(json!({"storage": {"format": dense}})).await?;
+    flower.ready().await?;
+    let is_dense = |report: &Report| has_format(report, dense);
+    members(flower, "the files are dense", 3, is_dense)
+        .await
+        .map(drop)
+}
+
+fn level(report: &Report) -> Option<u16> {
+    report.feature_levels.map(|levels| levels.current)
+}
+
+fn has_checksums(report: &Report) -> bool {
+    report.integrity.as_ref().is_some_and(|file| file.checksums)
+}
+
+fn has_format(report: &Report, format: StorageFormat) -> bool {
+    report
+        .resources
+        .is_some_and(|now| now.storage_format == Some(format))
 }
 
 async fn first_timer(flower: &Flower) -> Result<()> {
@@ -131,33 +137,6 @@ async fn first_timer(flower: &Flower) -> Result<()> {
         ensure!(set.status == 200, "{}", set.body);
         let next = caller.query("outbox.next", "fresh", &args).await?;
         ensure!(next.is_object(), "the queue is empty");
-        Ok(())
-    })
-    .await
-}
-
-/// The previous release refuses a member's data and leaves it intact.
-async fn is_locked_out(flower: &Flower, previous: Flavor) -> Result<()> {
-    let (fixture, pod) = (&flower.fixture, flower.follower().await?);
-    let member = flower.member(&pod).await?;
-    set_image(fixture, &pod, &previous.image("flower")).await?;
-    wait_for("the previous release refuses to start", || async {
-        let log = fixture
-            .cluster
-            .kubectl(&["-n", &fixture.namespace, "logs", &pod])
-            .await?;
-        ensure!(
-            log.contains("identity.json has format 2"),
-            "no refusal in the log"
-        );
-        Ok(())
-    })
-    .await?;
-    let image = Release.image("flower");
-    set_image(fixture, &pod, &image).await?;
-    wait_for("the member is back with its data", || async {
-        all_run(&flower.pods().await?, &image)?;
-        ensure!(flower.member(&pod).await? == member, "it was replaced");
         Ok(())
     })
     .await
@@ -197,12 +176,12 @@ async fn install_operator(fixture: &Fixture, flavor: Flavor) -> Result<()> {
 }
 
 /// Changes the operator's version, and with it the default node image. That must neither change
-/// the pod template nor restart a pod. Only the first release rewrites newer templates.
+/// the pod template nor restart a pod.
 async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
     let (before, template) = (flower.incarnations().await?, pod_template(flower).await?);
     install_operator(&flower.fixture, flavor).await?;
     // A new generation that leaves the pods alone shows when this operator has reconciled.
-    let policy = if flavor == Release {
+    let policy = if flavor == CURRENT {
         "Retain"
     } else {
         "Delete"
@@ -217,7 +196,7 @@ async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
     );
     let now = pod_template(flower).await?;
     ensure!(
-        now == template || flavor == WITHOUT_TIMERS,
+        now == template,
         "the pod template changed from {template} to {now}"
     );
     Ok(())

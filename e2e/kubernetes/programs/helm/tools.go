@@ -3,4 +3,4 @@
 // Package helm pins the program that installs the charts.
 package helm
 
-import _ "helm.sh/helm/v3/cmd/helm"
+import _ "helm.sh/helm/v4/cmd/helm"

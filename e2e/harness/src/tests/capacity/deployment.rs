@@ -4,10 +4,15 @@ use anyhow::{Context, Result, ensure};
 use flower_api::limits::MIB;
 use serde_json::json;
 
-use super::{BULK, batches, ensure_one_expansion, event, start};
+use super::{BULK, batches, ensure_one_expansion, event};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
-use crate::tests::{Test, conditions::reported, loaded, plugin::plugin};
+use crate::tests::{
+    Test,
+    conditions::reported,
+    loaded::{self, Load},
+    plugin::plugin,
+};
 
 /// The test.
 pub const TEST: Test = Test {
@@ -16,7 +21,7 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-/// In the plain format, the entries of these indexes take more than a volume of 300 MiB has left.
+/// The entries of these indexes take more than a volume of 300 MiB has left.
 fn indexes() -> String {
     let index = |n| format!(r#"byText{n}: ["n", "text"]"#);
     format!(
@@ -25,12 +30,18 @@ fn indexes() -> String {
     )
 }
 
+/// [`BULK`] with unrelated texts, so that the state file cannot store one as a delta of another.
+fn unrelated_rows() -> String {
+    let random = r#"Array.from({ length: 150 }, noise).join("")"#;
+    BULK.replace("text.slice(i * 10, i * 10 + 1500)", random)
+}
+
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
-    let spec = json!({"replicas": 1, "storage": {"size": "300Mi", "format": "Plain", "storageClassName": "flower-expandable"}});
-    let load = start(&flower, spec).await?;
+    let spec = json!({"replicas": 1, "storage": {"size": "300Mi", "storageClassName": "flower-expandable"}});
+    let load = Load::extended(&flower, 2, spec, &unrelated_rows()).await?;
     batches(&flower, "fill", 50).await?;
-    let next = loaded::app(&BULK.replace(r#"byN: ["n"]"#, &indexes())).await?;
+    let next = loaded::app(&unrelated_rows().replace(r#"byN: ["n"]"#, &indexes())).await?;
     let folder = tempfile::tempdir()?;
     let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "ledger"}, "data": {"app.js": next}});
     std::fs::write(folder.path().join("app.json"), map.to_string())?;
