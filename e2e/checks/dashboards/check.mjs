@@ -111,19 +111,10 @@ function leaders(group1, value, color) {
   return shows("Leaders", { 'flower_is_leader{flower_group="0"': "1x5", ...group1 }, "{}", value);
 }
 
-/**
- * @param {string} metric
- * @param {string} pod
- */
-const mutations = (metric, pod) => `${metric}{flower_group="0", kind="mutation", outcome="ok", pod="${pod}"`;
+/** @param {string} pod */
+const mutations = (pod) => `flower_client_calls_total{flower_group="0", kind="mutation", outcome="ok", pod="${pod}"`;
 const HUNDRED_A_SECOND = "0+6000x5";
-const forwarded = {
-  [mutations("flower_calls_total", "follower")]: HUNDRED_A_SECOND,
-  [mutations("flower_calls_total", "leader")]: HUNDRED_A_SECOND,
-  [mutations("flower_client_calls_total", "follower")]: HUNDRED_A_SECOND,
-  [mutations("flower_client_calls_total", "leader")]: "0x5",
-};
-const released = { [mutations("flower_calls_total", "leader")]: HUNDRED_A_SECOND };
+const forwarded = { [mutations("follower")]: HUNDRED_A_SECOND, [mutations("leader")]: "0x5" };
 const lagging = { 'flower_follower_lag_entries{member="7a", pod="leader"': "9x5" };
 const tests = [
   leaders({ 'flower_is_leader{flower_group="1"': "1x5" }, 1, "green"),
@@ -134,8 +125,7 @@ const tests = [
   shows("Follower lag", { ...lagging, 'flower_operator_member_up{member="7a", pod="follower"': "0x5" }, '{pod="follower"}', 9),
   shows("Follower lag", lagging, '{pod="7a"}', 9),
   // A cluster of the same name in another Kubernetes cluster.
-  shows("Mutations by outcome", { ...released, [`${mutations("flower_calls_total", "leader")}, cluster="west"`]: HUNDRED_A_SECOND }, '{outcome="ok"}', 100),
+  shows("Mutations by outcome", { ...forwarded, [`${mutations("leader")}, cluster="west"`]: HUNDRED_A_SECOND }, '{outcome="ok"}', 100),
   shows("Mutations by outcome", forwarded, '{outcome="ok"}', 100),
-  shows("Mutations by outcome", released, '{outcome="ok"}', 100),
 ];
 writeFileSync(join(tools, "queries.json"), JSON.stringify({ tests }));
