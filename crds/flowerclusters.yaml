@@ -3322,8 +3322,8 @@ spec:
                     type: object
                   checksums:
                     description: |-
-                      Page checksums of the state files. Setting it converts them by rolling restart. When absent,
-                      existing groups stay as they are, and new ones have checksums unless their format is Plain.
+                      Has no effect, because every state file gets page checksums when it is opened. Changing it
+                      restarts the pods.
                     nullable: true
                     type: boolean
                   compaction:
@@ -3950,7 +3950,7 @@ spec:
                             - Broken
                             type: string
                           version:
-                            description: Flower version.
+                            description: Flower version that the pod reported last.
                             nullable: true
                             type: string
                         required:

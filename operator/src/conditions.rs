@@ -235,10 +235,12 @@ reasons! {
     Compacting,
     RequestRefused,
     MaintenanceFailed,
+    // Releases
+    UpgradeRequired,
+    SettingRemoved,
     // Groups
     GroupsInvalid,
     WaitingForGroups,
-    UpgradeRequired,
     GroupsRegistered,
     PartitionsFailed,
     PartitionsRejected,

@@ -95,10 +95,7 @@ async fn ask(cluster: &Cluster, tokens: &Tokens, pod: &str) -> Result<MemoryAdvi
         cluster.name
     );
     let resources = report.resources.unwrap_or_default();
-    let why = match resources.memory_account {
-        Some(_) => "it has just started or been resized; retry in half a minute",
-        None => "its version of Flower does not measure this; upgrade spec.image",
-    };
+    let why = "it has just started or been resized; retry in half a minute";
     resources.memory_advice.context(why)
 }
 

@@ -118,7 +118,6 @@ pub async fn observe(
     if let Some(admin) = connect(ctx, cluster, &observed) {
         let (nodes, locked_out) = nodes(ctx, &*admin, cluster, &observed.pods).await;
         observed.nodes = nodes;
-        observed.foreign_addresses = groups::foreign_addresses(cluster, &observed);
         // Nodes load a changed Secret one by one, so the leader may be among those that reject the
         // tokens.
         let view = RaftView::of(&cluster.name, cluster.group, &observed);

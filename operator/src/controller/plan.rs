@@ -42,6 +42,7 @@ mod memory_scaling;
 pub(super) mod origin;
 pub mod recovery;
 pub(super) mod refusals;
+pub(super) mod releases;
 pub(super) mod removal;
 mod replacement;
 pub(super) mod resize;
@@ -57,7 +58,6 @@ pub(super) mod standby;
 pub mod step;
 pub(super) mod storage;
 pub(super) mod stranded;
-pub(super) mod support;
 pub(crate) mod tasks;
 pub(super) mod template;
 pub mod volumes;
@@ -174,7 +174,7 @@ impl<'a> Facts<'a> {
     pub(crate) fn requested(self, ordinal: Ordinal, key: &str) -> bool {
         self.annotation(ordinal, key) == Some("true")
     }
-    /// `None` for nodes that are unreachable, too old to report it, or not of this cluster.
+    /// `None` for nodes that are unreachable, broken, or not of this cluster.
     fn capacity(self, ordinal: Ordinal) -> Option<&'a Capacity> {
         let report = self.observed.report(ordinal)?;
         let ours = report.identity.cluster.as_ref()? == self.observed.status.cluster_id.as_ref()?;
@@ -230,8 +230,7 @@ fn plan_within(facts: Facts<'_>, limits: &Limits) -> Plan {
         configuration: view.as_ref().ok().map(|view| view.configuration.version),
         requeue: Requeue::Later,
     };
-    if let Some(hold) = standstill(facts, view.as_ref().ok()).or_else(|| groups::unsupported(facts))
-    {
+    if let Some(hold) = standstill(facts, view.as_ref().ok()) {
         plan.apply = false;
         plan.hold = Some(hold);
         plan.requeue = Requeue::Soon;

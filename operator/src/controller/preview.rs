@@ -1,6 +1,7 @@
 //! Predicts what the operator would do about a changed spec, for `kubectl flower plan`. For a
 //! FlowerCluster it describes the planner's result, and adds the risks of the new settings.
 
+use flower_api::capacity::StorageFormat;
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
@@ -104,6 +105,12 @@ pub fn observed_cluster(
             for why in plan.refusals(&state) {
                 effects.add(Refused, why);
             }
+            match (&plan.release, plan.is_withheld) {
+                (Some(hold), true) => effects.add(Refused, &hold.message),
+                (Some(hold), false) => effects.add(Info, &hold.message),
+                (None, true) => effects.add(Restart, PINNED),
+                (None, false) => {}
+            }
             if let Some(risk) = backup_risk(&state.groups, &plan.status) {
                 effects.add(DataAtRisk, risk.message);
             }
@@ -178,6 +185,7 @@ fn autoscaling(live: Option<&FlowerCluster>, wanted: &FlowerCluster, effects: &m
     }
 }
 
+const PINNED: &str = "some pods run a release before 0.6.0, so the other changes of the pod template follow the image in a second rolling restart";
 const UNPROTECTS: &str = "turns deletion protection off";
 const ONE_COPY: &str = "one volume holds the only live copy of each group's data";
 
@@ -256,7 +264,7 @@ fn pods(new: &ValidatedCluster, plan: &ClusterPlan, effects: &mut Effects) {
     add(WorkKind::Resize, Info, &|n| {
         let pods = counted(n, "pod");
         format!(
-            "resizes {pods} in place; a pod restarts if its worker count changes or its version cannot shrink. If its node lacks room, it moves or keeps its old resources"
+            "resizes {pods} in place; a pod restarts if its worker count changes or it cannot give up that much memory. If its node lacks room, it moves or keeps its old resources"
         )
     });
     add(WorkKind::Repair, Restart, &|n| match n {
@@ -377,15 +385,10 @@ fn settings(
     wanted: &FlowerCluster,
     effects: &mut Effects,
 ) {
-    if let Some(format) = new
-        .capacity
-        .format
-        .filter(|new| old.capacity.format != Some(*new))
-    {
-        let message = format!(
-            "converts the state files that are not {}; each pod needs room for a second copy",
-            format.name()
-        );
+    let is_dense = |one: &ValidatedCluster| one.capacity.format == Some(StorageFormat::Dense);
+    if is_dense(new) && !is_dense(old) {
+        let message =
+            "converts the state files that are not dense; each pod needs room for a second copy";
         effects.add(Info, message);
     }
     let bundle =
@@ -400,10 +403,7 @@ fn settings(
     }
     if let (Some(old), Some(new)) = (&old.backup, &new.backup) {
         if (&old.schedule, &old.drill_schedule) != (&new.schedule, &new.drill_schedule) {
-            effects.add(
-                Info,
-                "changes the backup schedules; only pods of release 0.2.0 restart for that",
-            );
+            effects.add(Info, "changes the backup schedules, without a restart");
         }
         if new.suspended && !old.suspended {
             effects.add(DataAtRisk, "suspends scheduled snapshots and drills");

@@ -297,7 +297,7 @@ fn member(inputs: &Inputs<'_>, ordinal: Ordinal) -> MemberStatus {
             (Some(view), Some(id)) => view.caught_up(id),
             _ => false,
         },
-        version: report.map(|report| report.identity.version.clone()),
+        version: (inputs.observed.version(inputs.cluster, ordinal)).map(str::to_owned),
         last_oom_kill: oom_killed
             .max(recorded_oom_kill(inputs, ordinal))
             .map(|at| at.to_string()),

@@ -34,12 +34,12 @@ pub struct Storage {
     /// Automatic compaction of the state file.
     #[serde(default)]
     pub compaction: Compaction,
-    /// Format of the state files. Setting it converts them by rolling restart. When absent, existing
-    /// groups keep theirs, and new ones are dense.
+    /// Dense converts plain state files by rolling restart. New groups are dense anyway. Plain has no
+    /// effect, because no file is converted back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<flower_api::capacity::StorageFormat>,
-    /// Page checksums of the state files. Setting it converts them by rolling restart. When absent,
-    /// existing groups stay as they are, and new ones have checksums unless their format is Plain.
+    /// Has no effect, because every state file gets page checksums when it is opened. Changing it
+    /// restarts the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksums: Option<bool>,
 }

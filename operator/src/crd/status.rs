@@ -237,7 +237,7 @@ pub struct MemberStatus {
     pub state: MemberState,
     /// Whether the member is reachable and within 1,024 entries of the commit index.
     pub caught_up: bool,
-    /// Flower version.
+    /// Flower version that the pod reported last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// Time of the last observed OOM kill of this pod, in RFC 3339 format.

@@ -114,7 +114,7 @@ async fn no_canary_is_left_behind() {
 #[tokio::test(start_paused = true)]
 async fn a_bundle_that_cannot_be_checked_is_not_deployed() {
     type Change = fn(&Fleet);
-    let cases: [(Change, &str, &str); 3] = [
+    let cases: [(Change, &str, &str); 2] = [
         (
             |fleet| {
                 fleet
@@ -125,11 +125,6 @@ async fn a_bundle_that_cannot_be_checked_is_not_deployed() {
             },
             "Progressing",
             "CanaryBlocked",
-        ),
-        (
-            |fleet| fleet.catalog.lock().released = true,
-            "Progressing",
-            "UpgradeRequired",
         ),
         (
             |fleet| fleet.env.bundle("stricter"),

@@ -11,11 +11,7 @@ use flower_operator::controller::{
 };
 use serde_json::{Value, json};
 
-use super::support::{
-    IMAGE, flower_cluster,
-    test_env::{SET, TestEnv},
-    validated,
-};
+use super::support::{IMAGE, flower_cluster, test_env::TestEnv, validated};
 
 /// The fake clock, 2027-01-15T08:00:00Z.
 const NOW_MS: u64 = 1_800_000_000_000;
@@ -138,9 +134,8 @@ async fn a_gap_has_one_event_and_the_windows_before_it_stay_listed() {
     let earlier = second.nodes.0.lock().backup.window;
     archive(second, 200, 5);
     let latest = second.nodes.0.lock().backup.window;
-    // The leader in between runs a release that reports only the latest window.
-    for windows in [vec![earlier, latest], vec![], vec![earlier, latest]] {
-        second.nodes.0.lock().backup.windows = windows.into_iter().flatten().collect();
+    second.nodes.0.lock().backup.windows = earlier.into_iter().chain(latest).collect();
+    for _ in 0..2 {
         env.reconcile().await;
         let range = json!({ "from": "2027-01-15T07:50:00.000Z", "to": "2027-01-15T07:55:00.000Z" });
         let status = json!(env.status());
@@ -187,22 +182,6 @@ async fn a_flower_backup_completes_when_every_group_has_a_snapshot() {
     );
     env.edit(|spec| spec["backup"] = Value::Null);
     assert_eq!(request(&env, "third").await["phase"], "Failed");
-}
-
-#[tokio::test(start_paused = true)]
-async fn old_nodes_get_no_settings_that_would_stop_them() {
-    for (field, value) in [("backup", json!({ "store": store() })), ("tls", json!({}))] {
-        let mut env = TestEnv::formed(json!({})).await;
-        let before = env.api.get(SET);
-        env.nodes.0.lock().released = true;
-        env.edit(|spec| spec[field] = value);
-        env.run(3).await;
-        env.assert_holds("UpgradeRequired");
-        assert_eq!(env.api.get(SET), before);
-        env.nodes.0.lock().released = false;
-        env.run(1).await;
-        assert_ne!(env.api.get(SET), before);
-    }
 }
 
 #[tokio::test(start_paused = true)]

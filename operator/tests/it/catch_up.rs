@@ -40,14 +40,12 @@ async fn a_snapshot_is_requested_once_and_only_when_it_is_cheaper() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_is_honored_or_refused_and_then_removed() {
-    for (ordinal, new_nodes, event) in [
-        (2, true, "SnapshotRequested"),
-        (2, false, "RequestRefused"),
-        (1, true, "RequestRefused"),
-        (0, true, "RequestRefused"),
+    for (ordinal, event) in [
+        (2, "SnapshotRequested"),
+        (1, "RequestRefused"),
+        (0, "RequestRefused"),
     ] {
         let mut env = TestEnv::sizable(json!({})).await;
-        env.nodes.0.lock().reports_capacity = new_nodes;
         env.node(2, |node| node.up = false);
         env.nodes.0.lock().write(10);
         env.request(ordinal, "catch-up");

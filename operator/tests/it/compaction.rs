@@ -55,10 +55,7 @@ async fn a_request_overrides_the_conditions_for_automatic_compaction() {
 async fn the_holes_of_a_file_are_no_reason_to_compact_it() {
     let mut env = TestEnv::sizable(json!({})).await;
     bloat(&env, 1);
-    let resources = json!({ "volume": { "fileBytes": 2 << 20 } });
-    env.node(1, |node| {
-        node.resources = serde_json::from_value(resources).unwrap()
-    });
+    env.node(1, |node| node.state_disk_bytes = Some(2 << 20));
     env.settle().await;
     assert!(env.calls("compact").is_empty());
 }
@@ -150,4 +147,25 @@ async fn a_file_that_was_not_converted_at_startup_is_compacted_or_its_member_rep
         assert_eq!(env.calls("compact").len(), compactions);
         assert_eq!(env.calls("remove").len(), removals);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_file_is_converted_back() {
+    let storage = json!({ "format": "Plain", "checksums": false });
+    let mut env = TestEnv::sizable(json!({ "storage": storage })).await;
+    let (template, pods) = (env.template().to_string(), env.uids("pods"));
+    assert!(
+        template.contains("FLOWER_STORAGE_FORMAT") && template.contains("FLOWER_STORAGE_CHECKSUMS")
+    );
+    env.node(1, |node| {
+        node.resources = Some(Resources {
+            storage_format: Some(flower_api::capacity::StorageFormat::Dense),
+            conversion_pending: true,
+            ..Resources::default()
+        });
+    });
+    env.run(12).await;
+    env.assert_holds("AsDesired");
+    assert!(env.calls("compact").is_empty());
+    assert_eq!(env.uids("pods"), pods);
 }

@@ -116,32 +116,3 @@ async fn a_lost_fork_is_repeated_only_on_a_new_request() {
     }
     assert_eq!(calls(&env), ["fork 10.0.0.2", "fork 10.0.0.1"]);
 }
-
-#[tokio::test(start_paused = true)]
-async fn a_group_with_foreign_addresses_gets_no_call_but_does_get_a_new_image() {
-    for (ours, theirs) in [(".shop.", ".prod."), ("orders", "billing")] {
-        let mut env = TestEnv::formed(json!({ "replicas": 1 })).await;
-        for node in env.nodes.0.lock().nodes.values_mut() {
-            for address in node
-                .configuration
-                .as_mut()
-                .expect("a member")
-                .members
-                .values_mut()
-            {
-                *address = address.replace(ours, theirs);
-            }
-        }
-        let (before, pods, claims) = (calls(&env), env.uids("pods"), env.uids(CLAIMS));
-        annotate(&env, "shop/orders");
-        env.edit(|spec| {
-            spec["replicas"] = json!(3);
-            spec["image"] = json!("flower:2");
-        });
-        env.run(8).await;
-        assert!(env.condition("Degraded").starts_with("True CopiedVolumes"));
-        assert_eq!(calls(&env), before);
-        assert_ne!(env.uids("pods")[0], pods[0]);
-        assert_eq!(env.uids(CLAIMS)[0], claims[0]);
-    }
-}

@@ -8,7 +8,7 @@ use super::{
     restores::{KEY, declare},
     support::{
         tenants::{Fleet, wait},
-        test_env::{SET, TestEnv},
+        test_env::TestEnv,
         validated,
     },
 };
@@ -73,24 +73,6 @@ fn pods_start_without_their_keys_and_list_each_claim_once() {
         &json!("FLOWER_BACKUP_KEYS_FILE"),
     );
     assert_eq!(variable["value"], "/etc/flower/backup-keys/keys");
-}
-
-#[tokio::test(start_paused = true)]
-async fn nodes_that_cannot_encrypt_send_plaintext_only_where_they_already_do() {
-    let mut env = TestEnv::formed(json!({ "backup": { "store": store() } })).await;
-    let template =
-        |env: &TestEnv| env.api.get(SET).expect("the set")["spec"]["template"].to_string();
-    let before = template(&env);
-    env.edit(|spec| spec["backup"] = encrypted());
-    env.run(3).await;
-    env.assert_holds("UpgradeRequired");
-    assert_eq!(template(&env), before);
-    env.edit(|spec| spec["backup"]["store"]["url"] = json!("s3://bucket/encrypted"));
-    env.run(1).await;
-    assert!(!template(&env).contains("FLOWER_BACKUP_URL"));
-    env.nodes.0.lock().backup.can_encrypt = true;
-    env.run(1).await;
-    assert!(template(&env).contains("FLOWER_BACKUP_KEYS_FILE"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,8 +6,6 @@ use serde_json::{Value, json};
 
 use super::support::test_env::{SET, TestEnv, pod};
 
-const SECOND_SET: &str = "apps/v1/namespaces/shop/statefulsets/orders-g1";
-
 async fn with_groups(count: u32, spec: Value) -> TestEnv {
     let mut env = TestEnv::new(spec);
     env.bundle("first");
@@ -72,19 +70,6 @@ async fn registered_addresses_follow_the_replicas() {
         groups[1].nodes[2].admin,
         "orders-g1-2.orders-g1-peers.shop.svc:7702"
     );
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_new_group_waits_for_an_upgrade() {
-    let mut env = TestEnv::formed(json!({})).await;
-    env.nodes.0.lock().released = true;
-    env.add_group();
-    env.run(3).await;
-    env.assert_holds("UpgradeRequired");
-    assert_eq!(env.api.get(SECOND_SET), None);
-    env.nodes.0.lock().released = false;
-    env.settle().await;
-    assert!(env.status().groups[1].registered);
 }
 
 #[tokio::test(start_paused = true)]

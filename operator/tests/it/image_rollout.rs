@@ -152,29 +152,29 @@ async fn a_leader_that_keeps_failing_is_rolled_back() {
     env.assert_holds("no pod has served as leader");
 }
 
+/// Begins a rollout from an image that supports feature level 5, during which the data reaches `level`.
+async fn rising_to(level: u16, replicas: u32) -> TestEnv {
+    let mut env = ready(1, json!({ "replicas": replicas })).await;
+    let levels = |current, supported| Some(FeatureLevels { current, supported });
+    env.nodes.0.lock().feature_levels = levels(2, 5);
+    change_image(&env);
+    run(&mut env, 1, |_, _| {}).await;
+    env.nodes.0.lock().feature_levels = levels(level, 6);
+    env
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_level_that_the_previous_image_supports_allows_a_rollback() {
+    let mut env = rising_to(5, 3).await;
+    run(&mut env, 22, |node, new| node.up = !new).await;
+    assert_eq!(phase(&env), Some(RolloutPhase::RolledBack));
+    assert_eq!(updated(&env), [""; 0]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_unsafe_rollback_halts_instead() {
-    for (risk, replicas) in [
-        ("feature level 5", 3),
-        ("open journal", 3),
-        ("only copy", 1),
-    ] {
-        let mut env = ready(1, json!({ "replicas": replicas })).await;
-        let levels = |current| {
-            Some(FeatureLevels {
-                current,
-                supported: current.max(4),
-            })
-        };
-        match risk {
-            "open journal" => env.nodes.0.lock().released = true,
-            _ => env.nodes.0.lock().feature_levels = levels(2),
-        }
-        change_image(&env);
-        run(&mut env, 1, |_, _| {}).await;
-        if risk == "feature level 5" {
-            env.nodes.0.lock().feature_levels = levels(5);
-        }
+    for (risk, replicas, level) in [("feature level 6", 3, 6), ("only copy", 1, 5)] {
+        let mut env = rising_to(level, replicas).await;
         run(&mut env, 18, |node, new| node.up = !new).await;
         assert_eq!(phase(&env), Some(RolloutPhase::Halted), "{risk}");
         assert!(

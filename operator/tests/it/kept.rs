@@ -25,9 +25,7 @@ fn backup() -> Value {
 
 async fn two_groups(backup: Value) -> TestEnv {
     let mut env = TestEnv::new(json!({ "replicas": 1, "backup": backup }));
-    env.nodes.0.lock().backup.can_encrypt = true;
     env.add_group();
-    env.others[0].nodes.0.lock().backup.can_encrypt = true;
     env.settle().await;
     env
 }
@@ -133,18 +131,6 @@ async fn the_conditions_show_the_worst_group_and_outlast_a_failover() {
         assert!(env.condition("SnapshotsKept").starts_with(expected));
     }
     assert!(env.published("CopyFailed") && env.published("KeepFailed") && env.is("Ready"));
-}
-
-#[tokio::test(start_paused = true)]
-async fn older_nodes_get_neither_setting() {
-    let mut env =
-        TestEnv::formed(json!({ "backup": { "store": store("s3://bucket/shop") } })).await;
-    env.nodes.0.lock().backup.can_encrypt = false;
-    let before = env.api.get(SET);
-    env.edit(|spec| spec["backup"] = backup());
-    env.run(3).await;
-    env.assert_holds("does not support spec.backup.keep");
-    assert_eq!(env.api.get(SET), before);
 }
 
 #[tokio::test(start_paused = true)]

@@ -47,6 +47,7 @@ mod reconcile;
 mod recovery;
 mod reference;
 mod refused;
+mod releases;
 mod resize;
 mod restores;
 mod risks;

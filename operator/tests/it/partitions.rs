@@ -128,11 +128,6 @@ async fn bad_input_gets_a_condition_and_changes_nothing() {
         assert_eq!(fleet.summary(name), format!("Pending {reason}"));
         assert!(!fleet.is_held(name));
     }
-    fleet.catalog.lock().released = true;
-    fleet.create("old", 0, 1);
-    fleet.declare("old", json!({ "quota": { "watches": 1 } }));
-    wait(2).await;
-    assert_eq!(fleet.summary("old"), "Active UpgradeRequired");
     assert_eq!(fleet.calls(), [""; 0]);
 }
 

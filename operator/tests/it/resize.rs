@@ -37,15 +37,13 @@ async fn restarted(env: &mut TestEnv, before: &[Value]) -> Vec<bool> {
 
 #[tokio::test(start_paused = true)]
 async fn only_supported_changes_are_made_in_place() {
-    for (limits, new_image, old_nodes, restart) in [
-        (json!({ "memory": "1Gi" }), false, false, false),
-        (json!({ "memory": "1Gi" }), true, false, true),
-        (json!({ "memory": "1Gi" }), false, true, true),
-        (json!({ "memory": "400Mi" }), false, false, true),
-        (json!({ "memory": "1Gi", "cpu": 2 }), false, false, true),
+    for (limits, new_image, restart) in [
+        (json!({ "memory": "1Gi" }), false, false),
+        (json!({ "memory": "1Gi" }), true, true),
+        (json!({ "memory": "400Mi" }), false, true),
+        (json!({ "memory": "1Gi", "cpu": 2 }), false, true),
     ] {
         let mut env = TestEnv::sizable(json!({})).await;
-        env.nodes.0.lock().reports_capacity = !old_nodes;
         let before = env.uids("pods");
         limit(&env, limits.clone());
         if new_image {

@@ -10,7 +10,7 @@ use super::{
     plan::{case, check},
     support::{
         case::Case,
-        test_env::{SET, TestEnv, address},
+        test_env::{TestEnv, address},
     },
 };
 
@@ -288,33 +288,4 @@ async fn a_deferred_deployment_blocks_nothing_else() {
     ctx.settings.poll = Duration::ZERO;
     env.settle().await;
     assert!(env.is("AppDeployed") && env.is("Ready"));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_template_of_the_first_release_is_kept_until_the_spec_changes_it() {
-    let mut env = TestEnv::formed(json!({})).await;
-    let template = |env: &TestEnv| env.api.get(SET).unwrap()["spec"]["template"].clone();
-    env.change(SET, |set| {
-        set["metadata"]["annotations"] = json!({});
-        let annotations = &mut set["spec"]["template"]["metadata"]["annotations"];
-        annotations
-            .as_object_mut()
-            .unwrap()
-            .remove("flowerdb.dev/template-value-hash");
-    });
-    let pods = env.uids("pods");
-    env.settle().await;
-    let kept = template(&env);
-    assert_eq!(
-        kept["metadata"]["annotations"].as_object().unwrap().len(),
-        1
-    );
-    assert!(kept["spec"]["topologySpreadConstraints"].is_null());
-    assert_eq!(env.uids("pods"), pods);
-    env.api.take_log();
-    env.reconcile().await;
-    assert!(env.api.take_log().iter().all(|seen| seen.method == "GET"));
-    env.edit(|spec| spec["image"] = json!("registry.example/flower:2"));
-    env.settle().await;
-    assert!(template(&env)["spec"]["topologySpreadConstraints"].is_array());
 }

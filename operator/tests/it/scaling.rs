@@ -106,16 +106,6 @@ async fn an_outdated_status_deletes_no_group_that_is_in_use() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_older_release_keeps_its_registered_groups() {
-    let mut fleet = Fleet::operated(2, json!({})).await;
-    fleet.catalog.lock().released = true;
-    fleet.env.edit(|spec| spec["groups"] = json!(1));
-    fleet.run(20).await;
-    fleet.env.assert_holds("UpgradeRequired");
-    assert_eq!(groups(&fleet), [2; 3]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn groups_follow_lasting_usage_within_their_bounds() {
     let policy = json!({ "max": 2, "targetVolumePercent": 20, "scaleUpSeconds": 120, "scaleDownSeconds": 300 });
     let spec =
@@ -216,7 +206,7 @@ async fn an_edit_that_raises_the_limit_overrules_autoscaling_up_to_its_maximum()
 #[tokio::test(start_paused = true)]
 async fn the_recommendation_falls_only_when_every_member_has_seen_enough() {
     let env = TestEnv::sizable(json!({})).await;
-    // A member without days is an older node.
+    // A member without days has just started.
     for (needed_mib, days, expected) in [
         (256, [Some(0); 3], "512Mi"),
         (896, [Some(0); 3], "896Mi"),

@@ -9,13 +9,13 @@ use super::support::{
     test_env::{SET, TestEnv, pod},
 };
 
-/// A ready cluster with backups. Its nodes are of release 0.2.0 unless they are `live`.
-async fn with_backups(live: bool) -> TestEnv {
+/// A ready cluster with backups.
+async fn with_backups() -> TestEnv {
     let store = json!({ "url": "s3://bucket/shop", "workloadIdentity": true });
     let env = TestEnv::sizable(json!({ "backup": { "store": store } })).await;
     let mut nodes = env.nodes.0.lock();
-    (nodes.backup.enabled, nodes.backup.live_schedules) = (true, live);
-    nodes.backup.schedules = live.then(Schedules::default);
+    nodes.backup.enabled = true;
+    nodes.backup.schedules = Some(Schedules::default());
     drop(nodes);
     env
 }
@@ -31,7 +31,7 @@ fn stored(env: &TestEnv) -> Schedules {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_schedule_restarts_no_pod_and_is_stored_until_all_pods_have_it() {
-    let mut env = with_backups(true).await;
+    let mut env = with_backups().await;
     let before = env.uids("pods");
     set(&env, "schedule", json!("0 5 * * *"));
     set(&env, "drillSchedule", json!("0 6 * * 0"));
@@ -67,7 +67,7 @@ async fn a_new_schedule_restarts_no_pod_and_is_stored_until_all_pods_have_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_suspension_is_reported_once_it_is_stored_and_changes_no_template() {
-    let mut env = with_backups(true).await;
+    let mut env = with_backups().await;
     let before = (env.api.get(SET), env.uids("pods"));
     set(&env, "suspend", json!(true));
     env.run(1).await;
@@ -89,29 +89,6 @@ async fn a_suspension_is_reported_once_it_is_stored_and_changes_no_template() {
     );
     assert_eq!(env.api.get(SET).unwrap()["spec"], before.0.unwrap()["spec"]);
     assert_eq!(env.uids("pods"), before.1);
-}
-
-#[tokio::test(start_paused = true)]
-async fn older_nodes_restart_for_a_schedule_and_cannot_be_suspended() {
-    let mut env = with_backups(false).await;
-    let before = env.uids("pods");
-    set(&env, "schedule", json!("0 5 * * *"));
-    env.settle().await;
-    let restarted = env.uids("pods");
-    assert!(restarted.iter().all(|uid| !before.contains(uid)));
-    set(&env, "suspend", json!(true));
-    env.run(3).await;
-    env.assert_holds("UpgradeRequired");
-    assert!(
-        env.condition("BackupsSuspended")
-            .starts_with("False UpgradeRequired")
-    );
-    assert!(env.calls("schedules").is_empty());
-    assert_eq!(env.uids("pods"), restarted);
-
-    env.edit(|spec| spec["image"] = json!("flower:2"));
-    env.run(40).await;
-    assert!(env.uids("pods").iter().all(|uid| !restarted.contains(uid)));
 }
 
 #[test]

@@ -95,18 +95,6 @@ async fn a_source_goes_at_once_if_another_has_its_keys() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_nodes_keep_a_source_until_the_new_bundle_is_active() {
-    let mut env = with_secrets().await;
-    env.bundle("syntax error");
-    env.edit(|spec| spec["app"]["envFrom"] = sources(&["pay"]));
-    env.run(6).await;
-    assert_eq!(mounted(&env), ["mail", "pay"]);
-    env.bundle("second");
-    env.settle().await;
-    assert_eq!(mounted(&env), ["pay"]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_missing_value_is_named_in_a_condition() {
     let mut env = with_secrets().await;
     report(&env, &["MAIL", "PAY"], &["PAY"]);

@@ -388,7 +388,6 @@ async fn plaintext_backups_of_an_encrypted_archive_cause_warnings_from_the_start
 #[tokio::test(start_paused = true)]
 async fn a_planned_promotion_waits_until_the_pods_have_the_backup_keys() {
     let mut env = following().await;
-    groups(&env).for_each(|group| group.nodes.0.lock().backup.can_encrypt = true);
     for field in ["restore", "backup"] {
         env.edit(|spec| spec[field]["encryption"] = json!({ "secretName": "keys" }));
     }

@@ -1,7 +1,7 @@
 //! `spec.tls`, with real certificates. Pods load the Secret at different times, and after every
 //! pass each pair of them must still be able to connect.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::tls::{Mode, TlsStatus};
 use flower_operator::{
@@ -272,4 +272,20 @@ fn certificates_stay_valid_for_twenty_years_for_a_client_with_an_older_bundle() 
     history.retain(|one| one.ca_bundle.matches("BEGIN").count() == 1);
     history.dedup_by(|a, b| a.ca_bundle == b.ca_bundle);
     assert_eq!(history.len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pods_that_are_too_old_get_new_certificates_but_no_other_mode() {
+    let mut pods = Pods::start(json!({ "image": "flower:0.6.0", "tls": {} })).await;
+    let (before, template) = (pods.pki(), pods.env.template());
+    (0..3).for_each(|at| pods.env.node(at, |node| node.version = "0.5.0".to_owned()));
+    pods.env.edit(|spec| spec["tls"]["mode"] = json!("Accept"));
+    Arc::get_mut(&mut pods.env.ctx).expect("the one owner").now = || day(80);
+    for _ in 0..3 {
+        pods.env.reconcile().await;
+    }
+    pods.env.assert_holds("UpgradeRequired");
+    assert_ne!(pods.pki().identity, before.identity);
+    assert_eq!(pods.pki().mode, before.mode);
+    assert_eq!(pods.env.template(), template);
 }

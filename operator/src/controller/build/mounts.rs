@@ -20,9 +20,9 @@ pub(crate) const BACKUP_VARIABLE: &str = "FLOWER_BACKUP_URL";
 /// Set in exactly those pods that encrypt their backups.
 pub(crate) const KEYS_VARIABLE: &str = "FLOWER_BACKUP_KEYS_FILE";
 /// Set in exactly those pods that keep scheduled snapshots.
-pub(crate) const KEEP_VARIABLE: &str = "FLOWER_BACKUP_KEEP_DAILY";
+const KEEP_VARIABLE: &str = "FLOWER_BACKUP_KEEP_DAILY";
 /// Set in exactly those pods that copy their backups to a second store.
-pub(crate) const COPY_VARIABLE: &str = "FLOWER_BACKUP_COPY_URL";
+const COPY_VARIABLE: &str = "FLOWER_BACKUP_COPY_URL";
 const SCHEDULE_VARIABLE: &str = "FLOWER_BACKUP_SCHEDULE";
 const DRILL_VARIABLE: &str = "FLOWER_BACKUP_DRILL_SCHEDULE";
 const TLS_DIR: &str = "/etc/flower/tls";

@@ -99,22 +99,6 @@ pub(crate) fn with_schedules_of(
     Some(cluster)
 }
 
-/// Keeps a live template of the first release while the spec leaves it unchanged, because an
-/// operator upgrade alone must not change it. Only that release's templates lack the value hash.
-pub(crate) fn keep_first_template(
-    manifest: &mut Manifest,
-    cluster: &ValidatedCluster,
-    live: &Value,
-) {
-    let annotations = &live["spec"]["template"]["metadata"]["annotations"];
-    if annotations[labels::VALUE_HASH].is_null()
-        && annotations[labels::TEMPLATE_HASH] == template_hash(cluster)
-    {
-        manifest.object["spec"]["template"] = first_template(cluster);
-        manifest.object = sealed(manifest.object.take());
-    }
-}
-
 /// Keeps the live template, whatever the spec says.
 pub(crate) fn keep_template(manifest: &mut Manifest, live: &Value) {
     let mut template = live["spec"]["template"].clone();
@@ -129,27 +113,43 @@ pub(crate) fn keep_template(manifest: &mut Manifest, live: &Value) {
     manifest.object = sealed(manifest.object.take());
 }
 
+/// Like [`keep_template`], but takes the spec's image. No spec yields the resulting template, so
+/// its hash also replaces those that would let a pod pass for one of some spec.
+pub(crate) fn keep_template_but_image(
+    manifest: &mut Manifest,
+    cluster: &ValidatedCluster,
+    live: &Value,
+) {
+    let mut live = live.clone();
+    let template = &mut live["spec"]["template"];
+    let containers = template["spec"]["containers"].as_array_mut();
+    let container = containers.and_then(|all| all.iter_mut().find(|one| one["name"] == CONTAINER));
+    if let Some(container) = container.filter(|one| one["image"] != cluster.image) {
+        container["image"] = json!(cluster.image);
+        for key in [
+            labels::TEMPLATE_HASH,
+            labels::VALUE_HASH,
+            labels::SHAPE_HASH,
+        ] {
+            template["metadata"]["annotations"][key] = json!(template_hash(cluster));
+        }
+    }
+    keep_template(manifest, &live);
+}
+
 /// Records the additions of others to the template that stay. All later ones are undone.
 pub(crate) fn note_kept_edits(manifest: &mut Manifest, paths: &[&String]) {
     manifest.object["metadata"]["annotations"][labels::KEPT_EDITS] =
         json!(json!(paths).to_string());
 }
 
-/// The pod template of the first release.
-fn first_template(cluster: &ValidatedCluster) -> Value {
-    let mut template = bare_template(cluster);
-    Common::for_pods(cluster).fill(&mut template["metadata"]);
-    template["metadata"]["annotations"][labels::TEMPLATE_HASH] = json!(template_hash(cluster));
-    // Lets the conditions quote the last log line of a node that cannot start.
-    template["spec"]["containers"][0]["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
-    template
-}
-
 /// The complete pod template. Additions made here are not hashed, so rolling back the operator
 /// restarts nothing.
 pub(crate) fn template(cluster: &ValidatedCluster) -> Value {
-    let mut template = first_template(cluster);
+    let mut template = bare_template(cluster);
+    Common::for_pods(cluster).fill(&mut template["metadata"]);
     let annotations = &mut template["metadata"]["annotations"];
+    annotations[labels::TEMPLATE_HASH] = json!(template_hash(cluster));
     annotations[labels::VALUE_HASH] = json!(value_hash(cluster));
     annotations[labels::SHAPE_HASH] = json!(shape_hash(cluster));
     let default_container = &mut annotations["kubectl.kubernetes.io/default-container"];
@@ -165,6 +165,8 @@ pub(crate) fn template(cluster: &ValidatedCluster) -> Value {
         }]);
     }
     let container = &mut template["spec"]["containers"][0];
+    // Lets the conditions quote the last log line of a node that cannot start.
+    container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
     // A pod restored into another namespace must advertise that namespace, or its node could
     // not tell that its volume is a copy.
     let mut variables = vec![field_variable(NAMESPACE_VARIABLE, "metadata.namespace")];

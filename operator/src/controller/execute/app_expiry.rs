@@ -5,7 +5,7 @@ use flower_api::{
     admin::AdminError,
     errors,
     expiry::{Candidate, CountExpired},
-    requests, wire,
+    requests,
 };
 
 use super::{act::Stage, leader::Leader};
@@ -33,14 +33,8 @@ pub(in crate::controller) async fn check(stage: &Stage<'_>) -> Result<(), AdminE
         id: format!("{}/{}", stage.cluster.uid, stage.cluster.generation),
         bundle: Candidate::Source(stage.observed.bundle.clone().unwrap_or_default()),
     };
-    let warning = match Leader::at(stage).post(requests::CountExpired, call).await {
-        Err(error) if error.code() == Some(wire::code::NOT_FOUND) => {
-            let why = "the running version cannot count the rows that expire; upgrade spec.image";
-            refuses(stage).then(|| why.to_owned())
-        }
-        counted => counted?.deployment_warning(),
-    };
-    let Some(warning) = warning else {
+    let counted = Leader::at(stage).post(requests::CountExpired, call).await?;
+    let Some(warning) = counted.deployment_warning() else {
         return Ok(());
     };
     if refuses(stage) {

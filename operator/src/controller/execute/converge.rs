@@ -149,10 +149,10 @@ fn manifests(
             Some(Cleaned { live, .. }) if planned.limits.defers_template => {
                 build::statefulset::keep_template(manifest, live);
             }
-            Some(Cleaned { live, .. }) => {
-                build::statefulset::keep_first_template(manifest, &cluster, live);
+            Some(Cleaned { live, .. }) if planned.is_pinned => {
+                build::statefulset::keep_template_but_image(manifest, &cluster, live);
             }
-            None => {}
+            _ => {}
         }
         let kept = Vec::from_iter(set.iter().flat_map(|set| &set.kept));
         build::statefulset::note_kept_edits(manifest, &kept);

@@ -3,10 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flower_api::{
-    partitions::Partitioning,
-    report::{Lifecycle, Report},
-};
+use flower_api::partitions::Partitioning;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
@@ -19,7 +16,7 @@ use super::{
 };
 use crate::{
     context::Ctx,
-    controller::{observe, validate::ValidatedCluster},
+    controller::{build::mounts, observe, validate::ValidatedCluster},
     crd::FlowerClusterStatus,
     error::Error,
     names::Ordinal,
@@ -146,41 +143,16 @@ fn topology(groups: &[Group]) -> Topology {
     Topology {
         registered: leader.map(|report| report.partitioning.clone().unwrap_or_default().groups),
         formed: if formed < least { 0 } else { formed },
-        unsupported: support(groups, |report| report.partitioning.is_some()) == Some(false),
-        better_leader: None,
     }
 }
 
-/// Whether all responding members have a feature; `None` if none responds.
-pub(in crate::controller) fn support(
-    groups: &[Group],
-    has: impl Fn(&Report) -> bool,
-) -> Option<bool> {
+/// Whether each live pod and pod template sets a variable.
+pub(in crate::controller) fn setting<'a>(
+    groups: &'a [Group],
+    variable: &'a str,
+) -> impl Iterator<Item = bool> {
     groups
         .iter()
-        .flat_map(|group| group.observed.reports())
-        .filter(|(_, report)| report.identity.lifecycle == Lifecycle::Member)
-        .map(|(_, report)| has(report))
-        .min()
-}
-
-/// Finds nodes that run consensus with addresses of another namespace or name. Older node
-/// versions do so on a copied volume.
-pub fn foreign_addresses(
-    cluster: &ValidatedCluster,
-    observed: &Observed,
-) -> BTreeMap<Ordinal, String> {
-    let (name, group) = (&cluster.name, cluster.group);
-    let is_ours = |address: &str| {
-        name.ordinal_of_address(group, address)
-            .is_some_and(|ordinal| address == name.peer_address(&cluster.namespace, group, ordinal))
-    };
-    observed
-        .reports()
-        .filter(|(_, report)| report.identity.lifecycle == Lifecycle::Member)
-        .filter_map(|(ordinal, report)| {
-            let mut addresses = report.configuration.as_ref()?.members.values();
-            Some((ordinal, addresses.find(|one| !is_ours(one))?.clone()))
-        })
-        .collect()
+        .flat_map(|group| group.observed.pod_specs())
+        .map(move |pod| mounts::sets(pod, variable))
 }

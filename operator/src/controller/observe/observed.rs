@@ -23,6 +23,7 @@ use serde_json::Value;
 use crate::{
     amount::Amount,
     controller::build::{CONTAINER, Kind, mounts},
+    controller::validate::ValidatedCluster,
     crd::{FlowerClusterStatus, status::GroupStatus},
     labels,
     names::Ordinal,
@@ -46,8 +47,6 @@ pub struct Observed {
     pub pki: Option<Pki>,
     /// The admission error that keeps a missing pod from being created.
     pub pod_rejected: Option<String>,
-    /// Nodes whose Raft configuration has an address outside this FlowerCluster, and that address.
-    pub foreign_addresses: BTreeMap<Ordinal, String>,
     /// The complete objects behind `pods`.
     pub pod_objects: BTreeMap<Ordinal, Pod>,
     /// Pods by ordinal.
@@ -85,10 +84,6 @@ pub struct Topology {
     pub registered: Option<Vec<GroupAddresses>>,
     /// Number of groups, counted from 0, that are ready to be registered.
     pub formed: u32,
-    /// Some member runs a version without support for groups.
-    pub unsupported: bool,
-    /// Not used.
-    pub better_leader: Option<Ordinal>,
 }
 
 impl Topology {
@@ -419,6 +414,18 @@ impl Observed {
             Some(NodeView::Reported(report)) => Some(report),
             _ => None,
         }
+    }
+    /// The version that a pod reports. While it is silent, its last report counts if it has the
+    /// image that was rolled out last.
+    pub(crate) fn version(&self, cluster: &ValidatedCluster, ordinal: Ordinal) -> Option<&str> {
+        if let Some(report) = self.report(ordinal) {
+            return Some(&report.identity.version);
+        }
+        let image = self.pods.get(&ordinal)?.image.as_ref();
+        image.filter(|image| self.status.image.as_ref() == Some(image))?;
+        let pod = cluster.name.pod(cluster.group, ordinal);
+        let mut members = self.group(cluster.group)?.members.iter();
+        members.find(|member| member.pod == pod)?.version.as_deref()
     }
     /// Whether any pod has run this image. An image that cannot be pulled is no fallback.
     pub fn has_run(&self, image: &str) -> bool {

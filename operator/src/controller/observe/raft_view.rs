@@ -86,11 +86,6 @@ impl RaftView {
     /// If there is no such leader, or there are two in one term or from independent recoveries.
     pub fn of(name: &ClusterName, group: GroupId, observed: &Observed) -> Result<Self, NoLeader> {
         let (leader_ordinal, report) = leader(group, observed)?;
-        // A leader with foreign addresses could replicate a call to the cluster that it was copied
-        // from.
-        if observed.foreign_addresses.contains_key(&leader_ordinal) {
-            return Err(NoLeader::None);
-        }
         let (Some(leader), Some(configuration)) =
             (report.identity.member, report.configuration.clone())
         else {
@@ -172,7 +167,7 @@ impl RaftView {
                     })
             })
     }
-    /// How a member catches up; `None` if it is not behind, or the leader is too old to say.
+    /// How a member catches up; `None` if it is not behind.
     pub(crate) fn catch_up(&self, observed: &Observed, id: MemberId) -> Option<FollowerCatchUp> {
         catch_up(observed.report(self.leader_ordinal)?, id)
     }

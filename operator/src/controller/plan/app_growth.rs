@@ -18,7 +18,7 @@ use super::{
 use crate::{
     amount::Amount,
     conditions::Reason,
-    controller::observe::{groups::Group, is_unsupported},
+    controller::observe::groups::Group,
     crd::growth::{AppGrowthStatus, GroupGrowthStatus},
     names::Ordinal,
 };
@@ -97,7 +97,6 @@ fn record(
 ) -> AppGrowthStatus {
     let lines = match response {
         Ok(growth) => growth.lines(),
-        Err(error) if is_unsupported(error) => Vec::new(),
         Err(error) => vec![format!("not predicted: {error}")],
     };
     if !lines.is_empty() {

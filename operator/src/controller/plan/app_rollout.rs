@@ -16,7 +16,7 @@ use super::{
 use crate::{
     conditions::Reason,
     context::PARTITIONS_REJECTED,
-    controller::observe::{groups::Group, is_unsupported, observed::AppView},
+    controller::observe::{groups::Group, observed::AppView},
     crd::rollout::{AppPhase, AppPolicy, AppRolloutStatus},
 };
 
@@ -251,10 +251,6 @@ fn obstacle(hash: &str, error: &AdminError, plan: &mut ClusterPlan) -> Option<Ho
         _ => error.to_string(),
     };
     let refusal = match error.code() {
-        _ if is_unsupported(error) => {
-            let message = "the running version does not support spec.rollout.app; upgrade spec.image, or remove that field";
-            return Some(Hold::new(Reason::UpgradeRequired, message));
-        }
         Some(wire::code::UNKNOWN_PARTITION | wire::code::MALFORMED) => {
             let message = format!(
                 "bundle {hash:.12} cannot be checked; correct spec.rollout.app.partitions: {detail}"

@@ -65,9 +65,6 @@ fn request(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Result<Task, 
     let member = member
         .filter(|id| *id != view.leader)
         .ok_or("the pod is not a follower")?;
-    facts
-        .capacity(view.leader_ordinal)
-        .ok_or("the leader's version does not support it; upgrade spec.image")?;
     if !space::can_send(facts, view.leader_ordinal) {
         return Err("the leader has too little free space; raise spec.storage.size");
     }

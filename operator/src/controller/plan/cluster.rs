@@ -20,11 +20,11 @@ use super::{
     Facts, Hold, Plan, Requeue, Step, app_growth, app_rollout, drain, groups, hibernation,
     image_rollout::{self, Assignment},
     limits::Limits,
-    maintenance, memory_scaling, refusals, removal, resize, restore, schedules, specs, spread,
+    maintenance, memory_scaling, refusals, releases, removal, resize, restore, specs, spread,
     standby,
     tasks::{self, Task},
     template,
-    work::{self, PendingChange},
+    work::{self, PendingChange, WorkKind},
 };
 use crate::{
     conditions::Reason,
@@ -140,6 +140,10 @@ pub(in crate::controller) struct ClusterPlan {
     pub holds: Vec<Hold>,
     /// Why the wanted bundle is kept from the cluster.
     pub app: Option<Hold>,
+    /// The hold for pods that are too old, or for a variable that the wanted image refuses.
+    pub release: Option<Hold>,
+    /// Either of those keeps a part of the spec from the pods.
+    pub is_withheld: bool,
     pub groups: Vec<GroupPlan>,
     /// All that remains to be done to pods and volumes.
     pub work: Vec<PendingChange>,
@@ -172,6 +176,8 @@ pub(in crate::controller) struct GroupPlan {
     /// The spec to apply now, which lags behind the wanted one during a staged change.
     pub spec: ValidatedCluster,
     pub template_hash: String,
+    /// The StatefulSet keeps its template, and takes only the image of `spec`.
+    pub is_pinned: bool,
     pub limits: Limits,
     pub plan: Plan,
     /// Replaces `plan` in the status if the group refuses the bundle that it deploys.
@@ -212,10 +218,17 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
     }
     app_rollout::advance(state, &mut plan);
     app_growth::advance(state, &mut plan);
-    let wanted = specs::wanted(state, &mut plan);
-    let (staged, postponed) = specs::staged(state, &wanted);
+    let mut wanted = specs::wanted(state, &mut plan);
+    let guard = releases::guard(state, &wanted[0]);
+    if let Some(image) = &guard.kept_image {
+        for spec in &mut wanted {
+            spec.image.clone_from(image);
+        }
+    }
+    let staged = specs::staged(state, &wanted);
     let permission = maintenance::permission(state, &wanted[0]);
-    let assignments = image_rollout::advance(state, &staged, permission.is_granted(), &mut plan);
+    let may_restart = permission.is_granted() && !guard.halts_rollout();
+    let assignments = image_rollout::advance(state, &staged, may_restart, &mut plan);
     let mut governed = Vec::new();
     let each = state.groups.iter().zip(wanted).zip(staged).zip(assignments);
     for (((group, mut wanted), mut staged), assignment) in each {
@@ -227,18 +240,37 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
         (staged.image, wanted.image) = (image, final_image);
         limits.defers_deployment = plan.app.is_some();
         limits.defers_restarts = !permission.is_granted();
+        limits.pins_template = guard.pins_templates;
+        if guard.protects_pods {
+            limits.protected = group.observed.pods.keys().copied().collect();
+        }
         let is_final = wanted == staged;
-        let planned = plan_group(group, staged, limits);
-        let last = (!is_final).then(|| with_hash(wanted, group));
+        let mut planned = plan_group(group, staged, limits);
+        let is_new = group.observed.statefulset.is_none() && group.observed.claims.is_empty();
+        // There is no template to keep, and the spec's might not start.
+        let is_postponed = is_new && guard.hold.is_some();
+        if is_postponed {
+            (planned.plan.apply, planned.plan.step) = (false, Step::None);
+            planned.tasks.clear();
+        }
+        plan.is_withheld |= guard.refuses_image || planned.is_pinned || is_postponed;
+        let last = (!is_final).then(|| with_hash(wanted, group, &planned.limits));
         let facts = match &last {
-            Some((cluster, template_hash)) => Facts {
+            Some(HashedSpec {
+                spec: cluster,
+                template_hash,
+                ..
+            }) => Facts {
                 cluster,
                 observed: &group.observed,
                 template_hash,
             },
             None => planned.facts(group),
         };
-        let remaining = work::remaining(facts, group.view.as_ref(), &planned.limits);
+        let mut remaining = work::remaining(facts, group.view.as_ref(), &planned.limits);
+        remaining.retain(|change| {
+            !(guard.halts_rollout() && matches!(change.kind, WorkKind::Restart(_)))
+        });
         if permission.is_granted() || planned.limits.defers_restarts {
             governed.extend(remaining.iter().cloned());
         }
@@ -248,17 +280,13 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
     coordinate(state, &mut plan.groups);
     standby::moved::mark(state, &mut plan);
     maintenance::report(state, &permission, &governed, &mut plan);
-    add_holds(state, standby, postponed, &mut plan);
+    plan.release = guard.hold;
+    add_holds(state, standby, &mut plan);
     plan
 }
 
 /// Gives the groups' plans the holds that concern the whole cluster.
-fn add_holds(
-    state: &ClusterState,
-    standby: Option<Hold>,
-    postponed: Option<Hold>,
-    plan: &mut ClusterPlan,
-) {
+fn add_holds(state: &ClusterState, standby: Option<Hold>, plan: &mut ClusterPlan) {
     for GroupPlan { plan: group, .. } in &mut plan.groups {
         if group
             .hold
@@ -271,23 +299,49 @@ fn add_holds(
             group.prefer_unexpected(hold.clone());
         }
     }
-    for hold in state.tls.clone().into_iter().chain(postponed) {
+    if let Some(hold) = state.tls.clone() {
         plan.groups[0].plan.prefer_unexpected(hold);
     }
-    for (group, planned) in state.groups.iter().zip(&mut plan.groups) {
-        let hold = schedules::hold(planned.facts(group));
-        planned.plan.also(hold.filter(|_| planned.plan.apply));
+    let Some(hold) = &plan.release else { return };
+    for GroupPlan { plan: group, .. } in &mut plan.groups {
+        // These reasons describe a state that the user has asked for, and may be waiting for.
+        match group.hold.as_ref().map(|hold| hold.reason) {
+            Some(Reason::Paused | Reason::Hibernating | Reason::Hibernated | Reason::Following) => {
+                group.also(Some(hold.clone()));
+            }
+            _ => group.prefer_unexpected(hold.clone()),
+        }
     }
 }
 
-fn with_hash(mut spec: ValidatedCluster, group: &Group) -> (ValidatedCluster, String) {
-    spec.equivalent_template = template::equivalent_template(&spec, &group.observed);
-    let hash = statefulset::template_hash(&spec);
-    (spec, hash)
+/// A spec with the hash of the template that its pods are to have.
+struct HashedSpec {
+    spec: ValidatedCluster,
+    template_hash: String,
+    /// The hash is that of the live template with the spec's image.
+    is_pinned: bool,
+}
+
+fn with_hash(mut spec: ValidatedCluster, group: &Group, limits: &Limits) -> HashedSpec {
+    let pinned = (limits.pins_template)
+        .then(|| releases::pinned_hash(&spec, &group.observed))
+        .flatten();
+    let is_pinned = pinned.is_some();
+    spec.equivalent_template =
+        pinned.or_else(|| template::equivalent_template(&spec, &group.observed));
+    HashedSpec {
+        template_hash: statefulset::template_hash(&spec),
+        spec,
+        is_pinned,
+    }
 }
 
 fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> GroupPlan {
-    let (spec, template_hash) = with_hash(spec, group);
+    let HashedSpec {
+        spec,
+        template_hash,
+        is_pinned,
+    } = with_hash(spec, group, &limits);
     let facts = Facts {
         cluster: &spec,
         observed: &group.observed,
@@ -308,7 +362,10 @@ fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> Grou
     let mut tasks = tasks::due(facts, group.view.as_ref(), &plan, &checks.failed_expansions);
     tasks.retain(|task| limits.allows_replacement() || !matches!(task, Task::Compact { .. }));
     // The StatefulSet holds the only copy of the template in effect.
-    tasks.retain(|task| !limits.defers_template || *task != Task::RecreateStatefulSet);
+    let keeps_template = limits.defers_template || is_pinned;
+    tasks.retain(|task| !keeps_template || *task != Task::RecreateStatefulSet);
+    // The spec's shape is not that of a pinned template.
+    tasks.retain(|task| !(is_pinned && matches!(task, Task::RecordShape(_))));
     let rejoin = restore::rejoin_step(facts, &plan);
     let rejoins = rejoin.is_some();
     if let Some(step) = rejoin {
@@ -316,9 +373,7 @@ fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> Grou
     }
     let obstacle = match &plan.step {
         Step::Bootstrap { .. } | Step::Restore { .. } => checks.survey.and_then(|one| one.hold),
-        step if limits.defers_template => {
-            blocked_restart(facts, step, &checks.live_template.unresolved)
-        }
+        step if keeps_template => blocked_restart(facts, step, &checks.live_template.unresolved),
         step => blocked_restart(facts, step, &checks.unresolved),
     };
     let without_deployment = matches!(plan.step, Step::Deploy { .. }).then(|| {
@@ -331,6 +386,7 @@ fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> Grou
     GroupPlan {
         spec,
         template_hash,
+        is_pinned,
         limits,
         plan,
         without_deployment,

@@ -1,7 +1,10 @@
 //! Rolling compaction. The node stores the request and compacts at its next start; the rollout
 //! restarts any pod with a pending request. Pure.
 
-use flower_api::{capacity::CompactionResult, report::Footprint};
+use flower_api::{
+    capacity::{CompactionResult, StorageFormat},
+    report::Footprint,
+};
 
 use super::{Facts, Hold, Verdict, replacement, tasks::Task};
 use crate::{conditions::Reason, controller::observe::raft_view::RaftView, labels, names::Ordinal};
@@ -49,12 +52,17 @@ fn unconverted(facts: Facts<'_>, ordinal: Ordinal) -> Option<bool> {
     let failed = last.filter(|last| last.error.is_some());
     let age =
         |last: &CompactionResult| facts.observed.now.as_second() - (last.at_ms / 1_000) as i64;
-    let pending = facts
-        .observed
-        .report(ordinal)?
-        .resources?
-        .conversion_pending;
-    Some(pending && failed.is_none_or(|last| age(last) >= RETRY_SECONDS))
+    let report = facts.observed.report(ordinal)?;
+    let resources = report.resources?;
+    // Files are converted in one direction only, whatever else the spec or a node asks for.
+    let wants_dense = facts.cluster.capacity.format == Some(StorageFormat::Dense);
+    let is_behind = (wants_dense && resources.storage_format != Some(StorageFormat::Dense))
+        || report.integrity.as_ref().is_some_and(|one| !one.checksums);
+    Some(
+        resources.conversion_pending
+            && is_behind
+            && failed.is_none_or(|last| age(last) >= RETRY_SECONDS),
+    )
 }
 
 /// Whether the last result suggests that another compaction would at least halve the file.
@@ -96,16 +104,6 @@ pub(super) fn candidate(facts: Facts<'_>, view: &RaftView) -> Option<Ordinal> {
 }
 
 pub(super) fn task(facts: Facts<'_>, view: &RaftView) -> Option<Task> {
-    let too_old = facts.observed.reports().find(|(ordinal, report)| {
-        report.ready && report.capacity.is_none() && facts.requested(*ordinal, labels::COMPACT)
-    });
-    if let Some((ordinal, _)) = too_old {
-        return Some(Task::Decline {
-            ordinal,
-            request: labels::COMPACT,
-            why: "the pod's version does not support it; upgrade spec.image",
-        });
-    }
     let ordinal = candidate(facts, view).filter(|ordinal| has_space(facts, *ordinal))?;
     Some(Task::Compact {
         ordinal,

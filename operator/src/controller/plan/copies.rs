@@ -19,11 +19,6 @@ pub fn fork(facts: Facts<'_>) -> Verdict {
     let Facts {
         cluster, observed, ..
     } = facts;
-    if let Some((ordinal, address)) = observed.foreign_addresses.first_key_value() {
-        return update_pods(facts).unwrap_or_else(|| hold(format!(
-"pod {} runs a copy of the cluster at {address} on a Flower version that cannot isolate copies and may contact the source; send it no requests, and set spec.image to a version that has `flower fork`",
-facts.pod(*ordinal))));
-    }
     let has_members = observed
         .reports()
         .any(|(_, report)| report.identity.lifecycle == Lifecycle::Member);
@@ -122,7 +117,6 @@ fn update_pods(facts: Facts<'_>) -> Option<Verdict> {
     let observed = facts.observed;
     copies(observed)
         .map(|(ordinal, ..)| ordinal)
-        .chain(observed.foreign_addresses.keys().copied())
         .filter(|ordinal| keeps_volume(observed, *ordinal))
         .find_map(|ordinal| {
             Some(Verdict::Do(Step::RestartPod {

@@ -15,20 +15,6 @@ use crate::{
     },
 };
 
-/// Postpones a new group while its pods would refuse to start.
-pub(super) fn unsupported(facts: Facts<'_>) -> Option<Hold> {
-    let observed = facts.observed;
-    let new = !facts.cluster.is_first_group()
-        && observed.statefulset.is_none()
-        && observed.claims.is_empty();
-    (new && observed.topology.unsupported).then(|| {
-        Hold::new(
-            Reason::UpgradeRequired,
-            "the running version does not support spec.groups; upgrade spec.image",
-        )
-    })
-}
-
 pub(super) fn waiting() -> Hold {
     Hold::new(
         Reason::WaitingForGroups,
@@ -68,8 +54,7 @@ pub(super) fn addresses_needed(groups: &[Group]) -> bool {
     })
 }
 
-/// Registers formed groups and keeps their addresses current. A single group is never registered,
-/// because that would lock out the previous release.
+/// Registers formed groups and keeps their addresses current. A single group needs no registration.
 pub(super) fn register(facts: Facts<'_>, formed: u32, resend: bool) -> Option<Task> {
     let registered = facts.observed.topology.registered.as_ref()?;
     let count = formed.max(registered.len() as u32);

@@ -174,7 +174,7 @@ fn for_download(facts: Facts<'_>, ordinal: Ordinal, disk: Disk, size: u64) -> Op
     Some((final_bytes + 2 * limits::reserve(2 * final_bytes)) / 3 * 4)
 }
 
-/// The free space that a failed download asks for. Released nodes report it only in the message.
+/// The free space that a failed download asks for. Nodes report it only in the message.
 fn needed_bytes(error: &str) -> Option<u64> {
     let (_, rest) = error.split_once("MiB free and needs at least ")?;
     rest.split(' ')

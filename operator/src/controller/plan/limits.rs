@@ -28,6 +28,8 @@ pub(in crate::controller) struct Limits {
     pub defers_restarts: bool,
     /// The StatefulSet keeps its template until then.
     pub defers_template: bool,
+    /// Only the image of the template may change, because of the pods' release or the next one.
+    pub pins_template: bool,
     /// Why a new pod might not start.
     pub start_obstacle: Option<String>,
     /// Why no Kubernetes node would take the successor of a pod.

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     conditions::Reason,
-    controller::observe::{groups::Group, is_unsupported, observed::Observed},
+    controller::observe::{groups::Group, observed::Observed},
     crd::WhenDeleted,
 };
 
@@ -59,17 +59,9 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) {
 /// Closes, opens and unregisters groups, and records those whose objects can be deleted.
 fn shrink(state: &ClusterState, plan: &mut ClusterPlan) {
     let (groups, wanted) = (&state.groups, state.object.wanted_groups());
-    let is_unused = registered(groups) <= Some(wanted as usize)
-        && plan.status.restored_groups.unsigned_abs() <= wanted;
     let (kept, waiting) = match &state.responses.shrink {
         None => return plan.ask(ClusterRequest::Shrink(wanted)),
         Some(Ok(shrunk)) => (wanted.max(shrunk.groups), shrunk.waiting.as_ref()),
-        // Groups that were added by mistake can go, even under a release that cannot unregister any.
-        Some(Err(error)) if is_unsupported(error) && is_unused => (wanted, None),
-        Some(Err(error)) if is_unsupported(error) => {
-            let message = "the running version cannot remove groups; upgrade spec.image, or raise spec.groups again";
-            return plan.wait(Reason::UpgradeRequired, message);
-        }
         Some(Err(error)) => return wait(plan, &error.to_string()),
     };
     match (remaining(groups, kept), waiting) {

@@ -11,7 +11,7 @@ use k8s_openapi::{
     apimachinery::pkg::api::resource::Quantity,
 };
 
-use super::{Facts, Hold, Verdict, rollout, schedules, tasks::Task, template};
+use super::{Facts, Hold, Verdict, rollout, tasks::Task, template};
 use crate::{
     amount,
     conditions::Reason,
@@ -247,9 +247,6 @@ pub(in crate::controller) fn growing_pods(facts: Facts<'_>) -> Vec<Ordinal> {
 pub(super) fn needs_restart(facts: Facts<'_>, ordinal: Ordinal) -> Option<&'static str> {
     match state(facts, ordinal) {
         State::Restart(why) => Some(why),
-        State::Current if schedules::needs_restart(facts, ordinal) => {
-            Some("its version cannot change backup schedules while it runs")
-        }
         State::Current => {
             let capacity = facts.capacity(ordinal)?;
             // A restart would undo someone else's resize.

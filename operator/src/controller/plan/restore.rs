@@ -70,15 +70,6 @@ pub(super) fn or_bootstrap(facts: Facts<'_>, cluster: ClusterId, member: MemberI
             why,
         });
     }
-    if observed
-        .report(0)
-        .is_some_and(|report| report.backup.is_none())
-    {
-        return block(
-            Reason::UpgradeRequired,
-            "the running version does not support spec.restore; upgrade spec.image",
-        );
-    }
     Verdict::Do(Step::Restore { cluster, member })
 }
 

@@ -139,7 +139,7 @@ pub fn transfer(
     Verdict::Block(Hold::new(Reason::NoTransferTarget, message))
 }
 
-/// Whether a member would hand leadership back at once. Older releases do not say.
+/// Whether a member would hand leadership back at once.
 pub(super) fn has_wrong_clock(facts: Facts<'_>, ordinal: Ordinal) -> bool {
     let report = facts.observed.report(ordinal);
     (report.and_then(|report| report.health.as_ref())).is_some_and(|health| health.has_wrong_clock)

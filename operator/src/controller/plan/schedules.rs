@@ -3,14 +3,10 @@
 //! A new schedule goes into the pod template, which keeps its hash. For as long as a pod has the old
 //! one, or backups are suspended, the leader keeps the difference in the backup store.
 
-use flower_api::{
-    backup::{BackupStatus, Schedules},
-    report::Lifecycle,
-};
+use flower_api::backup::{BackupStatus, Schedules};
 
-use super::{Facts, Hold, tasks::Task};
+use super::{Facts, tasks::Task};
 use crate::{
-    conditions::Reason,
     controller::{build::mounts, observe::raft_view::RaftView},
     names::Ordinal,
 };
@@ -26,25 +22,13 @@ fn is_outdated(facts: Facts<'_>, ordinal: Ordinal) -> bool {
     both.is_some_and(|(backup, pod)| mounts::other_schedules(backup, pod).is_some())
 }
 
-/// Whether a pod runs a version that reads its schedules only when it starts.
-fn is_too_old(facts: Facts<'_>, ordinal: Ordinal) -> bool {
-    facts.observed.report(ordinal).is_some_and(|report| {
-        report.identity.lifecycle == Lifecycle::Member
-            && !report.backup.as_ref().is_some_and(|one| one.live_schedules)
-    })
-}
-
-pub(super) fn needs_restart(facts: Facts<'_>, ordinal: Ordinal) -> bool {
-    is_too_old(facts, ordinal) && is_outdated(facts, ordinal)
-}
-
 fn leader_status<'a>(facts: Facts<'a>, view: &RaftView) -> Option<&'a BackupStatus> {
     facts.observed.report(view.leader_ordinal)?.backup.as_ref()
 }
 
 pub(super) fn task(facts: Facts<'_>, view: &RaftView) -> Option<Task> {
     let backup = facts.cluster.backup.as_ref()?;
-    let status = leader_status(facts, view).filter(|one| one.enabled && one.live_schedules)?;
+    let status = leader_status(facts, view).filter(|one| one.enabled)?;
     let mut wanted = Schedules {
         suspended: backup.suspended,
         ..Schedules::default()
@@ -64,17 +48,4 @@ pub(in crate::controller) fn is_suspended(
     view: Option<&RaftView>,
 ) -> Option<bool> {
     Some(leader_status(facts, view?)?.schedules.as_ref()?.suspended)
-}
-
-/// The hold for a suspension that a member would ignore as the leader.
-pub(in crate::controller) fn hold(facts: Facts<'_>) -> Option<Hold> {
-    facts.cluster.backup.as_ref().filter(|one| one.suspended)?;
-    let ordinal = facts
-        .ordinals()
-        .find(|ordinal| is_too_old(facts, *ordinal))?;
-    let message = format!(
-        "pod {} runs a version that does not support spec.backup.suspend; upgrade spec.image",
-        facts.pod(ordinal)
-    );
-    Some(Hold::new(Reason::UpgradeRequired, message))
 }

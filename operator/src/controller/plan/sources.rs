@@ -11,7 +11,6 @@ use crate::{
     controller::{
         observe::{
             groups::Group,
-            observed::AppView,
             references::Unresolved,
             sources::{retired, retired_in, title},
         },
@@ -94,31 +93,15 @@ fn is_needed(state: &ClusterState, source: &EnvSource) -> bool {
         if members.is_empty() && (group.observed.statefulset.is_none() || is_mounted()) {
             return true;
         }
-        for report in members {
-            match &report.variables {
-                Some(variables) => required.extend(&variables.required),
-                None if is_switching(state) => return true,
-                None => {}
-            }
-        }
+        let variables = members
+            .iter()
+            .filter_map(|report| report.variables.as_ref());
+        required.extend(variables.flat_map(|variables| &variables.required));
     }
     let others = state.groups[0].cluster.env_from().iter().filter_map(keys);
     let supplied: BTreeSet<_> = others.flatten().flatten().collect();
     let mut lacking = required.difference(&supplied);
     lacking.any(|name| own.as_ref().is_none_or(|own| own.contains(*name)))
-}
-
-/// Whether some partition has another bundle than the wanted one. Older nodes report no more.
-fn is_switching(state: &ClusterState) -> bool {
-    let first = &state.groups[0];
-    let active = first.view.as_ref().map(|view| view.deployment.as_ref());
-    let is_due = match &first.observed.app {
-        AppView::Unmanaged => false,
-        AppView::Unusable { .. } => true,
-        AppView::Bundle { hash, .. } => active != Some(Some(hash)),
-    };
-    let mut counts = state.groups.iter().filter_map(Group::partitioning);
-    is_due || counts.any(|one| one.deploying + one.failed + one.canaries > 0)
 }
 
 /// The values that an active bundle needs and some pod lacks.

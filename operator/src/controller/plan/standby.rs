@@ -19,7 +19,7 @@ use super::{
 use crate::{
     conditions::Reason,
     controller::{
-        observe::{groups::Group, is_unsupported, observed::Observed},
+        observe::{groups::Group, observed::Observed},
         validate::ValidatedCluster,
     },
     crd::standby::{StandbyGroup, StandbyMode, StandbyPhase, StandbyStatus},
@@ -275,11 +275,6 @@ fn mismatch(followers: &[FollowerStatus]) -> Option<Hold> {
 fn obstacle(responses: &[Result<FollowerStatus, AdminError>]) -> Option<Hold> {
     let holds = (0..).zip(responses).filter_map(|(group, response)| {
         let (reason, message) = match response {
-            Err(error) if is_unsupported(error) => (
-                Reason::UpgradeRequired,
-                "the running version does not support spec.restore.standby; upgrade spec.image"
-                    .to_owned(),
-            ),
             Err(AdminError::Refused(problem)) if !problem.retryable => {
                 (Reason::StandbyFailed, problem.detail.clone())
             }

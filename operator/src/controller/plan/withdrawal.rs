@@ -54,7 +54,7 @@ fn leader_serves(facts: Facts<'_>, view: &RaftView) -> bool {
         && observed.pods.get(&ordinal).is_some_and(|pod| pod.serves())
 }
 
-/// Whether a member is being withdrawn, and may still have clients. Older releases cannot be.
+/// Whether a member is being withdrawn, and may still have clients.
 pub(super) fn is_releasing(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> bool {
     let health = facts
         .observed

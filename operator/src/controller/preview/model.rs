@@ -214,7 +214,7 @@ fn report(spec: &ValidatedCluster, observed: &Observed, at: Ordinal, floor: Opti
         lifecycle: Lifecycle::Member,
         broken: None,
         copy: None,
-        version: String::new(),
+        version: version(spec, status, at).unwrap_or_default(),
         name: spec.name.pod(spec.group, at),
     };
     let address = |at| {
@@ -257,11 +257,7 @@ fn report(spec: &ValidatedCluster, observed: &Observed, at: Ordinal, floor: Opti
             ..Resources::default()
         }),
         partitioning: Some(Default::default()),
-        backup: Some(BackupStatus {
-            live_schedules: true,
-            can_encrypt: true,
-            ..BackupStatus::default()
-        }),
+        backup: Some(BackupStatus::default()),
         variables: Some(VariableStatus {
             required: vec![String::new()],
             missing: Vec::new(),
@@ -274,4 +270,11 @@ fn report(spec: &ValidatedCluster, observed: &Observed, at: Ordinal, floor: Opti
         report.footprint.state_file_bytes = share(total.file_bytes, status.replicas);
     }
     report
+}
+
+/// The version that a pod reported last.
+fn version(spec: &ValidatedCluster, status: &FlowerClusterStatus, at: Ordinal) -> Option<String> {
+    let pod = spec.name.pod(spec.group, at);
+    let mut members = status.group(spec.group)?.members.iter();
+    members.find(|member| member.pod == pod)?.version.clone()
 }

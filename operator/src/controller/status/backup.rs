@@ -95,15 +95,14 @@ fn archive(old: ArchiveStatus, report: Option<&BackupStatus>, due: bool) -> Arch
         };
     };
     let recoverable_from = Some(time(window.earliest_ms));
-    let earlier_windows = match report.windows.split_last() {
-        Some((_, earlier)) => Vec::from_iter(earlier.iter().map(|window| TimeRange {
-            from: time(window.earliest_ms),
-            to: time(window.latest_ms),
-        })),
-        // A leader of version 0.2.0 reports only the latest.
-        None if recoverable_from == old.recoverable_from => old.earlier_windows.clone(),
-        None => Vec::new(),
-    };
+    let earlier = report
+        .windows
+        .split_last()
+        .map_or(&[][..], |(_, earlier)| earlier);
+    let earlier_windows = Vec::from_iter(earlier.iter().map(|window| TimeRange {
+        from: time(window.earliest_ms),
+        to: time(window.latest_ms),
+    }));
     let mut new = ArchiveStatus {
         recoverable_from,
         earlier_windows,

@@ -271,9 +271,6 @@ fn sidecars(groups: &[Group], now: Timestamp) -> Finding {
 /// Describes what the leaders report, which lags behind the spec.
 fn suspension(groups: &[Group], old: &FlowerClusterStatus) -> Finding {
     let wanted = groups[0].cluster.backup.as_ref()?.suspended;
-    if let Some(hold) = groups.iter().find_map(|one| schedules::hold(one.facts())) {
-        return Some((false, hold.reason, hold.message));
-    }
     // The setting outlasts a failover, during which nobody reports it.
     let before = conditions::is_true(&old.conditions, Type::BackupsSuspended);
     let is_suspended =

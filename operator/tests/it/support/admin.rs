@@ -31,6 +31,8 @@ pub struct Node {
     pub configuration: Option<Configuration>,
     /// Last entry in its log.
     pub log: u64,
+    /// The release of the process.
+    pub version: String,
     /// The process is running.
     pub up: bool,
     /// The operator can reach it.
@@ -51,6 +53,8 @@ pub struct Node {
     pub free_bytes: u64,
     pub capacity: Capacity,
     pub footprint: Footprint,
+    /// The disk space of its state file, if that has holes.
+    pub state_disk_bytes: Option<u64>,
     pub resources: Option<flower_api::capacity::Resources>,
     /// Requests to lower the memory that it has yet to answer with "retry".
     pub busy_resizes: u32,
@@ -115,12 +119,10 @@ pub struct Group {
     pub stall_learners: bool,
     /// An import is in progress, which blocks deployments.
     pub importing: bool,
-    /// False for nodes that predate the capacity report and its calls.
+    /// Whether the reports include the capacity, on which the operator resizes and compacts.
     pub reports_capacity: bool,
     /// The size of the state. If set, free space follows from it, and nodes report catch-ups.
     pub data_bytes: Option<u64>,
-    /// The nodes predate groups, backups and TLS.
-    pub released: bool,
     /// The feature levels that all nodes report.
     pub feature_levels: Option<flower_api::report::FeatureLevels>,
     /// The variables that all nodes report.
@@ -158,6 +160,8 @@ impl Group {
                 cluster: None,
                 configuration: None,
                 log: 0,
+                state_disk_bytes: None,
+                version: env!("CARGO_PKG_VERSION").to_owned(),
                 up: true,
                 reachable: true,
                 broken: false,
@@ -339,8 +343,8 @@ impl Group {
             images_received: node.images,
             replayed_entries: 0,
             full_repairs: 0,
-            partitioning: (!self.released).then(|| self.partitioning.clone()),
-            backup: (!self.released).then(|| self.backup.clone()),
+            partitioning: Some(self.partitioning.clone()),
+            backup: Some(self.backup.clone()),
             tls: node.tls.clone(),
             resources: node.resources,
             integrity: node.damaged.then(|| self.damage()),
@@ -355,7 +359,12 @@ impl Group {
             footprint: node.footprint(self.data_bytes),
             disk: node.disk(self.data_bytes),
             catch_up: self.catch_up(node, leads),
-            storage: None,
+            storage: node.state_disk_bytes.map(|state_disk_bytes| {
+                flower_api::report::parts::StorageUse {
+                    state_disk_bytes,
+                    ..Default::default()
+                }
+            }),
             health: None,
         })
     }
@@ -484,7 +493,7 @@ fn identity(node: &Node, address: &str, member: bool) -> Identity {
         broken: node
             .broken
             .then(|| "a page has a wrong checksum".to_owned()),
-        version: "0.1.0".to_owned(),
+        version: node.version.clone(),
         name: format!("orders-g{group}-{ordinal}"),
     }
 }

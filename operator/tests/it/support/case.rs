@@ -130,7 +130,7 @@ impl Case {
                 },
                 broken: None,
                 copy: None,
-                version: "0.1.0".to_owned(),
+                version: env!("CARGO_PKG_VERSION").to_owned(),
                 name: format!("orders-g0-{ordinal}"),
             },
             role: if joined { Role::Follower } else { Role::None },

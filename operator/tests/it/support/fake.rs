@@ -360,7 +360,7 @@ impl Fake {
 
     fn set_groups(&self, at: &Endpoint, call: &SetGroups) -> Result<Done, AdminError> {
         self.change(at, format!("groups {}", call.groups.len()), |group, at| {
-            assert!(!group.released && call.groups.len() >= group.partitioning.groups.len());
+            assert!(call.groups.len() >= group.partitioning.groups.len());
             group.check_preconditions(at, &call.fence)?;
             let known =
                 std::mem::replace(&mut group.partitioning.groups, call.groups.clone()).len();
@@ -376,7 +376,7 @@ impl Fake {
 
     fn set_schedules(&self, at: &Endpoint, call: &Schedules) -> Result<Done, AdminError> {
         self.change(at, "schedules".to_owned(), |group, at| {
-            assert!(group.backup.live_schedules && group.leader.as_deref() == Some(at));
+            assert!(group.leader.as_deref() == Some(at));
             group.backup.schedules = Some(call.clone());
             Ok(Done {
                 configuration: None,

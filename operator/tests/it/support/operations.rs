@@ -77,7 +77,6 @@ impl Catalog {
             .iter()
             .any(|part| route.contains(part));
         is_ours.then(|| match route {
-            _ if self.released => Err(refuse(wire::code::NOT_FOUND, "no such path")),
             expiry::PATH => Ok(json!(self.operations.expired)),
             growth::PATH => Ok(json!({ "groups": [{
                 "group": 0, "added": [], "rebuilt": [], "sampledRows": 0, "volume": {},

@@ -40,12 +40,11 @@ pub struct Catalog {
     pub down: Vec<u32>,
     /// Moves last until the test ends them.
     pub slow_moves: bool,
-    /// The free space that the members of a group report, in place of their own.
+    /// The free space that the members of a group report. That of other groups is unknown, unless
+    /// the test has given the members data.
     pub free_bytes: BTreeMap<u32, u64>,
     /// The nodes find no room for any move, whatever they report.
     pub refuses_moves: bool,
-    /// The nodes predate quotas.
-    pub released: bool,
     /// The call that makes `log` this long is executed, but never answered.
     pub hang_at: Option<usize>,
     /// Mutating calls, in order.
@@ -71,7 +70,6 @@ impl Catalog {
                     } else {
                         one.usage
                     };
-                    let usage = (!self.released).then_some(usage);
                     rows.push(json!({
                         "name": name, "group": group, "state": state, "deployment": null,
                         "quota": one.quota, "usage": usage,
@@ -168,15 +166,14 @@ impl AdminTransport for Nodes {
                         free_bytes,
                         reserve_bytes: 512 << 20,
                     };
+                } else if self.members.0.lock().data_bytes.is_none() {
+                    report.disk = Disk::default();
                 }
                 json!(report)
             }
             None => self.catalog.lock().list(),
             Some(body) if request.path == DECLARED_PATH => {
                 let mut catalog = self.catalog.lock();
-                if catalog.released {
-                    return Err(refuse(wire::code::NOT_FOUND, "no such route"));
-                }
                 catalog.declared = serde_json::from_slice(&body).expect("names");
                 Value::Null
             }

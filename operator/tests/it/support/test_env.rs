@@ -353,6 +353,10 @@ impl TestEnv {
                 }
             }
             let ordinal = super::admin::locate(&address).1;
+            if let Some(version) = self.image(ordinal).as_deref().and_then(version_of) {
+                let node = group.nodes.get_mut(&address).expect("just started");
+                node.version = version.to_owned();
+            }
             if matches!(self.image(ordinal).as_deref(), Some(CRASHES | HANGS)) {
                 group.nodes.get_mut(&address).expect("just started").up = false;
             }
@@ -532,6 +536,16 @@ impl TestEnv {
         let group = self.nodes.0.lock();
         group.leader.as_ref()?.strip_prefix("10.0.0.")?.parse().ok()
     }
+}
+
+/// The release in an image: `flower:0.6.0` names it in its tag, and `flower-0.6.0:custom` hides it
+/// from the operator.
+fn version_of(image: &str) -> Option<&str> {
+    let name = image.strip_suffix(":custom").unwrap_or(image);
+    let version = name
+        .strip_prefix("flower:")
+        .or(name.strip_prefix("flower-"));
+    version.filter(|version| version.contains('.'))
 }
 
 /// Key of a pod.

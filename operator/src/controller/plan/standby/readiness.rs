@@ -6,8 +6,11 @@ use crate::{
     conditions::Reason,
     controller::{
         build::mounts,
-        observe::{containers, groups::Group},
-        plan::{Hold, support},
+        observe::{
+            containers,
+            groups::{self, Group},
+        },
+        plan::Hold,
     },
     crd::{
         FlowerClusterStatus,
@@ -76,7 +79,7 @@ fn missing_pods(group: &Group, needs_all: bool) -> Option<String> {
 fn lacks_keys(groups: &[Group]) -> bool {
     let backup = groups[0].cluster.backup.as_ref();
     backup.is_some_and(|backup| backup.location.keys.is_some())
-        && support::setting(groups, mounts::KEYS_VARIABLE).any(|is_set| !is_set)
+        && groups::setting(groups, mounts::KEYS_VARIABLE).any(|is_set| !is_set)
 }
 
 fn store_problem(status: &StandbyStatus) -> Option<String> {

@@ -15,8 +15,11 @@ use crate::{
     controller::{
         build::{self, mounts::TLS_VARIABLE},
         execute::{converge::objection, metadata},
-        observe::{self, groups::Group},
-        plan::{self, Hold, support},
+        observe::{
+            self,
+            groups::{Group, setting},
+        },
+        plan::{self, Hold},
         validate::tls::Tls,
     },
     crd::{FlowerCluster, security::TlsMode},
@@ -51,15 +54,15 @@ async fn advance(
         cluster, observed, ..
     } = &groups[0];
     let current = observed.pki.clone().unwrap_or_default();
+    // The templates of such pods are pinned, so the mode stays and only certificates are renewed.
+    let is_pinned = plan::releases::has_old_pod(groups);
+    if is_pinned && !setting(groups, TLS_VARIABLE).any(|is_set| is_set) {
+        return Ok(None);
+    }
     let lagging = lagging(groups, &current);
     let mut next = current.clone();
     let mut problem = None;
     if let Some(tls) = &cluster.tls {
-        if current.mode == TlsMode::Off
-            && let Some(hold) = support::postponed(groups, TLS_VARIABLE, "tls")
-        {
-            return Ok(Some(hold));
-        }
         match wanted(ctx, &groups[0], tls, &mut next).await? {
             Ok(wanted) => {
                 next.identity = current
@@ -74,6 +77,7 @@ async fn advance(
         &cluster.tls,
         plan::maintenance::defers(object, observed.now),
     ) {
+        _ if is_pinned && observed.pki.is_some() => current.mode,
         (Some(tls), _) => tls.mode,
         (None, None) if current.mode != TlsMode::Off => {
             return Ok(Some(Hold::new(Reason::ConfiguringTls, "turning TLS off")));
@@ -130,7 +134,7 @@ fn lagging<'a>(groups: &'a [Group], pki: &Pki) -> Vec<(&'a Group, Ordinal)> {
 }
 
 fn next_mode(groups: &[Group], current: TlsMode, target: TlsMode, loaded: bool) -> TlsMode {
-    let everywhere = support::setting(groups, TLS_VARIABLE).all(|set| set);
+    let everywhere = setting(groups, TLS_VARIABLE).all(|set| set);
     let observed = &groups[0].observed;
     match current {
         _ if current == target => current,

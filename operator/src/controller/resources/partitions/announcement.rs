@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flower_api::{partitions::check_name, requests, wire::code};
+use flower_api::{partitions::check_name, requests};
 
 use super::{client::Client, declared::Declared};
 
@@ -38,8 +38,6 @@ impl Announcement {
         self.is_delivered = result.is_ok();
         match result {
             Ok(()) => self.names = names,
-            // The applications of older releases cannot delete partitions.
-            Err(error) if error.code() == Some(code::NOT_FOUND) => {}
             Err(error) => {
                 tracing::warn!(%error, "cannot tell the nodes which partitions are declared")
             }

@@ -215,13 +215,7 @@ impl<'a> Planner<'a> {
     ) -> PartitionStep {
         let from = found.group;
         if found.quota.without_files() != quota.without_files() {
-            if found.usage.is_some() {
-                return PartitionStep::Act(Action::SetQuota(quota));
-            }
-            let message = format!(
-                "group {from} runs a version without quotas; upgrade the cluster's spec.image"
-            );
-            return PartitionStep::Report(Stalled(Reason::UpgradeRequired, message));
+            return PartitionStep::Act(Action::SetQuota(quota));
         }
         if found.quota.file_bytes != quota.file_bytes {
             return PartitionStep::Act(Action::SetFileQuota(quota.file_bytes));

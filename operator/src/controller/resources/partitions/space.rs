@@ -1,5 +1,5 @@
 //! Whether moves fit on the volumes of their destinations. The nodes check each move themselves,
-//! except in version 0.2.0, but the operator must know before it chooses one. Pure.
+//! but the operator must know before it chooses one. Pure.
 
 use std::collections::BTreeMap;
 

@@ -30,7 +30,7 @@ pub(super) fn search(
     if is_early && is_pending && !locations.is_empty() && is_changing(cluster) {
         return Err("its pods may not have spec.backup.previousStores yet".to_owned());
     }
-    // Version 0.2.0 takes no stores, and must still serve the times that need none.
+    // A time that the cluster has archived itself needs no other store.
     if let Some(spec) = cluster.spec.restore.as_ref().filter(|_| is_early) {
         locations.push(restore_location(spec).map_err(|refusal| refusal.message)?);
     }

@@ -185,14 +185,8 @@ fn refused(
     status: &mut FlowerRestoreStatus,
 ) -> Progress {
     match (error.code(), request) {
-        (code, RestoreRequest::Cancel)
-            if is_unsupported(error) || code == Some(wire::code::UNKNOWN_PARTITION) =>
-        {
+        (Some(wire::code::UNKNOWN_PARTITION), RestoreRequest::Cancel) => {
             status.phase = RestoreStage::Cancelled
-        }
-        _ if is_unsupported(error) => {
-            let why = "the running version cannot restore a partition, or not from an earlier archive; upgrade spec.image, and create this FlowerRestore again";
-            return fail(request, status, why);
         }
         (Some(code::UNKNOWN_RESTORE | wire::code::UNKNOWN_PARTITION), RestoreRequest::Discard) => {
             status.undoable = false
