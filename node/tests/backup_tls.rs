@@ -26,7 +26,7 @@ use crate::{
 
 /// Sends one request, without retrying. `path` starts with the partition.
 fn send(node: &Node, path: &str, args: &Value, key: Option<&str>) -> BufferedResponse {
-    let api = Api::with_connector(&node.client(), None, node.connector()).unwrap();
+    let api = Api::new(&node.client(), None, &node.connector()).unwrap();
     let headers = Vec::from_iter(key.map(|key| ("idempotency-key", key.to_owned())));
     let (path, body) = (format!("/v1/p/{path}"), args.to_string().into());
     wait(api.send(http::Method::POST, &path, &headers, body, PATIENCE)).unwrap()

@@ -129,7 +129,14 @@ async fn a_backfill_completes_without_a_waiting_caller() {
     let node = TestNode::serving(APP, quick()).await;
     fill(&node.http, 0, ROWS.0).await;
     let source = priced();
-    let manifest = inspect(&source, &Limits::default(), &Deadline::never()).unwrap();
+    let manifest = inspect(
+        &source,
+        &Limits::default(),
+        &Deadline::never(),
+        flower_engine::js::Origin::New,
+    )
+    .unwrap()
+    .manifest;
     let work = Command::Deploy {
         source: source.into(),
         manifest: Arc::new(manifest),
@@ -137,7 +144,7 @@ async fn a_backfill_completes_without_a_waiting_caller() {
         seen: None,
     };
     let deadline = node.env.clock.mono() + PATIENCE;
-    let router = &node.running.service().unwrap().router;
+    let router = &node.running.service().unwrap().group.router;
     let reply = router.lead(work, deadline).await.unwrap();
     let begun = matches!(reply, Reply::Deployed { building: true, .. });
     assert!(begun, "{reply:?}");

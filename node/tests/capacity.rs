@@ -1,9 +1,11 @@
 //! Snapshot catch-up on request, compaction, conversion and resizing, on real processes.
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     MemberId,
-    admin::{AdminApi, AdminError, Done, OfMember, code},
-    capacity::{LowerMemory, StorageFormat, Tune},
+    admin::{AdminError, Done, OfMember, code},
+    capacity::{LowerMemory, Tune},
     limits::MIB,
     report::Report,
 };
@@ -56,7 +58,7 @@ fn catch_up(nodes: &[Node], member: MemberId) -> Result<Done, AdminError> {
         let leader = &nodes[group::leader(nodes, &SURVIVORS)];
         let fence = preconditions(&leader.report("it responds", |_| true));
         let call = OfMember { fence, member };
-        let result = wait(leader.admin_client().catch_up(&leader.admin(), &call));
+        let result = wait(requests::CatchUp.send(&leader.admin_client(), &leader.admin(), &call));
         let code = result.as_ref().err().and_then(AdminError::code);
         (code != Some(code::NOT_LEADER)).then_some(result)
     })
@@ -67,7 +69,7 @@ fn limit_bandwidth(node: &Node, snapshot_bandwidth_bytes: u64) -> Result<(), Adm
         member: member(node),
         snapshot_bandwidth_bytes,
     };
-    wait(node.admin_client().tune(&node.admin(), &tune)).map(drop)
+    wait(requests::Tune.send(&node.admin_client(), &node.admin(), &tune)).map(drop)
 }
 
 #[test]
@@ -184,34 +186,6 @@ fn compaction_brings_the_file_near_the_size_of_a_fresh_import() {
 }
 
 #[test]
-fn members_convert_one_at_a_time_and_keep_the_same_state() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut nodes = group::start(dir.path());
-    form(&nodes, APP);
-    batches(&nodes[0], "fill", 2);
-    let format = |node: &Node| {
-        let report = node.report("it is ready", |report| report.ready);
-        report.resources.unwrap().storage_format
-    };
-    eventually("a new group is dense", || {
-        format(&nodes[0]).filter(|one| *one == StorageFormat::Dense)
-    });
-    for wanted in [StorageFormat::Plain, StorageFormat::Dense] {
-        for at in 0..3 {
-            nodes[at].kill();
-            nodes[at].restart(&["--storage-format", wanted.name()]);
-            assert_eq!(format(&nodes[at]), Some(wanted));
-            batches(&nodes[group::leader(&nodes, &[0, 1, 2])], "fill", 1);
-        }
-    }
-    wait_for_the_same_state(&nodes);
-    assert_eq!(
-        json(&["query", "count", "--url", &nodes[0].client()])["result"],
-        4_000
-    );
-}
-
-#[test]
 fn a_node_shrinks_for_a_lower_limit_or_says_what_it_needs() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), "node", &[]);
@@ -223,7 +197,7 @@ fn a_node_shrinks_for_a_lower_limit_or_says_what_it_needs() {
             member: before.identity.member.unwrap(),
             limit_bytes: mib * MIB,
         };
-        wait(node.admin_client().lower_memory(&node.admin(), &call))
+        wait(requests::LowerMemory.send(&node.admin_client(), &node.admin(), &call))
     };
     let refusal = lower(128).unwrap_err();
     assert_eq!(refusal.code(), Some("unsafe"), "{refusal}");

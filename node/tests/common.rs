@@ -10,8 +10,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
-    admin::{AdminApi, Endpoint, Preconditions},
+    admin::{Endpoint, Preconditions},
     report::Report,
 };
 use flower_cli::{
@@ -60,11 +62,7 @@ export const read = query(
 
 /// `flower` with these arguments.
 pub fn flower(args: &[&str]) -> Command {
-    command(None, args)
-}
-
-fn command(program: Option<&Path>, args: &[&str]) -> Command {
-    let mut command = Command::new(program.unwrap_or(env!("CARGO_BIN_EXE_flower").as_ref()));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_flower"));
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("FLOWER_")) {
         command.env_remove(name);
     }
@@ -141,8 +139,6 @@ pub struct Node {
     pub base: u16,
     /// The bearer token for its admin API.
     pub admin_token: Option<String>,
-    /// Another executable to use from the next restart.
-    pub program: Option<PathBuf>,
     /// If set, its URLs are https and are verified with this CA file.
     pub ca_file: Option<PathBuf>,
     /// The loopback address, as written in a URL.
@@ -162,6 +158,18 @@ impl Node {
         Self::start_on("127.0.0.1", dir, name, more, admin_token)
     }
 
+    /// A stopped node at the address that its data was written with.
+    pub fn at(host: &'static str, base: u16, dir: PathBuf) -> Self {
+        Self {
+            host,
+            base,
+            admin_token: None,
+            dir,
+            process: None,
+            ca_file: None,
+        }
+    }
+
     /// Starts a node on the given loopback address.
     pub fn start_on(
         host: &'static str,
@@ -170,15 +178,8 @@ impl Node {
         more: &[&str],
         admin_token: Option<&str>,
     ) -> Self {
-        let mut node = Self {
-            host,
-            base: reserve_ports(),
-            admin_token: admin_token.map(str::to_owned),
-            dir: dir.join(name),
-            process: None,
-            program: None,
-            ca_file: None,
-        };
+        let mut node = Self::at(host, reserve_ports(), dir.join(name));
+        node.admin_token = admin_token.map(str::to_owned);
         node.restart(more);
         node
     }
@@ -190,7 +191,7 @@ impl Node {
             .open(self.dir.with_extension("log"));
         let log = log.unwrap();
         let port = |n: u16| (self.base + n).to_string();
-        let mut command = command(self.program.as_deref(), &["serve", "--listen", self.host]);
+        let mut command = flower(&["serve", "--listen", self.host]);
         command
             .env("FLOWER_MEMORY_LIMIT_BYTES", "512Mi")
             .args(["--data", self.dir.to_str().unwrap()])
@@ -245,7 +246,7 @@ impl Node {
 
     /// A client for its admin API.
     pub fn admin_client(&self) -> AdminClient {
-        AdminClient::with_connector(self.admin_token.clone(), self.connector())
+        AdminClient::new(self.admin_token.clone(), self.connector())
     }
 
     /// Sends SIGKILL.
@@ -283,7 +284,11 @@ impl Node {
             .unwrap();
         let start = Instant::now();
         loop {
-            let last = match runtime.block_on(self.admin_client().report(&self.admin())) {
+            let last = match runtime.block_on(requests::GetReport.send(
+                &self.admin_client(),
+                &self.admin(),
+                &(),
+            )) {
                 Ok(report) if fits(&report) => return report,
                 Ok(report) => format!("{report:?}"),
                 Err(error) => error.to_string(),

@@ -2,7 +2,9 @@
 
 use std::{io::ErrorKind, net::TcpListener, path::Path};
 
-use flower_api::admin::{AdminApi, Fork, Preconditions};
+use flower_api::admin::{Fork, Preconditions};
+use flower_api::request::Request;
+use flower_api::requests;
 
 use crate::common::{
     self, COUNTER, Node,
@@ -49,14 +51,15 @@ fn a_copy_contacts_nobody_and_forks_into_an_independent_cluster() {
         member: identity.member.unwrap(),
         cluster: identity.cluster.unwrap(),
     };
-    let same_id = wait(copy.admin_client().fork(&copy.admin(), &call));
+    let same_id = wait(requests::Fork.send(&copy.admin_client(), &copy.admin(), &call));
     assert_eq!(same_id.unwrap_err().code(), Some("unsafe"));
 
     call = serde_json::from_value(json(&["fork", "--admin-url", &copy.admin().0])).unwrap();
     assert_eq!(copy.ended(), Some(70));
     copy.restart(&[]);
     let forked = leads(&copy);
-    wait(copy.admin_client().fork(&copy.admin(), &call)).expect("a retry succeeds");
+    wait(requests::Fork.send(&copy.admin_client(), &copy.admin(), &call))
+        .expect("a retry succeeds");
     assert_eq!(forked.identity.cluster, Some(call.cluster));
     assert_eq!(
         forked.configuration.unwrap().members,
@@ -92,7 +95,7 @@ fn a_single_member_forks_itself_unless_an_operator_owns_it() {
         generation: 1,
         ..common::preconditions(&report)
     };
-    wait(moved.admin_client().formed(&moved.admin(), &owner)).unwrap();
+    wait(requests::MarkFormed.send(&moved.admin_client(), &moved.admin(), &owner)).unwrap();
     moved.kill();
 
     let held = start_copy(dir.path(), "moved", "held");

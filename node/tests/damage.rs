@@ -76,60 +76,57 @@ fn damaged(node: &Node, serving: bool) -> Report {
 
 #[test]
 fn a_damaged_leader_hands_over_keeps_voting_and_spreads_nothing() {
-    for checksums in ["auto", "off"] {
-        let dir = tempfile::tempdir().unwrap();
-        let start = |name| Node::start(dir.path(), name, &["--storage-checksums", checksums]);
-        let mut nodes = ["a", "b", "c"].map(start);
-        form(&nodes, APP);
-        call(&nodes[0], "fill");
-        let report = nodes[0].report("the rows are on disk", |report| {
-            report.positions.checkpoint == report.positions.applied
-        });
-        assert_eq!(report.integrity.unwrap().checksums, checksums == "auto");
-        assert_eq!(at(&nodes[0], &["scrub"]).0, 0);
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = group::start(dir.path());
+    form(&nodes, APP);
+    call(&nodes[0], "fill");
+    let report = nodes[0].report("the rows are on disk", |report| {
+        report.positions.checkpoint == report.positions.applied
+    });
+    assert!(report.integrity.unwrap().checksums);
+    assert_eq!(at(&nodes[0], &["scrub"]).0, 0);
 
-        flip(&dir.path().join("a"), &[50]);
-        let (code, text) = at(&nodes[0], &["scrub"]);
-        assert!(code == 1 && text.contains("is damaged"), "{text}");
-        damaged(&nodes[0], false);
-        let mut stream = TcpStream::connect(("127.0.0.1", nodes[0].base)).unwrap();
-        (stream.write_all(b"GET /v1/p/_/q/balances HTTP/1.1\r\nhost: localhost\r\n\r\n")).unwrap();
-        let response = std::io::read_to_string(stream).unwrap();
-        assert!(response.contains("connection: close"), "{response}");
-        nodes[0].report("the others lead and have passed a scrub", |report| {
-            report.role == Role::Follower && report.damage().unwrap().verified_members.len() == 2
-        });
-        assert!(
-            at(&nodes[1], &["status"])
-                .1
-                .contains("storage error on a: ")
-        );
+    flip(&dir.path().join("a"), &[50]);
+    let (code, text) = at(&nodes[0], &["scrub"]);
+    assert!(code == 1 && text.contains("is damaged"), "{text}");
+    damaged(&nodes[0], false);
+    let mut stream = TcpStream::connect(("127.0.0.1", nodes[0].base)).unwrap();
+    (stream.write_all(b"GET /v1/p/_/q/balances HTTP/1.1\r\nhost: localhost\r\n\r\n")).unwrap();
+    let response = std::io::read_to_string(stream).unwrap();
+    assert!(response.contains("connection: close"), "{response}");
+    nodes[0].report("the others lead and have passed a scrub", |report| {
+        report.role == Role::Follower && report.damage().unwrap().verified_members.len() == 2
+    });
+    assert!(
+        at(&nodes[1], &["status"])
+            .1
+            .contains("storage error on a: ")
+    );
 
-        // Its vote is needed, and the damage is remembered, also after a restart.
-        nodes[0].stop();
-        nodes[0].restart(&[]);
-        nodes[2].kill();
-        let write = |node: &Node, name| {
-            eventually("a write commits", || {
-                (at(node, &["call", name, "{}", "--key", name]).0 == 0).then_some(())
-            });
-        };
-        write(&nodes[1], "open");
-
-        // Only it has that write now, so it wins the election. It must not run the next mutation.
-        nodes[1].kill();
-        nodes[2].restart(&[]);
-        write(&nodes[2], "raise");
-        assert_eq!(
-            query(&nodes[2], "balances", "{}"),
-            serde_json::json!([1_000_001, 8])
-        );
-        let applied = group::leads(&nodes[2]).positions.applied;
-        nodes[0].report("it applies the log", |report| {
-            report.positions.checkpoint >= applied
+    // Its vote is needed, and the damage is remembered, also after a restart.
+    nodes[0].stop();
+    nodes[0].restart(&[]);
+    nodes[2].kill();
+    let write = |node: &Node, name| {
+        eventually("a write commits", || {
+            (at(node, &["call", name, "{}", "--key", name]).0 == 0).then_some(())
         });
-        damaged(&nodes[0], false);
-    }
+    };
+    write(&nodes[1], "open");
+
+    // Only it has that write now, so it wins the election. It must not run the next mutation.
+    nodes[1].kill();
+    nodes[2].restart(&[]);
+    write(&nodes[2], "raise");
+    assert_eq!(
+        query(&nodes[2], "balances", "{}"),
+        serde_json::json!([1_000_001, 8])
+    );
+    let applied = group::leads(&nodes[2]).positions.applied;
+    nodes[0].report("it applies the log", |report| {
+        report.positions.checkpoint >= applied
+    });
+    damaged(&nodes[0], false);
 }
 
 #[test]
@@ -189,58 +186,51 @@ fn the_only_member_fails_just_the_damaged_reads_and_can_be_salvaged() {
 
 #[test]
 fn a_damaged_file_fails_its_backups_and_the_archive_still_restores() {
-    for checksums in ["auto", "off"] {
-        let dir = tempfile::tempdir().unwrap();
-        let store = format!("file://{}/store", dir.path().display());
-        fs::create_dir(dir.path().join("store")).unwrap();
-        let settings = [
-            ["--storage-checksums", checksums],
-            ["--backup-url", &store],
-            ["--backup-interval-ms", "200"],
-        ]
-        .concat();
-        let mut node = Node::start(dir.path(), "only", &settings);
-        form(std::slice::from_ref(&node), APP);
-        call(&node, "fill");
-        assert_eq!(at(&node, &["backup", "--name", "good"]).0, 0);
-        node.stop();
-        flip(&dir.path().join("only"), &[50]);
-        node.restart(&settings);
-        damaged(&node, true);
-        call(&node, "open");
-        let (code, text) = at(&node, &["backup", "--name", "bad"]);
-        assert!(code != 0 && text.contains("is damaged"), "{text}");
-        assert!(at(&node, &["backup", "status"]).1.contains("is damaged"));
-        let (code, text) = at(&node, &["backup", "verify"]);
-        assert!(code != 0 && !text.contains("lost data"), "{text}");
-        let (code, text) = at(&node, &["export", "--table=accounts", "-"]);
-        assert!(code != 0 || text.contains("may be wrong"), "{checksums}");
-        node.stop();
+    let dir = tempfile::tempdir().unwrap();
+    let store = format!("file://{}/store", dir.path().display());
+    fs::create_dir(dir.path().join("store")).unwrap();
+    let settings = [["--backup-url", &store], ["--backup-interval-ms", "200"]].concat();
+    let mut node = Node::start(dir.path(), "only", &settings);
+    form(std::slice::from_ref(&node), APP);
+    call(&node, "fill");
+    assert_eq!(at(&node, &["backup", "--name", "good"]).0, 0);
+    node.stop();
+    flip(&dir.path().join("only"), &[50]);
+    node.restart(&settings);
+    damaged(&node, true);
+    call(&node, "open");
+    let (code, text) = at(&node, &["backup", "--name", "bad"]);
+    assert!(code != 0 && text.contains("is damaged"), "{text}");
+    assert!(at(&node, &["backup", "status"]).1.contains("is damaged"));
+    let (code, text) = at(&node, &["backup", "verify"]);
+    assert!(code != 0 && !text.contains("lost data"), "{text}");
+    let (code, text) = at(&node, &["export", "--table=accounts", "-"]);
+    assert_ne!(code, 0, "{text}");
+    node.stop();
 
-        let mut restored = Node::start(dir.path(), "restored", &[]);
-        restored.kill();
-        let data = dir.path().join("restored");
-        let _ = fs::remove_dir_all(&data);
-        let (data, peer) = (data.to_str().unwrap(), restored.peer());
-        let (code, out, error) = run(&[
-            "restore",
-            "--from",
-            &store,
-            "--data",
-            data,
-            "--advertise",
-            &peer,
-        ]);
-        assert!(
-            code == 0 && (out + &error).contains("was damaged"),
-            "{error}"
-        );
-        restored.restart(&[]);
-        let report = restored.report("it is ready", |report| report.ready);
-        assert!(report.integrity.unwrap().checksums);
-        assert_eq!(
-            query(&restored, "balances", "{}"),
-            serde_json::json!([1_000_000, 7])
-        );
-    }
+    let mut restored = Node::start(dir.path(), "restored", &[]);
+    restored.kill();
+    let data = dir.path().join("restored");
+    let _ = fs::remove_dir_all(&data);
+    let (data, peer) = (data.to_str().unwrap(), restored.peer());
+    let (code, out, error) = run(&[
+        "restore",
+        "--from",
+        &store,
+        "--data",
+        data,
+        "--advertise",
+        &peer,
+    ]);
+    assert!(
+        code == 0 && (out + &error).contains("was damaged"),
+        "{error}"
+    );
+    restored.restart(&[]);
+    let report = restored.report("it is ready", |report| report.ready);
+    assert!(report.integrity.unwrap().checksums);
+    assert_eq!(
+        query(&restored, "balances", "{}"),
+        serde_json::json!([1_000_000, 7])
+    );
 }

@@ -1,7 +1,6 @@
-//! Timers, cron schedules, queues and the upgrade gate on real nodes.
+//! Timers, cron schedules and queues on real nodes.
 
-mod gate;
-
+use serde_json::{Value, json};
 use std::{
     io::{Read, Write},
     net::TcpStream,
@@ -10,13 +9,10 @@ use std::{
     process::Command,
 };
 
-use flower_api::admin::AdminApi;
-use serde_json::{Value, json};
-
 use crate::common::{
     self, COUNTER, Node, eventually,
-    group::{form, join, leader, leads, start, transfer, wait},
-    preconditions, run,
+    group::{form, join, leader, leads, start, transfer},
+    run,
 };
 
 const APP: &str = include_str!("jobs/app.js");
@@ -134,7 +130,6 @@ fn a_member_seeded_from_a_snapshot_runs_the_timers() {
     join(&first, &second);
     second.report("it has a snapshot", |r| r.images_received > 0);
     transfer(&[&first, &second], &second);
-    assert_eq!(second.metric("flower_feature_level"), 1.0);
     assert_eq!(second.json("timers")[0]["pending"], 500);
     second.json("timers retry ring --all");
     assert_eq!(second.events("fired", 500), Vec::from_iter(0..500));
@@ -156,7 +151,6 @@ fn jobs_survive_export_and_import() {
 
     let target = single(dir.path(), "b", COUNTER, &[]);
     target.json(&format!("import {file}"));
-    assert_eq!(target.metric("flower_feature_level"), 1.0);
     for command in ["timers", "timers list ring", "queues list mail"] {
         assert_eq!(target.json(command), source.json(command));
     }

@@ -293,7 +293,7 @@ fn bad_requests_change_nothing() {
 
 #[test]
 fn a_move_does_not_carry_damage_into_another_group() {
-    let mut cluster = Cluster::start_with(2, &["--storage-checksums=off"]);
+    let mut cluster = Cluster::start(2);
     cluster.deploy(crate::damage::APP).unwrap();
     cluster.nodes[0].ok("partition create a --group 0");
     cluster.nodes[0].call("a", "fill", json!({}));

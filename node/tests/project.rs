@@ -282,11 +282,6 @@ fn restored_and_imported_partitions_catch_up_on_migrations() {
 }
 
 #[test]
-fn groups_reach_the_feature_level_of_what_they_receive() {
-    node_test("feature-levels.mjs");
-}
-
-#[test]
 fn deletions_follow_their_rules() {
     node_test("deleting.mjs");
 }

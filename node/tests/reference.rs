@@ -72,6 +72,23 @@ fn no_error_states_its_own_status() {
     }
 }
 
+const ADVANCED: [&str; 14] = [
+    "profile",
+    "cache-mode",
+    "page-cache-bytes",
+    "value-cache-bytes",
+    "query-cache-bytes",
+    "recent-writes-bytes",
+    "headroom-percent",
+    "log-retention-bytes",
+    "snapshot-after-log-bytes",
+    "watch-heartbeat-ms",
+    "limit-watch-opens",
+    "limit-watch-queries",
+    "storage-format",
+    "storage-checksums",
+];
+
 #[test]
 fn settings() {
     let mut page = "# Node settings\n\n\
@@ -79,10 +96,12 @@ fn settings() {
         precedence, and an empty variable is treated as unset. To catch typos, an unknown \
         `FLOWER_` variable is an error at startup, except for the variables that Kubernetes \
         generates for Services. Sizes are integers with an optional `Ki`, `Mi` or `Gi` suffix.\n\n\
-        The operator derives settings from the FlowerCluster; set the others in `spec.pod.env`.\n\n\
-        | Variable | Flag | Value | Default | Description |\n\
-        | --- | --- | --- | --- | --- |\n"
+        The operator derives settings from the FlowerCluster; set the others in `spec.pod.env`.\n\n"
         .to_owned();
+    let head =
+        "| Variable | Flag | Value | Default | Description |\n| --- | --- | --- | --- | --- |\n";
+    page += head;
+    let mut advanced = head.to_owned();
     for setting in config::SETTINGS {
         let default = if setting.default.is_empty() {
             String::new()
@@ -90,8 +109,12 @@ fn settings() {
             format!("`{}`", setting.default)
         };
         let value = setting.value.replace('|', " or ");
+        let table = match ADVANCED.contains(&setting.flag) {
+            true => &mut advanced,
+            false => &mut page,
+        };
         writeln!(
-            page,
+            table,
             "| `{}` | `--{}` | {value} | {default} | {}. |",
             setting.variable(),
             setting.flag,
@@ -100,7 +123,9 @@ fn settings() {
         .unwrap();
     }
     page += "\nAn error caused by a limit names the setting.\n\n\
-        ## Open files\n\n\
+        ## Advanced settings\n\nThe node chooses these by itself, and they rarely need a change.\n\n";
+    page += &advanced;
+    page += "\n## Open files\n\n\
         At startup, the node raises its soft open-file limit to the hard limit. It needs twice \
         `FLOWER_LIMIT_CONNECTIONS` plus 384 descriptors, or 4,480 by default. With fewer, it logs \
         a warning, lowers the connection limit to fit, and limits watches to half of that. A hard \

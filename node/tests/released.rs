@@ -5,6 +5,7 @@
 //! backup archive of the same state; and the expected results. From f759853 on, it also holds the
 //! file store, and the `keys` of the archive, which protect nothing else.
 //!
+//! `ae76e98/three.tar.gz` has the directories of three members, for `three`.
 //! `encrypted.tar.gz` is an archive in the first encrypted format, with its keys, for
 //! `backup_tls::encryption`. Never regenerate these files.
 
@@ -12,12 +13,14 @@ mod archive;
 mod features;
 mod level_five;
 mod sample;
+#[cfg(target_os = "linux")]
+mod three;
 
 use std::{collections::BTreeMap, ops::Bound::Unbounded, path::Path, sync::Arc};
 
 use flower_engine::{Direction, Space, View};
 use flower_store::{RealDisk, State};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{common, support::quick};
 use sample::{
@@ -59,8 +62,8 @@ fn a_released_data_directory_is_served_at_another_address() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn released_page_checksums_pass_a_scrub() {
-    for sample in LEVEL_FIVE {
+async fn a_released_state_file_has_page_checksums_and_passes_a_scrub() {
+    for sample in SAMPLES {
         let node = sample.open(quick()).await;
         let integrity = admin(&node, &["scrub"]);
         assert_eq!(integrity["checksums"], true);
@@ -103,11 +106,6 @@ fn the_partitions_of_a_release_without_quotas_are_measured_and_limited() {
     });
     assert_eq!(node.stop(), Some(0));
     assert_eq!(listed, sizes(&data));
-    let format = || {
-        let identity = std::fs::read(data.join("identity.json")).unwrap();
-        serde_json::from_slice::<Value>(&identity).unwrap()["format"].take()
-    };
-    assert_eq!(format(), 4, "an upgrade alone keeps feature level 3");
 
     node.restart(&[]);
     node.report("it is ready", |report| report.ready);
@@ -121,7 +119,6 @@ fn the_partitions_of_a_release_without_quotas_are_measured_and_limited() {
         &format!("call sell {sale} --partition {name}"),
         "storage-quota-exceeded",
     );
-    assert_eq!(format(), 5);
 }
 
 /// The stored bytes of each partition in a data directory, by reading all of its records.

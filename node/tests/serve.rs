@@ -473,7 +473,7 @@ async fn a_group_takes_mutations_when_it_is_formed_and_has_an_application() {
     };
     assert!(value("flower_log_flush_seconds_count ") >= 1.0);
     assert!(value("flower_leader_changes_total ") >= 1.0);
-    assert!(value(r#"flower_calls_total{kind="mutation",outcome="ok"} "#) >= 1.0);
+    assert!(value(r#"flower_client_calls_total{kind="mutation",outcome="ok"} "#) >= 1.0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -488,7 +488,7 @@ async fn a_refused_mutation_is_counted_and_returns_its_key() {
     assert_eq!(broken.header("idempotency-key").len(), 36);
     http.mutate("bump", "", bump("a", 1_000)).await.ok();
     for (outcome, calls) in [("refused", 1), ("failed", 1), ("ok", 1), ("fault", 0)] {
-        let name = format!(r#"flower_calls_total{{kind="mutation",outcome="{outcome}"}}"#);
+        let name = format!(r#"flower_client_calls_total{{kind="mutation",outcome="{outcome}"}}"#);
         assert_eq!(http.metric(&name).await, calls, "{outcome}");
     }
 }
@@ -577,6 +577,7 @@ async fn admin_calls_check_the_owner_and_the_token() {
         .running
         .service()
         .unwrap()
+        .group
         .consensus
         .listening()
         .to_string();

@@ -197,11 +197,13 @@ async fn waiting_calls_get_a_worker_for_each_cpu() {
     let host = Host::below(root.path());
     let given = RawSettings::of([("listen", "127.0.0.1".into()), ("data", "unused".into())]);
     let config = Config::from_given(&given, "test").unwrap();
-    let plan = sizing::split(16 * GIB, config.cache, config.workload()).unwrap();
+    let plan = sizing::Profile::Standard
+        .split(16 * GIB, config.cache, config.workload(), false)
+        .unwrap();
     let dir = Arc::new(tempfile::tempdir().unwrap());
     let env = Env::real(Arc::new(RealDisk::open(dir.path()).unwrap())).unwrap();
     let node = TestNode::start_planned(env, dir, quick(), Tokens::off(), Some(plan)).await;
-    let workers = &node.running.service().unwrap().workers;
+    let workers = &node.running.service().unwrap().group.workers;
     let client = async |_| loop {
         let deadline = node.env.clock.mono() + PATIENCE;
         let job = workers.run(Purpose::Query, None, deadline, |_, _| {

@@ -251,6 +251,7 @@ impl TestNode {
             election_max: Duration::from_secs(12),
         };
         let running = Running::start(Parts {
+            revocations_dir: Some(dir.path().to_owned()),
             env: env.clone(),
             node: NodeSettings {
                 name: "test".into(),
@@ -295,8 +296,8 @@ impl TestNode {
             fence: no_preconditions(),
             cluster: ClusterId("cluster".into()),
             group: GroupId(0),
-            member: service.consensus.me().member,
-            address: service.consensus.listening().to_string(),
+            member: service.group.consensus.me().member,
+            address: service.group.consensus.listening().to_string(),
             size,
         };
         self.http.admin_post(path::BOOTSTRAP, &call).await

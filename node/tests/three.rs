@@ -7,7 +7,9 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use flower_api::admin::{AdminApi, Deploy};
+use flower_api::admin::Deploy;
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_cli::admin_client::AdminClient;
 
 use crate::common::{
@@ -40,7 +42,8 @@ fn three_nodes_lose_nothing() {
         source: format!("{COUNTER}\n// sent through a follower\n"),
         managed_by: None,
     };
-    let deployed = wait(AdminClient::default().deploy(&follower.admin(), &call)).unwrap();
+    let deployed =
+        wait(requests::Deploy.send(&AdminClient::default(), &follower.admin(), &call)).unwrap();
     assert!(deployed.changed, "{deployed:?}");
 
     // Writers continue on each node while the leader is killed and restarted.

@@ -26,7 +26,7 @@ impl WorkerGate {
     async fn close_after(previous: Option<Self>, node: &TestNode, purpose: Purpose) -> Self {
         let (release, released) = mpsc::channel::<()>();
         let (begin, begun) = oneshot::channel();
-        let workers = node.running.service().unwrap().workers.clone();
+        let workers = node.running.service().unwrap().group.workers.clone();
         let deadline = node.env.clock.mono() + Duration::from_secs(3_600);
         let mut job = Box::pin(async move {
             let job = workers.run(purpose, None, deadline, move |_, _| {

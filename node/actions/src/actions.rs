@@ -54,9 +54,13 @@ pub trait Gateway: Send + Sync {
 
 /// A request to run an action or an endpoint.
 pub struct Invocation {
+    /// The partition that it runs in.
     pub partition: Partition,
+    /// The function's name.
     pub name: String,
+    /// Whether the function is an endpoint.
     pub endpoint: bool,
+    /// Who calls.
     pub caller: Caller,
     /// Whether the caller has a named token that is limited to some partitions.
     pub is_confined: bool,
@@ -68,6 +72,7 @@ pub struct Invocation {
     pub input: String,
     /// Present if it was scheduled.
     pub job: Option<Attempt>,
+    /// The request's id and trace, for its log lines.
     pub scope: LogScope,
 }
 
@@ -94,8 +99,11 @@ impl Invocation {
 
 /// The parts of a node that actions use.
 pub struct Node {
+    /// The group that this node belongs to.
     pub group: Arc<Group>,
+    /// The way to other partitions and groups.
     pub cluster: Arc<Coordinator>,
+    /// The memory plan, which sizes the actions' limits.
     pub capacity: Arc<Monitor>,
     /// Present if the node has a file store.
     pub files: Option<Arc<Files>>,
@@ -119,7 +127,16 @@ pub struct Actions {
 impl Actions {
     /// The ceilings of actions. A node without a memory plan has those of the default limit.
     pub(crate) fn plan(&self) -> ActionPlan {
-        let default = || sizing::split(512 * MIB, CachePolicy::default(), Workload::default()).ok();
+        let default = || {
+            sizing::Profile::Standard
+                .split(
+                    512 * MIB,
+                    CachePolicy::default(),
+                    Workload::default(),
+                    false,
+                )
+                .ok()
+        };
         let plan = self.node.capacity.plan().or_else(default);
         let plan = plan.expect("the default settings fit the default limit");
         let settings = &self.node.group.settings;
@@ -139,8 +156,11 @@ impl Actions {
 
 /// One attempt of a job.
 pub struct Attempt {
+    /// The job's id.
     pub id: String,
+    /// The number of this attempt.
     pub attempt: u64,
+    /// The claim on the job, which its steps and its end must present.
     pub lease: Value,
     /// Absent if a leader of release 0.2.0 took over while the job was being claimed.
     pub(crate) created_at: Option<u64>,
@@ -162,7 +182,7 @@ impl Attempt {
         Some(key.into_uuid().to_string())
     }
 
-    pub fn steps_bytes(&self) -> usize {
+    pub(crate) fn steps_bytes(&self) -> usize {
         self.steps
             .iter()
             .map(|(name, json)| name.len() + json.len())

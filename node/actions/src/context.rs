@@ -68,7 +68,7 @@ impl Context {
     ) -> Result<Self, Box<Problem>> {
         let (streams, body_bytes) = (
             Streams::default(),
-            actions.node.group.options.app.body_bytes,
+            actions.node.group.settings.actions.body_bytes,
         );
         if let Some(upload) = link.take_upload(declared.max_body_bytes.unwrap_or(body_bytes as u64))
         {

@@ -28,7 +28,9 @@ const MAX_HEAD_BYTES: usize = 32 << 10;
 
 /// The JSON of a result or a response, and the body of a response that is streamed.
 pub struct Reply {
+    /// The result, or the response without a streamed body.
     pub json: String,
+    /// The body, if it is streamed.
     pub body: Option<ResponseBody>,
 }
 
@@ -69,7 +71,7 @@ impl Link {
     }
 
     /// Takes the request's streamed body, which fails beyond `limit` bytes.
-    pub fn take_upload(&self, limit: u64) -> Option<Source> {
+    pub(crate) fn take_upload(&self, limit: u64) -> Option<Source> {
         let Source { chunks, length } = self.transport.lock().upload.take()?;
         let (exceeded, mut received) = (self.exceeded.clone(), 0);
         let disconnected = self.disconnected.clone();
@@ -101,6 +103,7 @@ impl Link {
     }
 }
 
+/// The error for a request body beyond the endpoint's `limit`.
 pub fn upload_too_large(limit: u64) -> Box<Problem> {
     let detail = format!("the request body exceeds the endpoint's maxBodyBytes of {limit}");
     Box::new(errors::TOO_LARGE.problem(detail))

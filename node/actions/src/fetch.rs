@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flower_runtime::{
-    config::AppOptions,
+    config::ActionSettings,
     env::{External, RequestBody, ResponseBody},
 };
 use futures::TryStreamExt;
@@ -27,7 +27,7 @@ pub(crate) struct Fetcher {
 }
 
 impl Fetcher {
-    pub fn new(options: &AppOptions, external: Arc<dyn External>) -> Self {
+    pub fn new(options: &ActionSettings, external: Arc<dyn External>) -> Self {
         Self {
             external,
             mock: options.fetch_mock.clone(),

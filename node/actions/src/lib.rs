@@ -9,8 +9,6 @@
 //!                              └── responses ◄──┴──► fetch, timers, files, crypto, Gateway
 //! ```
 
-#![allow(missing_docs, reason = "most public items only serve the crates above")]
-
 #[macro_use]
 extern crate flower_runtime;
 

@@ -46,7 +46,7 @@ pub(crate) fn broken(name: &str, why: String) -> Failed {
 pub(crate) fn interrupted(name: &str, limit_ms: u64, mut problem: Box<Problem>) -> Box<Problem> {
     let what = match &*problem.code {
         code::BUDGET => {
-            problem.setting = Some("FLOWER_LIMIT_BUILD_WALL_MS".into());
+            problem.setting = Some("FLOWER_LIMIT_WALL_MS".into());
             format!("exceeded the time limit of {limit_ms} ms for computing without waiting")
         }
         code::TIMEOUT => "timed out while it waited for a thread".to_owned(),

@@ -33,25 +33,26 @@ use crate::{
 };
 
 impl Actions {
+    /// Starts the node's actions. They call queries and mutations through `gateway`.
     pub fn start(node: Node, gateway: Box<dyn Gateway>, metrics: &Metrics) -> Arc<Self> {
         let group = node.group.clone();
         let actions = Arc::new(Self {
             node,
             gateway,
             slots: ActionSlots::new(
-                group.options.app.actions,
+                group.settings.actions.concurrency,
                 group.env.memory(),
                 metrics.functions.actions_running.clone(),
             ),
             pool: memory::Pool::new(group.env.memory()),
             passwords: passwords::Passwords::default(),
-            fetcher: fetch::Fetcher::new(&group.options.app, group.external.clone()),
+            fetcher: fetch::Fetcher::new(&group.settings.actions, group.external.clone()),
             bundles: Mutex::default(),
             random: Mutex::new(group.env.seeds.child("actions").rng()),
             call_turns: Turns::new(group.env.clock.clone(), calls::CONCURRENT_CALLS),
             retry_mismatches: metrics.functions.retry_mismatches.clone(),
         });
-        if !group.options.write.hold_jobs {
+        if !group.settings.hold_jobs {
             group
                 .env
                 .tasks
@@ -196,7 +197,7 @@ impl Actions {
         if let Some(job) = &call.job {
             run.resume_job(job.idempotency_key(call).as_deref(), &job.steps);
         }
-        if let Some(url) = &group.options.app.public_url {
+        if let Some(url) = &group.settings.actions.public_url {
             run.set_public_url(&url.origin().ascii_serialization());
         }
         report.declared = true;

@@ -23,7 +23,9 @@ const HOP_BY_HOP: [&str; 8] = [
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum WireBody {
+    /// A whole body that is valid UTF-8.
     Text(String),
+    /// A whole body in Base64.
     Base64(String),
     /// The number of a body that the node holds.
     Stream(u64),
@@ -58,6 +60,7 @@ impl WireBody {
 /// Each character stands for one byte.
 pub(crate) type WireHeaders = Vec<(String, String)>;
 
+/// Converts headers to pairs of text, with one character for each byte.
 pub fn to_wire(headers: &HeaderMap) -> WireHeaders {
     let text = |value: &HeaderValue| value.as_bytes().iter().copied().map(char::from).collect();
     headers
@@ -95,8 +98,11 @@ pub fn stated_length(headers: &WireHeaders) -> Option<u64> {
 /// The response of an endpoint.
 #[derive(Serialize, Deserialize)]
 pub struct WireResponse {
+    /// The HTTP status.
     pub status: u16,
+    /// The names and values of the headers.
     pub headers: WireHeaders,
+    /// Absent for a response without a body.
     pub body: Option<WireBody>,
     /// The length of a streamed body, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -71,14 +71,6 @@ pub struct Action {
 }
 
 impl Action {
-    /// Whether it has an option that needs [`crate::features::FeatureLevel::WORKFLOWS`].
-    pub(crate) fn has_workflow_options(&self) -> bool {
-        self.strict_retries
-            || self.concurrency.is_some()
-            || self.path.is_some()
-            || self.max_body_bytes.is_some()
-    }
-
     /// Its types and access rule, for the checks that it shares with mutations.
     pub fn signature(&self) -> Function {
         Function {

@@ -1,16 +1,12 @@
 //! The types and the trait of the admin API, which the operator and the CLI call on nodes.
 //! [`crate::transport`] implements the trait on top of any request transport.
 
-use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    backup::{self, Job, Restore, TakeBackup, moved},
-    capacity::{Compact, LowerMemory, Tune},
     ids::{ClusterId, GroupId, MemberId, Revision},
     manifest::Manifest,
-    partitions::{self, SetGroups},
-    report::{BuildInfo, ConfigVersion, FailedBuildInfo, Identity, Report},
+    report::{BuildInfo, ConfigVersion, FailedBuildInfo, Identity},
     wire::Problem,
 };
 
@@ -335,132 +331,3 @@ impl AdminError {
 /// The base URL of a node's admin API, such as `http://db-g0-0.db-g0-peers.ns.svc:7702`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Endpoint(pub String);
-
-/// A client of the admin API. Mutating calls have preconditions, and each call has its own timeout.
-#[async_trait]
-pub trait AdminApi: Send + Sync {
-    /// The node's identity.
-    async fn identity(&self, at: &Endpoint) -> Result<Identity, AdminError>;
-    /// The node's full status report.
-    async fn report(&self, at: &Endpoint) -> Result<Report, AdminError>;
-    /// Creates a group with its first member.
-    async fn bootstrap(&self, at: &Endpoint, call: &Bootstrap) -> Result<Done, AdminError>;
-    /// Adds a learner; returns when the configuration is committed, not when it caught up.
-    async fn add_learner(&self, at: &Endpoint, call: &AddLearner) -> Result<Done, AdminError>;
-    /// Makes a caught-up learner a voter.
-    async fn promote(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError>;
-    /// Removes a member, voter or learner.
-    async fn remove(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError>;
-    /// Hands leadership to `call.member`.
-    async fn transfer(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError>;
-    /// Marks the group as having reached its size.
-    async fn formed(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError>;
-    /// Releases the application from its ConfigMap, which allows manual deployments again.
-    async fn release_app(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError>;
-    /// Makes a bundle active.
-    async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError>;
-    /// Like [`AdminApi::deploy`], but partitions whose rows do not fit keep their previous version.
-    async fn deploy_partial(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
-        self.deploy(at, call).await
-    }
-    /// Turns a copied data directory into a new cluster.
-    async fn fork(&self, at: &Endpoint, _call: &Fork) -> Result<Done, AdminError> {
-        Err(unsupported(at, path::FORK))
-    }
-    /// Makes the lagging `call.member` catch up from a snapshot.
-    async fn catch_up(&self, at: &Endpoint, _call: &OfMember) -> Result<Done, AdminError> {
-        Err(unsupported(at, path::CATCH_UP))
-    }
-    /// Schedules a compaction for the node's next start.
-    async fn compact(&self, at: &Endpoint, _call: &Compact) -> Result<Done, AdminError> {
-        Err(unsupported(at, path::COMPACT))
-    }
-    /// Starts a scrub of the node's state file. Its report shows the result.
-    async fn scrub(
-        &self,
-        at: &Endpoint,
-        _call: &crate::integrity::Scrub,
-    ) -> Result<Done, AdminError> {
-        Err(unsupported(at, path::SCRUB))
-    }
-    /// Changes the node's snapshot bandwidth limit until it restarts.
-    async fn tune(&self, at: &Endpoint, _call: &Tune) -> Result<Done, AdminError> {
-        Err(unsupported(at, path::TUNE))
-    }
-    /// Makes the node fit a lower memory limit before that is applied.
-    async fn lower_memory(&self, at: &Endpoint, _call: &LowerMemory) -> Result<Done, AdminError> {
-        Err(unsupported(at, path::LOWER_MEMORY))
-    }
-    /// Registers the cluster's groups and their addresses.
-    async fn set_groups(&self, at: &Endpoint, _call: &SetGroups) -> Result<Done, AdminError> {
-        Err(unsupported(at, partitions::path::GROUPS))
-    }
-    /// Starts or polls a snapshot or a restore drill.
-    async fn backup(&self, at: &Endpoint, _call: &TakeBackup) -> Result<Job, AdminError> {
-        Err(unsupported(at, backup::path::BACKUP))
-    }
-    /// Starts or polls the pinning of a snapshot of all groups, in group 0.
-    async fn pin_snapshot(
-        &self,
-        at: &Endpoint,
-        _call: &backup::kept::PinSnapshot,
-    ) -> Result<Job, AdminError> {
-        Err(unsupported(at, backup::path::PIN))
-    }
-    /// Changes or suspends the group's backup schedules.
-    async fn set_schedules(
-        &self,
-        at: &Endpoint,
-        _call: &backup::Schedules,
-    ) -> Result<Done, AdminError> {
-        Err(unsupported(at, backup::path::SCHEDULES))
-    }
-    /// Marks the leader's archive as one that the cluster leaves, or clears that mark.
-    async fn mark_moved(
-        &self,
-        at: &Endpoint,
-        _call: &moved::MarkMoved,
-    ) -> Result<Done, AdminError> {
-        Err(unsupported(at, moved::PATH))
-    }
-    /// Starts or polls a restore, which takes the place of `bootstrap`.
-    async fn restore(&self, at: &Endpoint, _call: &Restore) -> Result<Job, AdminError> {
-        Err(unsupported(at, backup::path::RESTORE))
-    }
-    /// Starts or polls the restore of a lost group into its running cluster.
-    async fn rejoin(&self, at: &Endpoint, _call: &Restore) -> Result<Job, AdminError> {
-        Err(unsupported(at, backup::path::REJOIN))
-    }
-    /// Lists the archives in an object store.
-    async fn archives(
-        &self,
-        at: &Endpoint,
-        _call: &backup::ListArchives,
-    ) -> Result<backup::Archives, AdminError> {
-        Err(unsupported(at, backup::path::ARCHIVES))
-    }
-    /// Starts or polls the follower of a standby's group.
-    async fn follow(
-        &self,
-        at: &Endpoint,
-        _call: &backup::standby::Follow,
-    ) -> Result<backup::standby::FollowerStatus, AdminError> {
-        Err(unsupported(at, backup::path::FOLLOW))
-    }
-    /// Starts or polls the bootstrap of a group from its follower's state.
-    async fn promote_standby(
-        &self,
-        at: &Endpoint,
-        _call: &backup::Restore,
-    ) -> Result<backup::Job, AdminError> {
-        Err(unsupported(at, backup::path::PROMOTE_STANDBY))
-    }
-}
-
-/// The default for calls added to [`AdminApi`] later, so that existing implementations compile.
-fn unsupported(at: &Endpoint, path: &str) -> AdminError {
-    AdminError::Unreachable {
-        endpoint: at.0.clone(),
-        why: format!("this admin client does not support {path}"),
-    }
-}

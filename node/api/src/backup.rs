@@ -77,7 +77,7 @@ pub struct Store {
     pub credentials_dir: Option<String>,
     /// Allows credentials from the environment and the cloud's metadata service.
     pub workload_identity: bool,
-    /// A file on the node with the archive's [encryption] keys. Version 0.2.0 refuses the field.
+    /// A file on the node with the archive's [encryption] keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys_file: Option<String>,
 }
@@ -278,7 +278,7 @@ pub struct Restored {
     pub revision: Revision,
     /// Its state checksum at that point, in hex.
     pub state_checksum: String,
-    /// The commit timestamp of that revision. Older releases omit it.
+    /// The commit timestamp of that revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_ms: Option<u64>,
     /// Damage that the restore worked around, and consequences that need attention.
@@ -333,7 +333,7 @@ pub struct BackupStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub window: Option<Window>,
     /// The newest [`MAX_WINDOWS`] windows of the current timeline, oldest first. The times between
-    /// them cannot be restored. Version 0.2.0 omits them.
+    /// them cannot be restored.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<Window>,
     /// The number of gaps between all windows of that timeline.

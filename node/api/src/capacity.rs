@@ -57,7 +57,7 @@ pub struct Forecast {
 pub enum StorageFormat {
     /// One entry per record. All releases read it.
     Plain,
-    /// Delta-encoded blocks of records. Needs version 0.2.0 or later.
+    /// Delta-encoded blocks of records.
     Dense,
 }
 
@@ -77,7 +77,7 @@ impl StorageFormat {
 pub struct Resources {
     /// The state file's format; absent while it is empty.
     pub storage_format: Option<StorageFormat>,
-    /// Whether `FLOWER_STORAGE_FORMAT` or `FLOWER_STORAGE_CHECKSUMS` demands another kind of file.
+    /// Whether the file is plain, and `FLOWER_STORAGE_FORMAT` demands a dense one.
     pub conversion_pending: bool,
     /// The lowest memory limit that the node can take without a restart.
     pub min_memory_bytes: Option<u64>,
@@ -87,10 +87,10 @@ pub struct Resources {
     pub cache_sheds: u64,
     /// The size of the stored keys and values after encoding, if the state file is dense.
     pub encoded_bytes: Option<u64>,
-    /// The figures that decide whether a partition's copy fits. Version 0.2.0 omits them, and checks no copy.
+    /// The figures that decide whether a partition's copy fits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume: Option<crate::partitions::Volume>,
-    /// The memory that the node needs. Absent in its first half minute, and in older versions.
+    /// The memory that the node needs. Absent in its first half minute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_advice: Option<crate::report::memory::MemoryAdvice>,
     /// The memory account, if the node enforces one.

@@ -6,13 +6,18 @@ use crate::{
     partitions::{RestorePhase, RestoreReport, Shrunk},
 };
 
+/// The state of polled work.
 #[derive(Clone, Copy)]
 pub enum Ending {
+    /// It has succeeded.
     Ok,
+    /// The client has to ask again.
     Running,
+    /// It has ended with an error.
     Failed,
 }
 
+/// That of a backup or a restore of a group.
 pub fn of_job(job: &Job) -> Ending {
     match job.phase {
         Phase::Running => Ending::Running,
@@ -21,6 +26,7 @@ pub fn of_job(job: &Job) -> Ending {
     }
 }
 
+/// That of a partition's restore.
 pub fn of_restore(report: &RestoreReport) -> Ending {
     match report.restore.phase {
         RestorePhase::Preparing | RestorePhase::Swapping | RestorePhase::Undoing => Ending::Running,
@@ -29,6 +35,7 @@ pub fn of_restore(report: &RestoreReport) -> Ending {
     }
 }
 
+/// That of the cancellation of a partition's restore.
 pub fn of_cancellation(report: &RestoreReport) -> Ending {
     match report.restore.phase {
         RestorePhase::Cancelled => Ending::Ok,
@@ -36,6 +43,7 @@ pub fn of_cancellation(report: &RestoreReport) -> Ending {
     }
 }
 
+/// That of a check or a sweep of the file store.
 pub fn of_files(outcome: &Outcome) -> Ending {
     match outcome.done {
         false => Ending::Running,
@@ -53,6 +61,7 @@ pub fn of_follower(status: &FollowerStatus) -> Ending {
     }
 }
 
+/// That of the removal of groups.
 pub fn of_shrink(shrunk: &Shrunk) -> Ending {
     match shrunk.waiting {
         Some(_) => Ending::Running,

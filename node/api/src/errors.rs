@@ -13,7 +13,9 @@ use crate::{
 /// A kind of error.
 #[derive(Debug, Clone, Copy)]
 pub struct ErrorKind<'a> {
+    /// The stable name that clients match.
     pub code: &'static str,
+    /// The HTTP status.
     pub status: u16,
     title: &'a str,
 }
@@ -37,7 +39,8 @@ impl ErrorKind<'_> {
 
 macro_rules! table {
     ($($name:ident = $code:expr, $status:literal, $title:literal;)*) => {
-        $(pub const $name: ErrorKind = ErrorKind { code: $code, status: $status, title: $title };)*
+        $(#[doc = $title] pub const $name: ErrorKind = ErrorKind { code: $code, status: $status, title: $title };)*
+        /// Every kind.
         pub const ALL: &[ErrorKind] = &[$($name),*];
     };
 }

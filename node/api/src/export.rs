@@ -77,7 +77,7 @@ pub struct Bundle {
     /// SHA-256 of the source, hex.
     pub hash: String,
     /// The manifest, with the versions that the text indexes have. An import derives its own from the
-    /// source, and takes only the feature level from this one.
+    /// source.
     pub manifest: Manifest,
     /// One ES module.
     pub source: String,

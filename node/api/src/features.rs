@@ -1,43 +1,47 @@
-//! Feature levels. A group stays at the lowest level that covers the features it has used, so
-//! that it can be rolled back to any release that supports that level.
+//! Feature levels. A group writes only what the releases that support its level can read, so it can
+//! be rolled back to any of them.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
-/// A set of features that older releases cannot handle. Each level includes the ones below it.
+/// A set of formats that older releases cannot handle. Each level includes the ones below it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FeatureLevel(pub u16);
 
 impl FeatureLevel {
-    /// The features of the first release.
+    /// The level of data that has never been raised.
     pub const BASE: Self = Self(0);
-    /// Timers, cron schedules and queues.
-    pub const JOBS: Self = Self(1);
-    /// Named partitions and several groups.
-    pub const PARTITIONS: Self = Self(2);
-    /// Access rules, staged deployments, and the extended index and field types.
-    pub const APPLICATIONS: Self = Self(3);
-    /// Quotas, restores of single partitions, canaries, the removal of groups, versions of derived
-    /// values, the retention of a mutation's receipts, actions, text indexes, migrations and
-    /// delete rules.
-    pub const TENANTS: Self = Self(4);
-    /// Job steps, strict retries, text tokenizer 2, files, expiring rows and mounted endpoints.
-    pub const WORKFLOWS: Self = Self(5);
+    /// The newest level of release 0.6.0. Every group takes it as soon as it can.
+    pub const BASELINE: Self = Self(5);
     /// The highest level that this build supports.
-    pub const SUPPORTED: Self = Self::WORKFLOWS;
+    pub const SUPPORTED: Self = Self(6);
+
+    /// Decodes the replicated record of a group's level; `None` if it is corrupt.
+    pub fn decode(record: Option<&[u8]>) -> Option<Self> {
+        let number = record.map_or(Some([0; 8]), |bytes| bytes.try_into().ok())?;
+        u64::from_be_bytes(number).try_into().ok().map(Self)
+    }
 }
 
 impl fmt::Display for FeatureLevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "feature level {}", self.0)?;
-        match *self {
-            Self::JOBS => f.write_str(" (timers and queues)"),
-            Self::PARTITIONS => f.write_str(" (partitions and groups)"),
-            Self::APPLICATIONS => f.write_str(" (access rules, staging and extended schemas)"),
-            Self::TENANTS => f.write_str(" (tenant operations, actions, search and migrations)"),
-            Self::WORKFLOWS => {
-                f.write_str(" (job steps, files, expiry, mounts and text tokenizer 2)")
-            }
-            _ => Ok(()),
+        write!(f, "feature level {}", self.0)
+    }
+}
+
+/// When a cluster reaches [`FeatureLevel::SUPPORTED`]. Only the simulator changes it.
+#[derive(Debug, Clone, Copy)]
+pub struct LevelPolicy {
+    /// The level of a new cluster.
+    pub first: FeatureLevel,
+    /// How long an upgraded cluster can be rolled back after its last member was upgraded.
+    pub rollback_period: Duration,
+}
+
+impl Default for LevelPolicy {
+    fn default() -> Self {
+        Self {
+            first: FeatureLevel::SUPPORTED,
+            rollback_period: Duration::from_hours(24),
         }
     }
 }

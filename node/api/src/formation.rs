@@ -4,9 +4,11 @@
 //! Every step follows from the nodes' reports. A call therefore resumes an earlier one, and callers
 //! repeat it until it succeeds.
 
+use crate::request::Request;
+use crate::requests;
 use crate::{
     ClusterId, MemberId,
-    admin::{AddLearner, AdminApi, AdminError, Bootstrap, Endpoint, OfMember, Preconditions},
+    admin::{AddLearner, AdminError, Bootstrap, Endpoint, OfMember, Preconditions},
     report::{Configuration, Lifecycle, Report, Role},
 };
 
@@ -60,7 +62,7 @@ impl Leader<'_> {
     }
 }
 
-impl<A: AdminApi> Formation<'_, A> {
+impl<A: crate::transport::AdminTransport> Formation<'_, A> {
     /// Makes exactly these nodes the voters of a formed group. If all are empty, it creates the
     /// group in `cluster`.
     ///
@@ -78,19 +80,23 @@ impl<A: AdminApi> Formation<'_, A> {
                 address: self.nodes[0].peer.clone(),
                 size: self.nodes.len() as u32,
             };
-            self.admin.bootstrap(&self.nodes[0].admin, &call).await?;
+            requests::Bootstrap
+                .send(self.admin, &self.nodes[0].admin, &call)
+                .await?;
         }
         for member in self.leader().await?.configuration.members.into_keys() {
             if !members.contains(&member) {
                 let leader = self.leader().await?;
-                self.admin.remove(leader.at, &leader.of(member)).await?;
+                requests::Remove
+                    .send(self.admin, leader.at, &leader.of(member))
+                    .await?;
             }
         }
         self.join().await?;
         let leader = self.leader().await?;
         if !leader.formed {
-            self.admin
-                .formed(leader.at, &leader.preconditions())
+            requests::MarkFormed
+                .send(self.admin, leader.at, &leader.preconditions())
                 .await?;
         }
         Ok(())
@@ -110,11 +116,15 @@ impl<A: AdminApi> Formation<'_, A> {
                     member,
                     address: node.peer.clone(),
                 };
-                self.admin.add_learner(leader.at, &call).await?;
+                requests::AddLearner
+                    .send(self.admin, leader.at, &call)
+                    .await?;
                 leader = self.leader().await?;
             }
             if !leader.configuration.is_voter(member) {
-                self.admin.promote(leader.at, &leader.of(member)).await?;
+                requests::Promote
+                    .send(self.admin, leader.at, &leader.of(member))
+                    .await?;
             }
         }
         Ok(())
@@ -125,7 +135,9 @@ impl<A: AdminApi> Formation<'_, A> {
         let mut members = Vec::new();
         let mut reports = Vec::new();
         for node in &self.nodes {
-            let report = self.admin.report(&node.admin).await?;
+            let report = requests::GetReport
+                .send(self.admin, &node.admin, &())
+                .await?;
             let missing = || FormationError::NoMemberId(node.admin.0.clone());
             members.push(report.identity.member.ok_or_else(missing)?);
             reports.push(report);
@@ -136,7 +148,9 @@ impl<A: AdminApi> Formation<'_, A> {
     /// The node that leads with a quorum and a committed configuration.
     async fn leader(&self) -> Result<Leader<'_>, FormationError> {
         for node in &self.nodes {
-            let report = self.admin.report(&node.admin).await?;
+            let report = requests::GetReport
+                .send(self.admin, &node.admin, &())
+                .await?;
             if report.role == Role::Leader
                 && report.quorum_lease
                 && let Some(configuration) = report.configuration.filter(|c| c.committed)

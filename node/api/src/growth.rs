@@ -35,6 +35,7 @@ pub struct Growth {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupGrowth {
+    /// The group that was sampled.
     pub group: GroupId,
     /// The new indexes and derived values.
     pub added: Parts,
@@ -42,6 +43,7 @@ pub struct GroupGrowth {
     pub rebuilt: Parts,
     /// The sum of both.
     pub size: CopySize,
+    /// The number of rows that the prediction rests on.
     pub sampled_rows: u64,
     /// That of the member that has responded.
     pub volume: Volume,
@@ -50,6 +52,7 @@ pub struct GroupGrowth {
 /// Whether a backfill fits on a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fit {
+    /// It has room.
     Fits,
     /// It fits only if the pages end up fuller than usual.
     Tight,
@@ -58,6 +61,7 @@ pub enum Fit {
 }
 
 impl Fit {
+    /// Compares the size of a backfill with a volume's free space.
     pub fn of(volume: &Volume, size: CopySize) -> Self {
         let (disk, least) = (volume.disk, volume.min_use(size));
         let kept_free = disk.reserve_bytes + limits::RESERVE_BYTES.start();

@@ -17,7 +17,6 @@ pub mod admin;
 pub mod backup;
 pub mod capacity;
 pub mod clock;
-pub mod dotenv;
 pub mod egress;
 pub mod explain;
 pub mod export;

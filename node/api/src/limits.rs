@@ -55,19 +55,19 @@ pub const STACK_BYTES: u64 = 512 * KIB;
 pub const WALL_MS: u64 = 1_000;
 /// Interrupts (each about 10,000 operations) of one evaluation (`FLOWER_LIMIT_GAS`).
 pub const GAS: u64 = 20_000;
-/// Wall time of one backfill batch in milliseconds (`FLOWER_LIMIT_BUILD_WALL_MS`).
+/// Wall time of one backfill batch in milliseconds.
 pub const BUILD_WALL_MS: u64 = 10 * WALL_MS;
-/// Gas of one backfill batch (`FLOWER_LIMIT_BUILD_GAS`).
+/// Gas of one backfill batch.
 pub const BUILD_GAS: u64 = 10 * GAS;
-/// Rows read by one backfill batch (`FLOWER_LIMIT_BUILD_ROWS_READ`).
+/// Rows read by one backfill batch.
 pub const BUILD_ROWS_READ: u64 = 1_000_000;
-/// Bytes read by one backfill batch (`FLOWER_LIMIT_BUILD_BYTES_READ`).
+/// Bytes read by one backfill batch.
 pub const BUILD_BYTES_READ: u64 = 256 * MIB;
-/// Bytes written by one backfill batch (`FLOWER_LIMIT_BUILD_BYTES_WRITTEN`).
+/// Bytes written by one backfill batch.
 pub const BUILD_PATCH_BYTES: u64 = 2 * PATCH_BYTES;
-/// Ranges opened by one backfill batch (`FLOWER_LIMIT_BUILD_RANGES`).
+/// Ranges opened by one backfill batch.
 pub const BUILD_RANGES: u64 = 100_000;
-/// Derived values evaluated by one backfill batch (`FLOWER_LIMIT_BUILD_CELLS`).
+/// Derived values evaluated by one backfill batch.
 pub const BUILD_CELLS: u64 = 100_000;
 /// Indexes of a table.
 pub const INDEXES: usize = 32;

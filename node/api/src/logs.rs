@@ -105,6 +105,12 @@ pub struct Filter {
 }
 
 impl Filter {
+    /// [`PATH`] with this filter as its query string.
+    pub fn path(&self) -> String {
+        let query = serde_urlencoded::to_string(self).unwrap_or_default();
+        format!("{PATH}?{query}")
+    }
+
     /// Whether it selects the call.
     pub fn matches(&self, call: &Call) -> bool {
         let is =

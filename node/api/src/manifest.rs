@@ -9,7 +9,6 @@ use serde_json::Value;
 use crate::{
     access::Allow,
     actions::{Action, Variable},
-    features::FeatureLevel,
     files::FileKind,
     jobs::Declaration,
     migrations::Migration,
@@ -43,62 +42,7 @@ pub struct Manifest {
     pub migrations: Vec<Migration>,
 }
 
-impl Manifest {
-    /// The feature level that a group needs to run the bundle.
-    pub fn feature_level(&self) -> FeatureLevel {
-        if !self.files.is_empty() {
-            return FeatureLevel::WORKFLOWS;
-        }
-        let indexes = self
-            .tables
-            .values()
-            .flat_map(|table| table.indexes.values());
-        let mut searches = indexes.filter_map(|index| index.search.as_ref());
-        let mut actions = self.actions.values();
-        if actions.any(crate::actions::Action::has_workflow_options)
-            || searches.any(|search| search.version > 1)
-            || self.tables.values().any(|table| table.expires.is_some())
-        {
-            return FeatureLevel::WORKFLOWS;
-        }
-        if self.derived.values().any(|value| value.version.is_some())
-            || self
-                .functions
-                .values()
-                .any(|one| one.retention_ms.is_some())
-            || !(self.actions.is_empty() && self.variables.is_empty() && self.migrations.is_empty())
-            || self.tables.values().any(|table| {
-                !table.on_delete.is_empty()
-                    || table.indexes.values().any(|index| index.search.is_some())
-            })
-        {
-            return FeatureLevel::TENANTS;
-        }
-        let restricted = |function: &Function| function.allow.is_some() || function.internal;
-        if self.functions.values().any(restricted)
-            || self.tables.values().any(Table::has_extended_index)
-            || self.types().any(FieldType::is_extended)
-        {
-            return FeatureLevel::APPLICATIONS;
-        }
-        match self.jobs.is_empty() {
-            true => FeatureLevel::BASE,
-            false => FeatureLevel::JOBS,
-        }
-    }
-
-    fn types(&self) -> impl Iterator<Item = &FieldType> {
-        let fields = self.tables.values().flat_map(|table| &table.fields);
-        let keys = self.derived.values().flat_map(|derived| &derived.key);
-        let values = self.derived.values().map(|derived| &derived.value);
-        let signatures = self
-            .functions
-            .values()
-            .flat_map(|function| function.args.iter().chain(&function.returns));
-        let named = fields.chain(keys).map(|(_, ty)| ty);
-        named.chain(values).chain(signatures)
-    }
-}
+impl Manifest {}
 
 /// A table.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -153,12 +97,6 @@ impl Table {
         types
             .filter(|ty| matches!(ty.required(), FieldType::List { .. }))
             .count()
-    }
-
-    fn has_extended_index(&self) -> bool {
-        let extended =
-            |index: &Index| index.unique || index.has_totals() || self.lists_in(index) > 0;
-        self.indexes.values().any(extended)
     }
 }
 
@@ -341,16 +279,6 @@ impl FieldType {
         match self {
             Self::Default { value, .. } => Some(value),
             _ => None,
-        }
-    }
-
-    /// Whether it contains a union or a default, which the first release cannot parse.
-    fn is_extended(&self) -> bool {
-        match self {
-            Self::Union { .. } | Self::Default { .. } => true,
-            Self::Optional { inner } | Self::List { item: inner, .. } => inner.is_extended(),
-            Self::Record { fields } => fields.iter().any(|(_, ty)| ty.is_extended()),
-            _ => false,
         }
     }
 }

@@ -381,40 +381,40 @@ pub struct Report {
     pub footprint: Footprint,
     /// Free space.
     pub disk: Disk,
-    /// Sizing, forecast and compaction; absent from nodes that predate them.
+    /// Sizing, forecast and compaction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<crate::capacity::Capacity>,
-    /// Partitions and groups; absent from nodes that predate them.
+    /// Partitions and groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitioning: Option<crate::partitions::Partitioning>,
-    /// Backups; absent from nodes that predate backups and TLS.
+    /// Backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<crate::backup::BackupStatus>,
     /// TLS; absent when it is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<crate::tls::TlsStatus>,
-    /// Feature levels; absent from nodes of version 0.1.0.
+    /// Feature levels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feature_levels: Option<FeatureLevels>,
-    /// The storage format and memory-dependent limits; absent before version 0.2.0.
+    /// The storage format and memory-dependent limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<crate::capacity::Resources>,
-    /// Page checksums, scrubs and damage; absent before version 0.3.0.
+    /// Page checksums, scrubs and damage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub integrity: Option<crate::integrity::Integrity>,
-    /// The variables that the group's bundles need; absent before version 0.3.0.
+    /// The variables that the group's bundles need.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variables: Option<VariableStatus>,
-    /// The file store; absent until the node has used one, and before version 0.4.0.
+    /// The file store; absent until the node has used one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<crate::files::FileStoreStatus>,
-    /// Retained log and lagging members; absent before version 0.5.0.
+    /// Retained log and lagging members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub catch_up: Option<crate::report::catch_up::CatchUpReport>,
-    /// Disk use by file and part; absent before version 0.6.0.
+    /// Disk use by file and part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<crate::report::parts::StorageUse>,
-    /// The result of its health check; absent from version 0.5.0 and earlier ones.
+    /// The result of its health check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<crate::report::health::Health>,
 }
@@ -488,10 +488,9 @@ impl Report {
         if let Some(storage) = &self.storage {
             return [storage.state_disk_bytes, storage.log_disk_bytes];
         }
-        // Earlier versions report only the sum, or nothing.
-        let both = self.resources.and_then(|resources| resources.volume);
-        let both = both.map_or(u64::MAX, |volume| volume.file_bytes);
-        let state = self.footprint.state_file_bytes.min(both);
-        [state, self.footprint.log_file_bytes.min(both - state)]
+        [
+            self.footprint.state_file_bytes,
+            self.footprint.log_file_bytes,
+        ]
     }
 }

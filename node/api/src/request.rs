@@ -15,11 +15,14 @@ use crate::{
 pub trait Request: Send + Sync + 'static {
     /// `()` if the body is ignored.
     type Body: Serialize + DeserializeOwned + Send + Sync;
+    /// The body of a successful response.
     type Response: Serialize + DeserializeOwned;
+    /// Its path, permissions and audited fields.
     const ROUTE: Route;
     /// How the work has ended, given a response with the status 200.
     const ENDING: fn(&Self::Response) -> Ending = |_| Ending::Ok;
 
+    /// The bytes that a transport sends.
     fn encode(&self, at: &Endpoint, body: &Self::Body) -> Result<AdminRequest, AdminError> {
         let mut request = AdminRequest::with(at, Self::ROUTE.path, Self::ROUTE.timeout, body)?;
         request.body.take_if(|_| Self::ROUTE.method == "GET");
@@ -43,20 +46,24 @@ pub trait Request: Send + Sync + 'static {
 pub enum Allowed {
     /// Only the shared admin token, with which nodes call each other.
     Nodes,
+    /// Only administrators.
     Admins,
     /// Administrators and readers.
     Readers,
     /// Administrators and clients.
     Clients,
+    /// Administrators, readers and clients.
     AllRoles,
 }
 
 /// When a request of an administrator or a reader goes to the audit log.
 #[derive(Debug, Clone, Copy)]
 pub enum Logged {
+    /// Whatever its outcome.
     Always,
     /// For routes that the operator polls with the shared token.
     IfNamed,
+    /// Only if the token lacks the right.
     IfDenied,
 }
 
@@ -74,9 +81,13 @@ pub enum Scope {
 /// What an admin request's body holds, which decides its size limit.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Payload {
+    /// A few fields.
     Small,
+    /// The addresses of all groups.
     Addresses,
+    /// The arguments of a function.
     Arguments,
+    /// An application's source.
     Bundle,
     /// The body on the first line, and then lines of an export.
     Lines,
@@ -91,12 +102,17 @@ pub struct Route {
     pub method: &'static str,
     /// A segment in braces stands for any text.
     pub path: &'static str,
+    /// Who may call it.
     pub allowed: Allowed,
+    /// When it is audited.
     pub logged: Logged,
+    /// Which group serves it.
     pub scope: Scope,
     /// Whether a follower passes it on to its leader.
     pub needs_leader: bool,
+    /// What limits the size of its body.
     pub payload: Payload,
+    /// How long a client waits for it.
     pub timeout: TimeoutClass,
     /// The audited fields of the body, separated by spaces: `a.b` for a nested one, `.` for the
     /// body itself, `#a` for the hash of a bundle, and `?a` for a query parameter. Of an object,
@@ -123,27 +139,33 @@ impl Route {
         }
     }
 
+    /// Changes when it is audited.
     pub const fn logged(self, logged: Logged) -> Self {
         Self { logged, ..self }
     }
 
+    /// Changes which group serves it.
     pub const fn scope(self, scope: Scope) -> Self {
         Self { scope, ..self }
     }
 
+    /// Makes a follower pass it on to its leader.
     pub const fn on_leader(mut self) -> Self {
         self.needs_leader = true;
         self
     }
 
+    /// Changes the size limit of its body.
     pub const fn payload(self, payload: Payload) -> Self {
         Self { payload, ..self }
     }
 
+    /// Changes how long a client waits.
     pub const fn timeout(self, timeout: TimeoutClass) -> Self {
         Self { timeout, ..self }
     }
 
+    /// Names the audited fields of its body and of its response.
     pub const fn audit(mut self, asked: &'static str, result: &'static str) -> Self {
         self.asked = asked;
         self.result = result;
@@ -156,6 +178,7 @@ pub const fn status(path: &'static str) -> Route {
     Route::new("GET", path, Allowed::Readers).logged(Logged::IfDenied)
 }
 
+/// A `POST` request that is always logged.
 pub const fn post(path: &'static str, allowed: Allowed) -> Route {
     Route::new("POST", path, allowed)
 }

@@ -7,6 +7,7 @@ use crate::{admin::{self, Done, path}, backup::{self, kept, standby, moved}, cap
 
 // A node and its group.
 
+/// The node's identity.
 pub struct GetIdentity;
 impl Request for GetIdentity {
     type Body = ();
@@ -14,6 +15,7 @@ impl Request for GetIdentity {
     const ROUTE: Route = status(path::IDENTITY).timeout(Read);
 }
 
+/// The node's full status.
 pub struct GetReport;
 impl Request for GetReport {
     type Body = ();
@@ -21,6 +23,7 @@ impl Request for GetReport {
     const ROUTE: Route = status(path::REPORT).timeout(Read);
 }
 
+/// The sizes of tables, indexes and other parts.
 pub struct GetParts;
 impl Request for GetParts {
     type Body = ();
@@ -28,6 +31,7 @@ impl Request for GetParts {
     const ROUTE: Route = status(parts::PATH).timeout(Read);
 }
 
+/// Measures the parts of one partition, a page at a time.
 pub struct MeasurePartition;
 impl Request for MeasurePartition {
     type Body = parts::MeasurePartition;
@@ -35,6 +39,7 @@ impl Request for MeasurePartition {
     const ROUTE: Route = post(parts::PARTITION_PATH, Readers).scope(Partition).logged(IfDenied);
 }
 
+/// The recent calls of functions, on all nodes.
 pub struct GetLogs;
 impl Request for GetLogs {
     type Body = ();
@@ -42,6 +47,7 @@ impl Request for GetLogs {
     const ROUTE: Route = status(logs::PATH).timeout(Change);
 }
 
+/// Creates a group with its first member.
 pub struct Bootstrap;
 impl Request for Bootstrap {
     type Body = admin::Bootstrap;
@@ -50,6 +56,7 @@ impl Request for Bootstrap {
         .audit("cluster group member size", "");
 }
 
+/// Adds a learner. It returns when that is committed, before the learner has caught up.
 pub struct AddLearner;
 impl Request for AddLearner {
     type Body = admin::AddLearner;
@@ -58,6 +65,7 @@ impl Request for AddLearner {
         .audit("member address", "");
 }
 
+/// Makes a caught-up learner a voter.
 pub struct Promote;
 impl Request for Promote {
     type Body = admin::OfMember;
@@ -65,6 +73,7 @@ impl Request for Promote {
     const ROUTE: Route = post(path::PROMOTE, Admins).timeout(Change).audit("member", "");
 }
 
+/// Removes a voter or a learner.
 pub struct Remove;
 impl Request for Remove {
     type Body = admin::OfMember;
@@ -72,6 +81,7 @@ impl Request for Remove {
     const ROUTE: Route = post(path::REMOVE, Admins).timeout(Change).audit("member", "");
 }
 
+/// Hands leadership to a member.
 pub struct Transfer;
 impl Request for Transfer {
     type Body = admin::OfMember;
@@ -79,6 +89,7 @@ impl Request for Transfer {
     const ROUTE: Route = post(path::TRANSFER, Admins).timeout(Change).audit("member", "");
 }
 
+/// Marks the group as having reached its size.
 pub struct MarkFormed;
 impl Request for MarkFormed {
     type Body = admin::Preconditions;
@@ -86,6 +97,7 @@ impl Request for MarkFormed {
     const ROUTE: Route = post(path::FORMED, Admins).timeout(Change);
 }
 
+/// Reports what a recovery on this node would keep and lose.
 pub struct SurveyRecovery;
 impl Request for SurveyRecovery {
     type Body = ();
@@ -93,6 +105,7 @@ impl Request for SurveyRecovery {
     const ROUTE: Route = Route::new("GET", path::RECOVERY, Admins).logged(IfDenied).timeout(Change);
 }
 
+/// Makes this node the whole group. The node restarts to do so.
 pub struct Recover;
 impl Request for Recover {
     type Body = admin::Recover;
@@ -101,6 +114,7 @@ impl Request for Recover {
         .audit("member acceptLossAfter", "");
 }
 
+/// Turns a copied data directory into a new cluster.
 pub struct Fork;
 impl Request for Fork {
     type Body = admin::Fork;
@@ -108,6 +122,7 @@ impl Request for Fork {
     const ROUTE: Route = post(path::FORK, Admins).timeout(Change).audit("member cluster", "");
 }
 
+/// Shows or resets the commit timestamps that are ahead of the clock.
 pub struct Clock;
 impl Request for Clock {
     type Body = clock::ClockRequest;
@@ -115,6 +130,7 @@ impl Request for Clock {
     const ROUTE: Route = post(clock::PATH, Admins).on_leader().audit("reset", "movedBackMs");
 }
 
+/// Makes the state durable now.
 pub struct Checkpoint;
 impl Request for Checkpoint {
     type Body = ();
@@ -122,6 +138,7 @@ impl Request for Checkpoint {
     const ROUTE: Route = post(path::CHECKPOINT, Admins).timeout(Change);
 }
 
+/// Makes a lagging member catch up from a snapshot.
 pub struct CatchUp;
 impl Request for CatchUp {
     type Body = admin::OfMember;
@@ -130,6 +147,7 @@ impl Request for CatchUp {
         .audit("member", "");
 }
 
+/// Schedules a compaction for the node's next start.
 pub struct Compact;
 impl Request for Compact {
     type Body = capacity::Compact;
@@ -137,6 +155,7 @@ impl Request for Compact {
     const ROUTE: Route = post(path::COMPACT, Admins).timeout(Change).audit("member", "");
 }
 
+/// Starts a scrub of the node's state file. Its report shows the result.
 pub struct Scrub;
 impl Request for Scrub {
     type Body = integrity::Scrub;
@@ -144,6 +163,7 @@ impl Request for Scrub {
     const ROUTE: Route = post(path::SCRUB, Admins).timeout(Change).audit("member", "");
 }
 
+/// Changes the node's snapshot bandwidth limit until it restarts.
 pub struct Tune;
 impl Request for Tune {
     type Body = capacity::Tune;
@@ -152,6 +172,7 @@ impl Request for Tune {
         .audit("member snapshotBandwidthBytes", "");
 }
 
+/// Makes the node fit a lower memory limit before that is applied.
 pub struct LowerMemory;
 impl Request for LowerMemory {
     type Body = capacity::LowerMemory;
@@ -169,6 +190,7 @@ impl Request for Withdraw {
         .audit("member reason seconds", "");
 }
 
+/// Hands over leadership and turns unready. It returns when the node may be stopped.
 pub struct PrepareStop;
 impl Request for PrepareStop {
     type Body = ();
@@ -178,6 +200,7 @@ impl Request for PrepareStop {
 
 // Deployments.
 
+/// Makes a bundle active.
 pub struct Deploy;
 impl Request for Deploy {
     type Body = admin::Deploy;
@@ -186,6 +209,7 @@ impl Request for Deploy {
         .audit("#source managedBy ?partial", "hash changed");
 }
 
+/// Like [`Deploy`], but partitions whose rows do not fit keep their previous version.
 pub struct DeployPartial;
 impl Request for DeployPartial {
     type Body = admin::Deploy;
@@ -193,6 +217,7 @@ impl Request for DeployPartial {
     const ROUTE: Route = Route { path: partitions::path::DEPLOY_PARTIAL, ..Deploy::ROUTE };
 }
 
+/// Releases the application from its ConfigMap, which allows manual deployments again.
 pub struct ReleaseApp;
 impl Request for ReleaseApp {
     type Body = admin::Preconditions;
@@ -200,6 +225,7 @@ impl Request for ReleaseApp {
     const ROUTE: Route = post(path::RELEASE_APP, Admins).timeout(Change);
 }
 
+/// The active, staged and earlier bundles.
 pub struct ListDeployments;
 impl Request for ListDeployments {
     type Body = ();
@@ -207,6 +233,7 @@ impl Request for ListDeployments {
     const ROUTE: Route = status(staging::path::DEPLOYMENTS).scope(Root).timeout(Read);
 }
 
+/// Backfills for a bundle without activating it.
 pub struct Stage;
 impl Request for Stage {
     type Body = staging::Stage;
@@ -215,6 +242,7 @@ impl Request for Stage {
         .audit("#source", "hash changed");
 }
 
+/// Makes a stored bundle active.
 pub struct Activate;
 impl Request for Activate {
     type Body = staging::Activate;
@@ -223,6 +251,7 @@ impl Request for Activate {
         .audit("hash ?partial", "changed");
 }
 
+/// Like [`Activate`], but partitions whose rows do not fit keep their previous version.
 pub struct ActivatePartial;
 impl Request for ActivatePartial {
     type Body = staging::Activate;
@@ -230,6 +259,7 @@ impl Request for ActivatePartial {
     const ROUTE: Route = Route { path: partitions::path::ACTIVATE_PARTIAL, ..Activate::ROUTE };
 }
 
+/// Counts the rows that a bundle would let expire at once.
 pub struct CountExpired;
 impl Request for CountExpired {
     type Body = expiry::CountExpired;
@@ -238,6 +268,7 @@ impl Request for CountExpired {
         .audit("#bundle.source bundle.hash", "");
 }
 
+/// Estimates the disk space that a bundle's backfills need.
 pub struct PredictGrowth;
 impl Request for PredictGrowth {
     type Body = growth::PredictGrowth;
@@ -246,6 +277,7 @@ impl Request for PredictGrowth {
         .audit("#source", "");
 }
 
+/// Runs a bundle in chosen partitions.
 pub struct StartCanaries;
 impl Request for StartCanaries {
     type Body = partitions::StartCanaries;
@@ -254,6 +286,7 @@ impl Request for StartCanaries {
         .payload(Bundle).audit("#source partitions partial", "");
 }
 
+/// The recent calls and errors of canaries.
 pub struct InspectCanaries;
 impl Request for InspectCanaries {
     type Body = partitions::InspectCanaries;
@@ -261,6 +294,7 @@ impl Request for InspectCanaries {
     const ROUTE: Route = post(partitions::path::INSPECT_CANARIES, Readers).logged(IfDenied);
 }
 
+/// Returns all canaries to the cluster's bundle.
 pub struct StopCanaries;
 impl Request for StopCanaries {
     type Body = ();
@@ -270,6 +304,7 @@ impl Request for StopCanaries {
 
 // The contents of one partition.
 
+/// The active deployment, if any.
 pub struct GetDeployment;
 impl Request for GetDeployment {
     type Body = ();
@@ -285,6 +320,7 @@ impl Request for GetSource {
     const ROUTE: Route = Route::new("GET", path::SOURCE, Admins).scope(Partition).timeout(Read);
 }
 
+/// The inputs of each versioned derived value.
 pub struct GetDerivedInputs;
 impl Request for GetDerivedInputs {
     type Body = ();
@@ -300,6 +336,7 @@ impl Request for ExplainCell {
     const ROUTE: Route = post(path::EXPLAIN_CELL, Admins).scope(Partition).audit("name", "");
 }
 
+/// Explains a query's reads and cost.
 pub struct ExplainQuery;
 impl Request for ExplainQuery {
     type Body = explain::AskQuery;
@@ -312,6 +349,7 @@ impl Request for ExplainQuery {
 pub const EXPORT: Route = Route::new("GET", path::EXPORT, Readers).scope(Partition)
     .audit("?cells ?salvage", "");
 
+/// Runs one step of an import.
 pub struct Import;
 impl Request for Import {
     type Body = export::Import;
@@ -320,6 +358,7 @@ impl Request for Import {
         .audit("import step", "written.rows finished");
 }
 
+/// The progress of each migration.
 pub struct ListMigrations;
 impl Request for ListMigrations {
     type Body = ();
@@ -327,6 +366,7 @@ impl Request for ListMigrations {
     const ROUTE: Route = status(migrations::STATUS_PATH).scope(Partition);
 }
 
+/// The migrations that a partition has missed and cannot run.
 pub struct GetMigrationGaps;
 impl Request for GetMigrationGaps {
     type Body = ();
@@ -343,6 +383,7 @@ impl Request for DryRun {
         .audit("#source", "name rows");
 }
 
+/// Counts the jobs of each timer, schedule and queue.
 pub struct SummarizeJobs;
 impl Request for SummarizeJobs {
     type Body = ();
@@ -350,6 +391,7 @@ impl Request for SummarizeJobs {
     const ROUTE: Route = status(path::JOBS).scope(Partition).timeout(Read);
 }
 
+/// A page of jobs.
 pub struct ListJobs;
 impl Request for ListJobs {
     type Body = jobs::Selection;
@@ -358,6 +400,7 @@ impl Request for ListJobs {
         .audit("name filter filter.id", "");
 }
 
+/// Deletes jobs.
 pub struct CancelJobs;
 impl Request for CancelJobs {
     type Body = jobs::Selection;
@@ -366,6 +409,7 @@ impl Request for CancelJobs {
         .audit("name filter filter.id", "count");
 }
 
+/// Makes jobs due now.
 pub struct RetryJobs;
 impl Request for RetryJobs {
     type Body = jobs::Selection;
@@ -375,6 +419,7 @@ impl Request for RetryJobs {
 
 // Partitions and groups.
 
+/// All partitions, with their groups and usage.
 pub struct ListPartitions;
 impl Request for ListPartitions {
     type Body = ();
@@ -382,6 +427,7 @@ impl Request for ListPartitions {
     const ROUTE: Route = status(partitions::path::PARTITIONS);
 }
 
+/// Creates a partition, unless it exists.
 pub struct CreatePartition;
 impl Request for CreatePartition {
     type Body = partitions::Create;
@@ -390,6 +436,7 @@ impl Request for CreatePartition {
         .audit("name group forImport", "group changed");
 }
 
+/// Deletes a partition with all its data.
 pub struct DeletePartition;
 impl Request for DeletePartition {
     type Body = partitions::Delete;
@@ -397,6 +444,7 @@ impl Request for DeletePartition {
     const ROUTE: Route = post(partitions::path::DELETE, Admins).audit("name", "group changed");
 }
 
+/// Moves a partition to another group.
 pub struct MovePartition;
 impl Request for MovePartition {
     type Body = partitions::Move;
@@ -404,6 +452,7 @@ impl Request for MovePartition {
     const ROUTE: Route = post(partitions::path::MOVE, Admins).audit("name group", "changed");
 }
 
+/// Records which partitions have a FlowerPartition.
 pub struct DeclarePartitions;
 impl Request for DeclarePartitions {
     type Body = BTreeSet<String>;
@@ -412,6 +461,7 @@ impl Request for DeclarePartitions {
         .audit(".", "");
 }
 
+/// Replaces a partition's quota, except for its files.
 pub struct SetQuota;
 impl Request for SetQuota {
     type Body = partitions::SetQuota;
@@ -420,6 +470,7 @@ impl Request for SetQuota {
         .audit("name storedBytes callsPerSecond watches", "changed");
 }
 
+/// Replaces the limit on a partition's files.
 pub struct SetFileQuota;
 impl Request for SetFileQuota {
     type Body = files::SetFileQuota;
@@ -427,6 +478,7 @@ impl Request for SetFileQuota {
     const ROUTE: Route = post(files::path::QUOTA, Admins).audit("name fileBytes", "changed");
 }
 
+/// Starts or polls the restore of one partition from the cluster's archive.
 pub struct RestorePartition;
 impl Request for RestorePartition {
     type Body = partitions::RestorePartition;
@@ -436,6 +488,7 @@ impl Request for RestorePartition {
     const ENDING: fn(&RestoreReport) -> Ending = ending::of_restore;
 }
 
+/// Like [`RestorePartition`], from another archive.
 pub struct RestorePartitionFrom;
 impl Request for RestorePartitionFrom {
     type Body = partitions::RestorePartitionFrom;
@@ -447,6 +500,7 @@ impl Request for RestorePartitionFrom {
     const ENDING: fn(&RestoreReport) -> Ending = ending::of_restore;
 }
 
+/// Brings back the data that a restore has replaced.
 pub struct UndoRestore;
 impl Request for UndoRestore {
     type Body = partitions::OfRestore;
@@ -456,6 +510,7 @@ impl Request for UndoRestore {
     const ENDING: fn(&RestoreReport) -> Ending = ending::of_restore;
 }
 
+/// Deletes the data that is kept for an undo.
 pub struct DiscardUndo;
 impl Request for DiscardUndo {
     type Body = partitions::OfRestore;
@@ -463,6 +518,7 @@ impl Request for DiscardUndo {
     const ROUTE: Route = Route { path: partitions::path::DISCARD_UNDO, ..UndoRestore::ROUTE };
 }
 
+/// Stops the restore of a partition.
 pub struct CancelRestore;
 impl Request for CancelRestore {
     type Body = partitions::OfRestore;
@@ -471,6 +527,7 @@ impl Request for CancelRestore {
     const ENDING: fn(&RestoreReport) -> Ending = ending::of_cancellation;
 }
 
+/// The cluster's groups and their addresses.
 pub struct ListGroups;
 impl Request for ListGroups {
     type Body = ();
@@ -478,6 +535,7 @@ impl Request for ListGroups {
     const ROUTE: Route = status(partitions::path::GROUPS).timeout(Read);
 }
 
+/// Registers the cluster's groups and their addresses.
 pub struct SetGroups;
 impl Request for SetGroups {
     type Body = partitions::SetGroups;
@@ -486,6 +544,7 @@ impl Request for SetGroups {
         .payload(Addresses).timeout(Change).audit("groups.group groups.nodes.admin", "");
 }
 
+/// Like [`SetGroups`], and gives up the data that a replaced group lacks.
 pub struct AcceptLoss;
 impl Request for AcceptLoss {
     type Body = partitions::SetGroups;
@@ -493,6 +552,7 @@ impl Request for AcceptLoss {
     const ROUTE: Route = Route { path: backup::path::ACCEPT_LOSS, ..SetGroups::ROUTE };
 }
 
+/// Starts or polls the removal of the last groups.
 pub struct Shrink;
 impl Request for Shrink {
     type Body = partitions::Shrink;
@@ -504,6 +564,7 @@ impl Request for Shrink {
 
 // Backups, standbys and files.
 
+/// Starts or polls a snapshot or a restore drill.
 pub struct TakeBackup;
 impl Request for TakeBackup {
     type Body = backup::TakeBackup;
@@ -513,6 +574,7 @@ impl Request for TakeBackup {
     const ENDING: fn(&backup::Job) -> Ending = ending::of_job;
 }
 
+/// Like [`TakeBackup`], for a chosen group.
 pub struct TakeGroupBackup;
 impl Request for TakeGroupBackup {
     type Body = backup::TakeBackup;
@@ -522,6 +584,7 @@ impl Request for TakeGroupBackup {
     const ENDING: fn(&backup::Job) -> Ending = ending::of_job;
 }
 
+/// Changes or suspends the backup schedules without a restart.
 pub struct SetSchedules;
 impl Request for SetSchedules {
     type Body = backup::Schedules;
@@ -530,6 +593,7 @@ impl Request for SetSchedules {
         .audit("schedule drillSchedule suspended", "");
 }
 
+/// Tells standbys that the backups have moved to another store.
 pub struct MarkMoved;
 impl Request for MarkMoved {
     type Body = moved::MarkMoved;
@@ -538,6 +602,7 @@ impl Request for MarkMoved {
         .audit("moved moved.to", "");
 }
 
+/// Starts or polls the keeping of a snapshot beyond the retention.
 pub struct PinSnapshot;
 impl Request for PinSnapshot {
     type Body = kept::PinSnapshot;
@@ -547,6 +612,7 @@ impl Request for PinSnapshot {
     const ENDING: fn(&backup::Job) -> Ending = ending::of_job;
 }
 
+/// Stops keeping a snapshot.
 pub struct ReleaseSnapshot;
 impl Request for ReleaseSnapshot {
     type Body = kept::ReleaseSnapshot;
@@ -555,6 +621,7 @@ impl Request for ReleaseSnapshot {
         .audit("name", "timeMs");
 }
 
+/// The kept snapshots.
 pub struct ListKept;
 impl Request for ListKept {
     type Body = ();
@@ -562,6 +629,7 @@ impl Request for ListKept {
     const ROUTE: Route = status(backup::path::KEPT).timeout(Change);
 }
 
+/// The archives in a store.
 pub struct ListArchives;
 impl Request for ListArchives {
     type Body = backup::ListArchives;
@@ -570,6 +638,7 @@ impl Request for ListArchives {
         .audit("store.url", "");
 }
 
+/// Starts or polls the restore of an empty node from an archive.
 pub struct Restore;
 impl Request for Restore {
     type Body = backup::Restore;
@@ -581,6 +650,7 @@ impl Request for Restore {
     const ENDING: fn(&backup::Job) -> Ending = ending::of_job;
 }
 
+/// Like [`Restore`], for a group that replaces a lost one.
 pub struct Rejoin;
 impl Request for Rejoin {
     type Body = backup::Restore;
@@ -589,6 +659,7 @@ impl Request for Rejoin {
     const ENDING: fn(&backup::Job) -> Ending = ending::of_job;
 }
 
+/// Makes an empty node follow an archive as a standby.
 pub struct Follow;
 impl Request for Follow {
     type Body = standby::Follow;
@@ -598,6 +669,7 @@ impl Request for Follow {
     const ENDING: fn(&standby::FollowerStatus) -> Ending = ending::of_follower;
 }
 
+/// Starts or polls the promotion of a standby.
 pub struct PromoteStandby;
 impl Request for PromoteStandby {
     type Body = backup::Restore;
@@ -606,6 +678,7 @@ impl Request for PromoteStandby {
     const ENDING: fn(&backup::Job) -> Ending = ending::of_job;
 }
 
+/// Withdraws a promotion that has not taken effect.
 pub struct CancelPromotion;
 impl Request for CancelPromotion {
     type Body = ();
@@ -613,6 +686,7 @@ impl Request for CancelPromotion {
     const ROUTE: Route = post(backup::path::CANCEL_PROMOTION, Admins).on_leader();
 }
 
+/// Starts or polls a sweep or a check of the file store.
 pub struct MaintainFiles;
 impl Request for MaintainFiles {
     type Body = files::Maintain;
@@ -622,6 +696,7 @@ impl Request for MaintainFiles {
     const ENDING: fn(&files::Outcome) -> Ending = ending::of_files;
 }
 
+/// Starts or polls a comparison of the files' bytes with their hashes.
 pub struct VerifyFiles;
 impl Request for VerifyFiles {
     type Body = files::Maintain;

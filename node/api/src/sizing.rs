@@ -254,14 +254,6 @@ fn on_top(load: Workload, values: u64, fixed_caches: bool) -> u64 {
     counted(load.recent_bytes, recent) + counted(load.query_cache_bytes, results)
 }
 
-/// Splits `limit` bytes.
-///
-/// # Errors
-/// `CannotFit`, with the breakdown and the smallest sufficient limit.
-pub fn split(limit: u64, policy: CachePolicy, load: Workload) -> Result<MemoryPlan, CannotFit> {
-    Profile::Standard.split(limit, policy, load)
-}
-
 fn split_around(
     reserved: &Reserved,
     limit: u64,
@@ -334,7 +326,7 @@ fn split_around(
 
 /// Splits a new limit for a running node, whose page cache and workers cannot change. The headroom
 /// and the value caches absorb the difference; `None` if too little is left for them.
-pub fn resplit(
+fn resplit(
     running: &MemoryPlan,
     limit: u64,
     policy: CachePolicy,
@@ -391,6 +383,10 @@ pub fn min_limit(running: &MemoryPlan, policy: CachePolicy, load: Workload) -> u
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn split(limit: u64, policy: CachePolicy, load: Workload) -> Result<MemoryPlan, CannotFit> {
+        Profile::Standard.split(limit, policy, load, false)
+    }
 
     #[test]
     fn every_split_fits_and_the_reported_minimum_suffices() {

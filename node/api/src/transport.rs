@@ -1,23 +1,10 @@
-//! Implements the admin API on top of any transport. Paths, encodings and response handling are
-//! defined here; a transport only sends bytes and enforces timeouts.
+//! What carries the admin API's requests. A transport only sends bytes and enforces timeouts.
 
 use async_trait::async_trait;
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    admin::{
-        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fork,
-        OfMember, Preconditions,
-    },
-    backup::{
-        self, Job, Restore, TakeBackup, moved,
-        standby::{Follow, FollowerStatus},
-    },
-    capacity::{Compact, LowerMemory, Tune},
-    partitions::SetGroups,
-    report::{Identity, Report},
-    request::Request,
-    requests,
+    admin::{AdminError, Endpoint},
     wire::Problem,
 };
 
@@ -145,111 +132,10 @@ pub trait AdminTransport: Send + Sync {
     ) -> Result<AdminResponse, AdminError>;
 }
 
-#[async_trait]
-impl<O: AdminTransport + ?Sized> AdminApi for O {
-    async fn identity(&self, at: &Endpoint) -> Result<Identity, AdminError> {
-        requests::GetIdentity.send(self, at, &()).await
-    }
-    async fn report(&self, at: &Endpoint) -> Result<Report, AdminError> {
-        requests::GetReport.send(self, at, &()).await
-    }
-    async fn bootstrap(&self, at: &Endpoint, call: &Bootstrap) -> Result<Done, AdminError> {
-        requests::Bootstrap.send(self, at, call).await
-    }
-    async fn add_learner(&self, at: &Endpoint, call: &AddLearner) -> Result<Done, AdminError> {
-        requests::AddLearner.send(self, at, call).await
-    }
-    async fn promote(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
-        requests::Promote.send(self, at, call).await
-    }
-    async fn remove(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
-        requests::Remove.send(self, at, call).await
-    }
-    async fn transfer(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
-        requests::Transfer.send(self, at, call).await
-    }
-    async fn formed(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError> {
-        requests::MarkFormed.send(self, at, fence).await
-    }
-    async fn release_app(&self, at: &Endpoint, fence: &Preconditions) -> Result<Done, AdminError> {
-        requests::ReleaseApp.send(self, at, fence).await
-    }
-    async fn fork(&self, at: &Endpoint, call: &Fork) -> Result<Done, AdminError> {
-        requests::Fork.send(self, at, call).await
-    }
-    async fn catch_up(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
-        requests::CatchUp.send(self, at, call).await
-    }
-    async fn compact(&self, at: &Endpoint, call: &Compact) -> Result<Done, AdminError> {
-        requests::Compact.send(self, at, call).await
-    }
-    async fn scrub(
-        &self,
-        at: &Endpoint,
-        call: &crate::integrity::Scrub,
-    ) -> Result<Done, AdminError> {
-        requests::Scrub.send(self, at, call).await
-    }
-    async fn tune(&self, at: &Endpoint, call: &Tune) -> Result<Done, AdminError> {
-        requests::Tune.send(self, at, call).await
-    }
-    async fn lower_memory(&self, at: &Endpoint, call: &LowerMemory) -> Result<Done, AdminError> {
-        requests::LowerMemory.send(self, at, call).await
-    }
-
-    async fn set_groups(&self, at: &Endpoint, call: &SetGroups) -> Result<Done, AdminError> {
-        requests::SetGroups.send(self, at, call).await
-    }
-    async fn backup(&self, at: &Endpoint, call: &TakeBackup) -> Result<Job, AdminError> {
-        requests::TakeBackup.send(self, at, call).await
-    }
-    async fn pin_snapshot(
-        &self,
-        at: &Endpoint,
-        call: &backup::kept::PinSnapshot,
-    ) -> Result<Job, AdminError> {
-        requests::PinSnapshot.send(self, at, call).await
-    }
-    async fn set_schedules(
-        &self,
-        at: &Endpoint,
-        call: &backup::Schedules,
-    ) -> Result<Done, AdminError> {
-        requests::SetSchedules.send(self, at, call).await
-    }
-    async fn mark_moved(&self, at: &Endpoint, call: &moved::MarkMoved) -> Result<Done, AdminError> {
-        requests::MarkMoved.send(self, at, call).await
-    }
-    async fn restore(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
-        requests::Restore.send(self, at, call).await
-    }
-    async fn rejoin(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
-        requests::Rejoin.send(self, at, call).await
-    }
-    async fn archives(
-        &self,
-        at: &Endpoint,
-        call: &backup::ListArchives,
-    ) -> Result<backup::Archives, AdminError> {
-        requests::ListArchives.send(self, at, call).await
-    }
-    async fn follow(&self, at: &Endpoint, call: &Follow) -> Result<FollowerStatus, AdminError> {
-        requests::Follow.send(self, at, call).await
-    }
-    async fn promote_standby(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
-        requests::PromoteStandby.send(self, at, call).await
-    }
-    async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
-        requests::Deploy.send(self, at, call).await
-    }
-    async fn deploy_partial(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
-        requests::DeployPartial.send(self, at, call).await
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::Done;
 
     fn new_response(status: u16, body: &str) -> AdminResponse {
         AdminResponse {

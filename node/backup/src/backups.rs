@@ -87,6 +87,7 @@ impl Backups {
         self.leader.lock().clone()
     }
 
+    /// Adds what only this node knows to the group's stored status.
     pub fn status(&self, stored: BackupStatus) -> BackupStatus {
         BackupStatus {
             restored_from: stored.restored_from,
@@ -129,6 +130,7 @@ impl Backups {
         })
     }
 
+    /// Fails if this node has no backup store.
     pub fn check_enabled(&self) -> Result<(), Problem> {
         self.archive().map(drop)
     }

@@ -12,8 +12,6 @@
 //!
 //! All progress is recorded in the archive, so a new leader continues where the last one stopped.
 
-#![allow(missing_docs, reason = "most public items only serve the crates above")]
-
 #[macro_use]
 extern crate flower_runtime;
 

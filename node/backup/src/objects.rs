@@ -33,7 +33,9 @@ pub use upload::Multipart;
 /// What a store holds.
 #[derive(Clone, Copy)]
 pub enum Purpose {
+    /// An archive.
     Backups,
+    /// The bytes of files.
     Files,
 }
 
@@ -47,12 +49,14 @@ impl Purpose {
     }
 }
 
+/// A connection to one store.
 pub struct Client {
     store: Arc<dyn ObjectStore>,
     /// Lists a single key of a remote store, however large its folder is.
     keys: Option<Arc<dyn PaginatedListStore>>,
     /// The path that the store's URL names.
     pub root: Path,
+    /// The kind of the store.
     pub provider: Provider,
     purpose: Purpose,
     /// Builds `checksummed`.
@@ -181,7 +185,7 @@ impl Client {
     }
 
     /// The objects and folders directly in a folder.
-    pub async fn list_level(&self, folder: &Path) -> Result<ListResult> {
+    pub(crate) async fn list_level(&self, folder: &Path) -> Result<ListResult> {
         let listed = self.store.list_with_delimiter(Some(folder)).await;
         listed.map_err(self.failed("list", folder))
     }
@@ -206,6 +210,7 @@ impl Client {
         objects.map_err(self.failed("list", folder)).boxed()
     }
 
+    /// Copies an object within the store.
     pub async fn copy(&self, from: &Path, to: &Path) -> Result<()> {
         let copied = self.store.copy(from, to).await;
         copied.map_err(self.failed("copy", from))
@@ -218,7 +223,7 @@ impl Client {
     }
 
     /// Deletes the objects at any depth below a folder whose last segment matches.
-    pub async fn delete_matching(
+    pub(crate) async fn delete_matching(
         &self,
         folder: &Path,
         matches: impl Fn(&str) -> bool + Send + 'static,

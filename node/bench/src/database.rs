@@ -101,7 +101,7 @@ impl Database {
 
     /// Deploys the workload.
     pub fn deploy(&mut self) -> Result<()> {
-        let manifest = inspect(WORKLOAD, &Limits::default(), &Deadline::never())
+        let manifest = inspect(WORKLOAD, &Limits::default(), &Deadline::never(), flower_engine::js::Origin::New).map(|found| found.manifest)
             .map_err(|e| anyhow!("{e}"))?;
         self.revision += 1;
         let view = self.state.view();

@@ -6,8 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use flower_api::{
-    admin::{ActiveDeployment, AdminError, Done, Endpoint, Recover, Survey, path},
-    explain::{AskCell, AskQuery, CellExplained, QueryExplained},
+    admin::{AdminError, Endpoint, path},
     export::{Import, Imported},
     logs,
     partitions::path::scoped,
@@ -16,7 +15,7 @@ use flower_api::{
     transport::{AdminRequest, AdminResponse, AdminTransport, TimeoutClass},
     wire::ReadClass,
 };
-use flower_engine::{deploy::Inputs, partition::Partition};
+use flower_engine::partition::Partition;
 use http::Method;
 
 use crate::client::{Api, BufferedResponse, Chunks, Connector, NoAnswer};
@@ -54,12 +53,7 @@ impl std::fmt::Debug for AdminClient {
 
 impl AdminClient {
     /// Calls with `token`, if there is one.
-    pub fn new(token: Option<String>) -> Self {
-        Self::with_connector(token, Connector::default())
-    }
-
-    /// Like [`AdminClient::new`], with other TLS settings.
-    pub fn with_connector(token: Option<String>, connector: Connector) -> Self {
+    pub fn new(token: Option<String>, connector: Connector) -> Self {
         Self {
             token,
             connector,
@@ -80,37 +74,13 @@ impl AdminClient {
         }
     }
 
-    /// The active deployment, if any.
-    ///
-    /// # Errors
-    /// See [`AdminError`].
-    pub async fn deployment(&self, at: &Endpoint) -> Result<Option<ActiveDeployment>, AdminError> {
-        requests::GetDeployment.send(self, at, &()).await
-    }
-
-    /// The text of the active bundle.
-    pub(crate) async fn source(&self, at: &Endpoint) -> Result<Option<String>, AdminError> {
-        requests::GetSource.send(self, at, &()).await
-    }
-
     /// The calls on all nodes that match a filter.
     pub(crate) async fn logs(
         &self,
         at: &Endpoint,
         filter: &logs::Filter,
     ) -> Result<logs::Page, AdminError> {
-        let mut path = format!("{}?failed={}", logs::PATH, filter.failed);
-        for (name, value) in [
-            ("function", &filter.function),
-            ("partition", &filter.partition),
-            ("cursor", &filter.cursor),
-        ] {
-            path.extend(
-                value
-                    .iter()
-                    .map(|value| format!("&{name}={}", super::call::part(value))),
-            );
-        }
+        let path = filter.path();
         let api = self.api(at)?;
         let sent = api
             .send(Method::GET, &path, &[], Bytes::new(), CHANGE_LIMIT)
@@ -118,50 +88,8 @@ impl AdminClient {
         whole(sent.map_err(|why| unreachable(at, why))?).decoded(at)
     }
 
-    /// The inputs of each versioned derived value.
-    pub(crate) async fn derived_inputs(&self, at: &Endpoint) -> Result<Inputs, AdminError> {
-        requests::GetDerivedInputs.send(self, at, &()).await
-    }
-
-    /// Explains where a cell's value comes from.
-    ///
-    /// # Errors
-    /// See [`AdminError`].
-    pub async fn explain_cell(
-        &self,
-        at: &Endpoint,
-        ask: &AskCell,
-    ) -> Result<CellExplained, AdminError> {
-        requests::ExplainCell.send(self, at, ask).await
-    }
-
-    /// Explains a query's reads and cost.
-    ///
-    /// # Errors
-    /// See [`AdminError`].
-    pub async fn explain_query(
-        &self,
-        at: &Endpoint,
-        ask: &AskQuery,
-    ) -> Result<QueryExplained, AdminError> {
-        requests::ExplainQuery.send(self, at, ask).await
-    }
-
-    /// Opens an export.
-    ///
-    /// # Errors
-    /// See [`AdminError`].
-    pub async fn export(
-        &self,
-        at: &Endpoint,
-        cells: bool,
-        read: ReadClass,
-    ) -> Result<Chunks, AdminError> {
-        self.export_with(at, &format!("cells={cells}"), read).await
-    }
-
-    /// Like [`Self::export`], with these query parameters.
-    pub(crate) async fn export_with(
+    /// Opens an export with these query parameters.
+    pub(crate) async fn export(
         &self,
         at: &Endpoint,
         parameters: &str,
@@ -195,41 +123,8 @@ impl AdminClient {
         self.exchange(at, request).await?.decoded(at)
     }
 
-    /// Makes the state durable now.
-    ///
-    /// # Errors
-    /// See [`AdminError`].
-    pub async fn checkpoint(&self, at: &Endpoint) -> Result<(), AdminError> {
-        requests::Checkpoint.send(self, at, &()).await.map(drop)
-    }
-
-    /// Reports what a recovery on this node would keep and lose.
-    ///
-    /// # Errors
-    /// See [`AdminError`].
-    pub async fn survey(&self, at: &Endpoint) -> Result<Survey, AdminError> {
-        requests::SurveyRecovery.send(self, at, &()).await
-    }
-
-    /// Makes this node the whole group. The node restarts to do so.
-    ///
-    /// # Errors
-    /// See [`AdminError`].
-    pub async fn recover(&self, at: &Endpoint, call: &Recover) -> Result<Done, AdminError> {
-        requests::Recover.send(self, at, call).await
-    }
-
-    /// Hands over leadership and turns unready; returns when the node may be stopped.
-    ///
-    /// # Errors
-    /// See [`AdminError`].
-    pub async fn prepare_stop(&self, at: &Endpoint) -> Result<(), AdminError> {
-        requests::PrepareStop.send(self, at, &()).await.map(drop)
-    }
-
     pub(super) fn api(&self, at: &Endpoint) -> Result<Api, AdminError> {
-        let connector = self.connector.clone();
-        Api::with_connector(&at.0, self.token.as_deref(), connector).map_err(|bad| {
+        Api::new(&at.0, self.token.as_deref(), &self.connector).map_err(|bad| {
             AdminError::Unreachable {
                 endpoint: at.0.clone(),
                 why: bad.to_string(),

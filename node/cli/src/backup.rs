@@ -11,7 +11,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use flower_api::{
     ClusterId, GroupId,
-    admin::{AdminApi, AdminError},
+    admin::AdminError,
     backup::{
         Job, Phase, Snapshot, Source, TakeBackup, Window, encryption::NeededKey, kept::KeptSnapshot,
     },
@@ -102,7 +102,7 @@ pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failu
     let (client, at) = target.client()?;
     let call = TakeBackup { name, verify };
     let label = if verify { "Verifying" } else { "Uploading" };
-    let mut report = complete(label, || client.backup(&at, &call)).await?;
+    let mut report = complete(label, || requests::TakeBackup.send(&client, &at, &call)).await?;
     report.existed &= is_named;
     if report.existed {
         print::error_line(format_args!(
@@ -180,12 +180,12 @@ fn describe_source(source: &Source) -> String {
 
 async fn show_status(target: &AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = target.client()?;
-    let mut report = client.report(&at).await?;
+    let mut report = requests::GetReport.send(&client, &at, &()).await?;
     if report.role != Role::Leader {
         let leader = report.leader.zip(report.configuration);
         let leader = leader.and_then(|(id, all)| status::sibling_url(&at, all.members.get(&id)?));
         let leader = leader.ok_or_else(|| Failure::refused("the group has no leader"))?;
-        report = client.report(&leader).await?;
+        report = requests::GetReport.send(&client, &leader, &()).await?;
     }
     let status = report.backup.unwrap_or_default();
     if output == Output::Json {
@@ -199,7 +199,7 @@ async fn show_status(target: &AdminTarget, output: Output) -> Result<(), Failure
         Some(why) => format!("failed at {}: {why}", format_time(drill.at_ms)),
         None => format!("passed at {}", format_time(drill.at_ms)),
     });
-    // The last window has its own line, which older releases fill too.
+    // The last window has its own line.
     let earlier = status
         .windows
         .split_last()

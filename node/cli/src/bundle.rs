@@ -84,7 +84,9 @@ fn source(input: impl Read) -> io::Result<String> {
 /// termination.
 pub(crate) fn inspect_bundle(source: &str, limits: &CallLimits) -> Option<(Manifest, LintReport)> {
     let (limits, deadline) = (limits.engine(), js::Deadline::never());
-    let manifest = js::inspect(source, &limits, &deadline).ok()?;
+    let manifest = js::inspect(source, &limits, &deadline, js::Origin::New)
+        .ok()?
+        .manifest;
     let found = lint::run(source, &manifest, &limits).ok()?;
     Some((manifest, found))
 }

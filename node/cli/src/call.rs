@@ -366,7 +366,7 @@ mod tests {
     async fn after_a_lost_response(key: Option<&str>, problem: Problem) -> Failure {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let api = Api::new(&url, None).unwrap();
+        let api = Api::new(&url, None, &Default::default()).unwrap();
         let node = async {
             let (first, _) = listener.accept().await.unwrap();
             first.readable().await.unwrap();
@@ -404,7 +404,7 @@ mod tests {
     async fn an_unanswered_query_names_the_node_once() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let api = Api::new(&url, None).unwrap();
+        let api = Api::new(&url, None, &Default::default()).unwrap();
         let query = persist(&api, "/", &[], None, "{}", Duration::ZERO);
         let failure = query.await.unwrap_err();
         assert_eq!(failure.code(), exit::UNREACHABLE);

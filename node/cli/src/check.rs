@@ -7,6 +7,8 @@ use std::{
 };
 
 use clap::Args;
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{growth::Growth, manifest::Manifest, partitions::WARNING};
 use flower_engine::{
     Deployment, Isolate,
@@ -80,9 +82,16 @@ struct Comparison {
 pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure> {
     let source = bundle::given(&args.app).map_err(Failure::here)?;
     let limits = CallLimits::default();
-    let (manifest, reload_warning) =
-        js::inspect_with_warning(&source, &limits.engine(), &js::Deadline::never(), false)
-            .map_err(|why| Failure::here(why.to_string()))?;
+    let (reload_warning, manifest) = {
+        let inspected = js::inspect(
+            &source,
+            &limits.engine(),
+            &js::Deadline::never(),
+            js::Origin::New,
+        )
+        .map_err(|why| Failure::here(why.to_string()))?;
+        (inspected.reload_warning(), inspected.manifest)
+    };
     let deployment = Deployment::fresh(&source, manifest.clone());
     let hash = deployment.hash.clone();
     let isolate = Isolate::new(deployment.into(), &limits.engine())
@@ -177,13 +186,13 @@ async fn differences(
     manifest: &Manifest,
 ) -> Result<Comparison, Failure> {
     let (client, at) = at.client()?;
-    let running = client.deployment(&at).await?;
+    let running = requests::GetDeployment.send(&client, &at, &()).await?;
     crate::versions::warn_of_edits(&client, &at, source, manifest).await;
     let (hash, before) = running.map_or((None, Manifest::default()), |running| {
         (Some(running.hash), running.manifest)
     });
     let inputs = match before.derived.values().any(|value| value.version.is_some()) {
-        true => client.derived_inputs(&at).await?,
+        true => requests::GetDerivedInputs.send(&client, &at, &()).await?,
         false => Inputs::new(),
     };
     let growth = match hash {

@@ -7,9 +7,9 @@ mod tls;
 use std::{collections::VecDeque, time::Duration};
 
 use bytes::Bytes;
-use http::{HeaderValue, Method, Request, StatusCode, Uri, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper_util::{client::legacy::Client, rt::TokioExecutor};
+use http::{HeaderValue, Method, StatusCode, header};
+use http_body_util::{BodyExt, Limited};
+use reqwest::{Body, Client, RequestBuilder, Url};
 
 pub use flower_runtime::net::dial::BufferedResponse;
 pub use tls::{Connector, TlsArgs};
@@ -43,7 +43,7 @@ pub enum NoAnswer {
 #[error("invalid node URL '{url}': {why}")]
 pub struct BadUrl {
     url: String,
-    why: &'static str,
+    why: String,
 }
 
 /// One API of a node, or of the Service in front of it.
@@ -51,7 +51,7 @@ pub struct BadUrl {
 pub struct Api {
     base: String,
     token: Option<HeaderValue>,
-    client: Client<Connector, Full<Bytes>>,
+    client: Client,
 }
 
 impl Api {
@@ -59,28 +59,15 @@ impl Api {
     ///
     /// # Errors
     /// `BadUrl` for anything but a scheme, a host and a port.
-    pub fn new(url: &str, token: Option<&str>) -> Result<Self, BadUrl> {
-        Self::with_connector(url, token, Connector::default())
-    }
-
-    /// Like [`Api::new`], with other TLS settings.
-    ///
-    /// # Errors
-    /// As [`Api::new`].
-    pub fn with_connector(
-        url: &str,
-        token: Option<&str>,
-        connector: Connector,
-    ) -> Result<Self, BadUrl> {
+    pub fn new(url: &str, token: Option<&str>, connector: &Connector) -> Result<Self, BadUrl> {
         const EXPECTED: &str = "expected http://host:port or https://host:port";
-        let bad = |why| BadUrl {
+        let bad = |why: &str| BadUrl {
             url: url.to_owned(),
-            why,
+            why: why.to_owned(),
         };
-        let parsed: Uri = url.parse().map_err(|_| bad(EXPECTED))?;
-        let http =
-            matches!(parsed.scheme_str(), Some("http" | "https")) && parsed.authority().is_some();
-        if !http || !matches!(parsed.path(), "" | "/") || parsed.query().is_some() {
+        let parsed: Url = url.parse().map_err(|_| bad(EXPECTED))?;
+        let is_http = matches!(parsed.scheme(), "http" | "https");
+        if !is_http || parsed.path() != "/" || parsed.query().is_some() {
             return Err(bad(EXPECTED));
         }
         let token = token.map(|token| HeaderValue::try_from(format!("Bearer {token}")));
@@ -90,9 +77,9 @@ impl Api {
         if let Some(token) = &mut token {
             token.set_sensitive(true);
         }
-        let client = Client::builder(TokioExecutor::new())
-            .retry_canceled_requests(false)
-            .build(connector);
+        let client = connector
+            .client(&parsed)
+            .map_err(|why| bad(&why.to_string()))?;
         Ok(Self {
             base: url.trim_end_matches('/').to_owned(),
             token,
@@ -132,7 +119,7 @@ impl Api {
         body: Bytes,
         limit: Duration,
     ) -> Result<Result<Chunks, BufferedResponse>, NoAnswer> {
-        let request = self.request(method, path, headers, body)?;
+        let request = self.request(method, path, headers, body);
         let exchange = async {
             let response = self.respond(request).await?;
             let (head, body) = response.into_parts();
@@ -157,7 +144,7 @@ impl Api {
         body: Bytes,
         limit: Duration,
     ) -> Result<BufferedResponse, NoAnswer> {
-        let request = self.request(method, path, headers, body)?;
+        let request = self.request(method, path, headers, body);
         let exchange = async {
             let (head, body) = self.respond(request).await?.into_parts();
             self.whole(head, body).await
@@ -176,7 +163,7 @@ impl Api {
     async fn whole(
         &self,
         head: http::response::Parts,
-        body: hyper::body::Incoming,
+        body: Body,
     ) -> Result<BufferedResponse, NoAnswer> {
         let read = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
         Ok(BufferedResponse {
@@ -192,10 +179,8 @@ impl Api {
         path: &str,
         headers: &[(&'static str, String)],
         body: Bytes,
-    ) -> Result<Request<Full<Bytes>>, NoAnswer> {
-        let mut request = Request::builder()
-            .method(method)
-            .uri(format!("{}{path}", self.base));
+    ) -> RequestBuilder {
+        let mut request = self.client.request(method, format!("{}{path}", self.base));
         if let Some(token) = &self.token {
             request = request.header(header::AUTHORIZATION, token);
         }
@@ -205,21 +190,14 @@ impl Api {
         for (name, value) in headers {
             request = request.header(*name, value);
         }
-        request
-            .body(Full::new(body))
-            .map_err(|e| NoAnswer::NotSent {
-                url: self.base.clone(),
-                why: e.to_string(),
-            })
+        request.body(body)
     }
 
-    async fn respond(
-        &self,
-        request: Request<Full<Bytes>>,
-    ) -> Result<http::Response<hyper::body::Incoming>, NoAnswer> {
+    async fn respond(&self, request: RequestBuilder) -> Result<http::Response<Body>, NoAnswer> {
         let url = self.base.clone();
-        self.client.request(request).await.map_err(|e| {
-            if e.is_connect() {
+        request.send().await.map(Into::into).map_err(|e| {
+            let e = e.without_url();
+            if e.is_connect() || e.is_builder() {
                 let why = not_connected(&e);
                 NoAnswer::NotSent { url, why }
             } else {
@@ -232,13 +210,13 @@ impl Api {
 
 /// A streaming response body.
 pub struct Chunks {
-    body: hyper::body::Incoming,
+    body: Body,
     url: String,
 }
 
 impl Chunks {
     /// Wraps a response body from the API at `url`.
-    pub fn new(body: hyper::body::Incoming, url: &str) -> Self {
+    pub fn new(body: Body, url: &str) -> Self {
         let url = url.to_owned();
         Self { body, url }
     }
@@ -308,13 +286,13 @@ fn causes(error: &dyn std::error::Error) -> String {
 pub(crate) const UNRESOLVED: &str = "the name cannot be resolved";
 
 fn not_connected(error: &(dyn std::error::Error + 'static)) -> String {
-    let chain = std::iter::successors(Some(error), |e| e.source());
+    let chain = || std::iter::successors(Some(error), |e| e.source());
     // Match the connector's message, because the underlying I/O error has no specific kind.
-    let unresolved = chain.map(ToString::to_string).any(|e| e == "dns error");
-    match unresolved {
-        true => format!("{UNRESOLVED}: {}", root(error)),
-        false => root(error),
+    if chain().any(|e| e.to_string() == "dns error") {
+        return format!("{UNRESOLVED}: {}", root(error));
     }
+    let io = chain().find_map(|e| e.downcast_ref::<std::io::Error>());
+    io.map_or_else(|| root(error), flower_runtime::env::tls::explained)
 }
 
 /// The root cause. For a failed connection, the outer errors only repeat it.
@@ -338,7 +316,10 @@ mod tests {
             "http://[::1]:7700",
             "https://h:1",
         ] {
-            assert!(Api::new(good, None).is_ok(), "{good}");
+            assert!(
+                Api::new(good, None, &Connector::default()).is_ok(),
+                "{good}"
+            );
         }
         for bad in [
             "",
@@ -347,14 +328,14 @@ mod tests {
             "http://h/?x",
             "ftp://h",
         ] {
-            assert!(Api::new(bad, None).is_err(), "{bad}");
+            assert!(Api::new(bad, None, &Connector::default()).is_err(), "{bad}");
         }
-        assert!(Api::new("http://h:1", Some("a\nb")).is_err());
+        assert!(Api::new("http://h:1", Some("a\nb"), &Connector::default()).is_err());
     }
 
     #[tokio::test]
     async fn reports_an_unresolvable_host_name() {
-        let api = Api::new("http://no-such-host.invalid:1", None).unwrap();
+        let api = Api::new("http://no-such-host.invalid:1", None, &Connector::default()).unwrap();
         let limit = Duration::from_secs(30);
         let sent = api.send(Method::GET, "/", &[], Bytes::new(), limit).await;
         let Err(NoAnswer::NotSent { why, .. }) = sent else {
@@ -367,7 +348,7 @@ mod tests {
     async fn distinguishes_unsent_requests_from_lost_responses() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let api = Api::new(&url, None).unwrap();
+        let api = Api::new(&url, None, &Connector::default()).unwrap();
         let cut = tokio::spawn(async move {
             let (stream, _) = listener.accept().await.unwrap();
             stream.readable().await.unwrap();

@@ -1,17 +1,19 @@
 //! `flower compact`: schedules a compaction of one node's state file.
 
-use flower_api::{admin::AdminApi, capacity::Compact};
+use flower_api::capacity::Compact;
+use flower_api::request::Request;
+use flower_api::requests;
 
 use super::{AdminTarget, Failure, Output, print};
 
 pub(super) async fn compact(target: AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = target.client()?;
-    let identity = client.identity(&at).await?;
+    let identity = requests::GetIdentity.send(&client, &at, &()).await?;
     let unreadable = || Failure::here("the node cannot read its data; replace the member instead");
     let call = Compact {
         member: identity.member.ok_or_else(unreadable)?,
     };
-    client.compact(&at, &call).await?;
+    requests::Compact.send(&client, &at, &call).await?;
     match output {
         Output::Json => print::json(&call),
         Output::Text => {

@@ -7,7 +7,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use flower_api::{
     Revision,
-    admin::{ActiveDeployment, AdminApi, AdminError, Deploy, Deployed, Endpoint, code},
+    admin::{ActiveDeployment, AdminError, Deploy, Deployed, Endpoint, code},
     expiry::Candidate,
     manifest::Manifest,
     partitions::WARNING,
@@ -124,7 +124,7 @@ async fn send(
             response => Ok(response),
         }
     };
-    let before = client.deployment(at).await;
+    let before = requests::GetDeployment.send(client, at, &()).await;
     let before = match (attempt(&call).await, before) {
         (Err(_), Ok(before)) => before.map(newest),
         (response, _) => return Ok(response?),
@@ -132,7 +132,7 @@ async fn send(
     let hash = hex::encode(Sha256::digest(&call.source));
     poll::again(Duration::ZERO, async || {
         let mut call = call.clone();
-        if let Some(active) = client.deployment(at).await? {
+        if let Some(active) = requests::GetDeployment.send(client, at, &()).await? {
             let newest = newest(active);
             if newest.1 != hash && Some(&newest) != before.as_ref() {
                 return Err(Failure::here("superseded by another deployment"));
@@ -170,7 +170,7 @@ fn newest(active: ActiveDeployment) -> (Revision, String) {
 
 /// Asks only if the bundle builds or migrates something, so that other deployments take no longer.
 async fn show_growth(client: &AdminClient, at: &Endpoint, source: &str, manifest: &Manifest) {
-    let Ok(Some(active)) = client.deployment(at).await else {
+    let Ok(Some(active)) = requests::GetDeployment.send(client, at, &()).await else {
         return;
     };
     let builds = |difference: &Difference| difference.impact == Impact::NeedsBuild;
@@ -196,12 +196,18 @@ async fn rolled_out(
     mut call: Deploy,
     hash: &str,
 ) -> Result<(), Failure> {
-    if client.report(at).await?.partitioning.unwrap_or_default() == Default::default() {
+    if requests::GetReport
+        .send(client, at, &())
+        .await?
+        .partitioning
+        .unwrap_or_default()
+        == Default::default()
+    {
         return Ok(());
     }
     // The precondition keeps the repeated request from undoing a later deployment.
-    let active = client
-        .deployment(at)
+    let active = requests::GetDeployment
+        .send(client, at, &())
         .await?
         .filter(|active| active.hash == hash);
     call.fence.deployment = Some(
@@ -242,7 +248,10 @@ pub(crate) async fn wait_for_backfill(
 ) -> Result<(), Failure> {
     let mut pause = Duration::ZERO;
     loop {
-        let found = poll::again(pause, async || client.deployment(at).await).await?;
+        let found = poll::again(pause, async || {
+            requests::GetDeployment.send(client, at, &()).await
+        })
+        .await?;
         let found = found.ok_or_else(|| Failure::here("no deployment is active"))?;
         match (found.build, found.failed_build) {
             (Some(build), _) if build.hash == hash && build.stage.is_none() => on_progress(&build),
@@ -270,7 +279,7 @@ pub(crate) async fn post_at_leader<R: Request>(
         Err(error) if error.code() == Some(code::NOT_LEADER) => error,
         other => return other,
     };
-    let report = client.report(at).await?;
+    let report = requests::GetReport.send(client, at, &()).await?;
     let leader = report.leader.zip(report.configuration);
     let address = leader.and_then(|(id, configuration)| configuration.members.get(&id).cloned());
     match address.as_deref().and_then(admin_url) {
@@ -300,7 +309,11 @@ pub(crate) async fn post<R: Request>(
 
 pub(super) async fn prepare_stop(at: AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = at.client()?;
-    with_spinner("transferring leadership", client.prepare_stop(&at)).await?;
+    with_spinner(
+        "transferring leadership",
+        requests::PrepareStop.send(&client, &at, &()),
+    )
+    .await?;
     match output {
         Output::Json => print::json(&serde_json::json!({ "safeToStop": true })),
         Output::Text => {

@@ -10,15 +10,16 @@ use std::{
     time::Duration,
 };
 
+use flower_api::request::Request;
 use flower_api::{
     ClusterId,
-    admin::{AdminApi, AdminError, Bootstrap, Deploy, Deployed, Endpoint},
+    admin::{AdminError, Bootstrap, Deploy, Deployed, Endpoint},
     limits::MIB,
     report::{BuildInfo, Lifecycle, Report},
     requests,
 };
 use flower_runtime::{
-    config::{BadSettings, Config, RawSettings, Settings, unknown_variables},
+    config::{BadSettings, Config, RawSettings, unknown_variables},
     host::{
         Host,
         cgroup::{Cgroup, memory_limit},
@@ -71,13 +72,8 @@ pub(crate) struct Options {
     test_fetch: Option<u16>,
 }
 
-/// Runs until Ctrl-C.
-pub fn run(args: DevArgs, json: bool) -> ExitCode {
-    run_with(&args, Options::default(), json)
-}
-
 /// Runs a node or a cluster until Ctrl-C.
-pub(crate) fn run_with(args: &DevArgs, options: Options, json: bool) -> ExitCode {
+pub(crate) fn run(args: &DevArgs, options: Options, json: bool) -> ExitCode {
     let reporter = Reporter::new(json);
     match start(args, options, &reporter) {
         Ok(()) => ExitCode::SUCCESS,
@@ -104,15 +100,14 @@ fn start(args: &DevArgs, options: Options, reporter: &Reporter) -> Result<(), St
             (Some(made), path)
         }
     };
-    let settings = settings(&data, args, environment(), &Host::default())?;
-    let config = settings.config.clone();
+    let config = settings(&data, args, environment(), &Host::default())?;
     if let Some(layout) = layout {
         return runtime()?.block_on(cluster::session(args, layout, &config, reporter));
     }
     logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
     let prepared = Prepared::new(config, Host::default())?;
     abort_on_panic();
-    runtime()?.block_on(session(args, options, prepared, settings, reporter))
+    runtime()?.block_on(session(args, options, prepared, reporter))
 }
 
 /// The settings that make this a single local node are fixed. The environment may set the rest.
@@ -121,7 +116,7 @@ fn settings(
     &DevArgs { ref app, port, .. }: &DevArgs,
     mut environment: Vec<(String, String)>,
     host: &Host,
-) -> Result<Settings, String> {
+) -> Result<Config, String> {
     let wrong = unknown_variables(&environment);
     if !wrong.is_empty() {
         return Err(BadSettings(wrong).to_string());
@@ -147,9 +142,9 @@ fn settings(
         .or_environment(&environment)
         .or(defaults(host, app, port))
         .or([file_store(data)]);
-    let mut settings = Settings::parse(&given, "dev").map_err(|e| e.to_string())?;
-    settings.config.dev = true;
-    Ok(settings)
+    let mut config = Config::from_given(&given, "dev").map_err(|e| e.to_string())?;
+    config.dev = true;
+    Ok(config)
 }
 
 /// The settings that the environment can override.
@@ -205,16 +200,14 @@ async fn session(
     args: &DevArgs,
     options: Options,
     prepared: Prepared,
-    settings: Settings,
     reporter: &Reporter,
 ) -> Result<(), String> {
     let ports = prepared.config.ports;
     check_ports(ports.client..=ports.admin)?;
     let dev = Dev::new(args, &prepared.config);
     let mut signals = Signals::new().map_err(|e| e.to_string())?;
-    let data = prepared.config.data.clone();
     // Fail at once if another process holds the data directory.
-    let mut parts = parts(prepared, &settings, Duration::ZERO)
+    let mut parts = parts(prepared, Duration::ZERO)
         .await
         .map_err(|e| e.to_string())?;
     parts.node.consensus.standalone = true;
@@ -222,12 +215,9 @@ async fn session(
         .test_clock
         .then(|| TestClock::install(&mut parts.env, options.test_start));
     let tasks = parts.env.tasks.clone();
-    let mut node_options = settings.options;
     let mock = |port| format!("http://127.0.0.1:{port}/").parse().ok();
-    node_options.app.fetch_mock = options.test_fetch.and_then(mock);
-    let running = Running::start_in(parts, node_options, data)
-        .await
-        .map_err(|e| e.to_string())?;
+    parts.serve.actions.fetch_mock = options.test_fetch.and_then(mock);
+    let running = Running::start(parts).await.map_err(|e| e.to_string())?;
     let work = async {
         dev.lead().await?;
         let Some((clock, service)) = clock.zip(running.service()) else {
@@ -241,7 +231,9 @@ async fn session(
             return Err("the application was not deployed".to_owned());
         }
         let frontend = running.frontend();
-        clock.serve(&service.consensus, frontend, reporter).await;
+        clock
+            .serve(&service.group.consensus, frontend, reporter)
+            .await;
         Ok(())
     };
     let worked = tokio::select! {
@@ -274,7 +266,7 @@ impl Dev {
     fn new(args: &DevArgs, Config { ports, limits, .. }: &Config) -> Self {
         Self {
             app: args.app.clone(),
-            client: AdminClient::new(None),
+            client: AdminClient::default(),
             admin: Endpoint(format!("http://127.0.0.1:{}", ports.admin)),
             peer: format!("127.0.0.1:{}", ports.peer),
             url: format!("http://127.0.0.1:{}", ports.client),
@@ -324,7 +316,9 @@ impl Dev {
                 true
             }
             Err(Refusal::Call(refused)) => {
-                let before = self.client.deployment(&self.admin).await;
+                let before = requests::GetDeployment
+                    .send(&self.client, &self.admin, &())
+                    .await;
                 reporter.refused(&self.app, &refused, !matches!(before, Ok(None)));
                 false
             }
@@ -361,7 +355,10 @@ impl Dev {
     /// Bootstraps a single-member group if necessary, and waits until the node leads.
     async fn lead(&self) -> Result<(), String> {
         let describe = |e: AdminError| e.to_string();
-        let report = self.client.report(&self.admin).await.map_err(describe)?;
+        let report = requests::GetReport
+            .send(&self.client, &self.admin, &())
+            .await
+            .map_err(describe)?;
         match (report.identity.lifecycle, report.identity.member) {
             (Lifecycle::Uninitialized, Some(member)) => {
                 let call = Bootstrap {
@@ -372,8 +369,8 @@ impl Dev {
                     address: self.peer.clone(),
                     size: 1,
                 };
-                self.client
-                    .bootstrap(&self.admin, &call)
+                requests::Bootstrap
+                    .send(&self.client, &self.admin, &call)
                     .await
                     .map_err(describe)?;
             }
@@ -384,9 +381,8 @@ impl Dev {
             _ => {}
         }
         let ready = async {
-            while !self
-                .client
-                .report(&self.admin)
+            while !requests::GetReport
+                .send(&self.client, &self.admin, &())
                 .await
                 .is_ok_and(|report| leads(&report))
             {
@@ -419,7 +415,7 @@ mod tests {
             data: None,
             port: 7800,
         };
-        settings(Path::new("/data"), &args, environment, &Host::default()).map(|all| all.config)
+        settings(Path::new("/data"), &args, environment, &Host::default())
     }
 
     #[test]

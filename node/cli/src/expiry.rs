@@ -5,7 +5,6 @@ use flower_api::{
     admin::{AdminError, Endpoint},
     expiry::{Candidate, CountExpired, ExpiredRows},
     requests,
-    wire::code::NOT_FOUND,
 };
 
 use crate::{Failure, admin_client::AdminClient, deploy, print, progress::with_spinner};
@@ -57,11 +56,5 @@ pub(crate) async fn count(
         bundle,
     };
     let request = deploy::post_at_leader(client, at, &requests::CountExpired, &call);
-    match with_spinner("counting the rows that expire", request).await {
-        Err(error) if error.code() == Some(NOT_FOUND) => Ok(ExpiredRows {
-            uncounted: vec!["the cluster runs a release before 0.4.0".to_owned()],
-            ..ExpiredRows::default()
-        }),
-        result => result,
-    }
+    with_spinner("counting the rows that expire", request).await
 }

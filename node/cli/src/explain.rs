@@ -1,6 +1,8 @@
 //! `flower explain`: where a derived value comes from, and what a query reads and uses.
 
 use clap::{Args, Subcommand};
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     explain::{AskCell, AskQuery, Budget, CellExplained, CellName, QueryExplained, Read},
     wire::ReadClass,
@@ -57,7 +59,11 @@ pub(super) async fn explain(what: Explain, output: Output) -> Result<(), Failure
                 key: serde_json::from_str(&args.key).unwrap_or_else(|_| args.key.into()),
                 read: Some(args.how.read.to_string()),
             };
-            let found = with_spinner("querying the node", client.explain_cell(&at, &ask)).await?;
+            let found = with_spinner(
+                "querying the node",
+                requests::ExplainCell.send(&client, &at, &ask),
+            )
+            .await?;
             show(&found, cell_text, output)
         }
         Explain::Query(args) => {
@@ -68,7 +74,11 @@ pub(super) async fn explain(what: Explain, output: Output) -> Result<(), Failure
                 args: serde_json::from_str(&json).unwrap_or_default(),
                 read: Some(args.how.read.to_string()),
             };
-            let found = with_spinner("querying the node", client.explain_query(&at, &ask)).await?;
+            let found = with_spinner(
+                "querying the node",
+                requests::ExplainQuery.send(&client, &at, &ask),
+            )
+            .await?;
             show(&found, query_text, output)
         }
     }

@@ -11,8 +11,10 @@ use std::{
 };
 
 use clap::Args;
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
-    admin::{AdminApi, AdminError},
+    admin::AdminError,
     export::{Counts, Header},
     wire::ReadClass,
 };
@@ -139,10 +141,8 @@ pub(super) async fn export(args: ExportArgs, output: Output) -> Result<(), Failu
     let (client, at) = args.at.client()?;
     let stdout = args.file == Path::new("-");
     let mut out = Target::open(&args.file, stdout)?;
-    // Older nodes refuse a parameter that they do not know.
-    let salvage = if args.salvage { "&salvage=true" } else { "" };
-    let parameters = format!("cells={}{salvage}", args.cells);
-    let opening = client.export_with(&at, &parameters, args.read);
+    let parameters = format!("cells={}&salvage={}", args.cells, args.salvage);
+    let opening = client.export(&at, &parameters, args.read);
     let mut chunks = with_spinner("requesting the export", opening).await?;
     let mut check = Check::default();
     let bar = ProgressBar::new_spinner().with_style(style());
@@ -181,7 +181,9 @@ async fn warn_of_unchecked_damage(target: &PartitionTarget) {
     let Ok((client, at)) = target.client() else {
         return;
     };
-    let report = client.in_partition(None).report(&at).await;
+    let report = requests::GetReport
+        .send(&client.in_partition(None), &at, &())
+        .await;
     let integrity = report.ok().and_then(|report| report.integrity);
     if integrity.is_some_and(|one| one.damage.is_some() && !one.checksums) {
         eprintln!(

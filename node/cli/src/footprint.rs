@@ -2,7 +2,7 @@
 
 use clap::Args;
 use flower_api::{
-    admin::{AdminApi, AdminError, Endpoint},
+    admin::{AdminError, Endpoint},
     human::{duration_text, time_until_full},
     limits,
     report::{
@@ -35,7 +35,11 @@ pub(super) struct FootprintArgs {
 pub(super) async fn footprint(args: FootprintArgs, output: Output) -> Result<(), Failure> {
     let (scoped, at) = args.at.client()?;
     let client = scoped.clone().in_partition(None);
-    let report = with_spinner("querying the node", client.report(&at)).await?;
+    let report = with_spinner(
+        "querying the node",
+        requests::GetReport.send(&client, &at, &()),
+    )
+    .await?;
     let partition = args.at.chosen();
     let parts = match (&report.storage, partition) {
         (None, _) => None,
@@ -164,13 +168,9 @@ fn text(report: &Report) -> String {
     text
 }
 
-/// The figure of `kubectl flower size`. The report's own is for autoscaling, and never falls, but
-/// older nodes have no other.
+/// The figure of `kubectl flower size`. The report's own is for autoscaling, and never falls.
 fn recommended_bytes(report: &Report) -> Option<u64> {
-    match (report.resources).and_then(|resources| resources.memory_advice) {
-        Some(advice) => Some(advice.recommended_bytes()),
-        None => report.capacity.as_ref()?.recommended_memory_bytes,
-    }
+    Some(report.resources?.memory_advice?.recommended_bytes())
 }
 
 /// The disk forecast and the memory recommendation, once the node has them.

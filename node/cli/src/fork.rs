@@ -1,21 +1,20 @@
 //! `flower fork`: turns a node's copied data directory into an independent cluster.
 
-use flower_api::{
-    ClusterId,
-    admin::{AdminApi, Fork},
-};
+use flower_api::request::Request;
+use flower_api::requests;
+use flower_api::{ClusterId, admin::Fork};
 
 use super::{AdminTarget, Failure, Output, print};
 
 pub(super) async fn fork(target: AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = target.client()?;
-    let identity = client.identity(&at).await?;
+    let identity = requests::GetIdentity.send(&client, &at, &()).await?;
     let member = identity.member.ok_or_else(|| {
         Failure::here("the node cannot read its data directory; fork another copy")
     })?;
     let cluster = ClusterId(uuid::Uuid::now_v7().to_string());
     let call = Fork { member, cluster };
-    client.fork(&at, &call).await?;
+    requests::Fork.send(&client, &at, &call).await?;
     match output {
         Output::Json => print::json(&call),
         Output::Text => {

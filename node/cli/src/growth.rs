@@ -4,7 +4,6 @@ use flower_api::{
     admin::{AdminError, Endpoint},
     growth::{Growth, PredictGrowth},
     requests,
-    wire::code,
 };
 
 use crate::{admin_client::AdminClient, deploy::post_at_leader, progress::with_spinner};
@@ -15,15 +14,9 @@ pub(crate) async fn predict(client: &AdminClient, at: &Endpoint, source: &str) -
         source: source.to_owned(),
     };
     let request = post_at_leader(client, at, &requests::PredictGrowth, &call);
-    let failed = |error: AdminError| {
-        let why = match error.code() {
-            Some(code::NOT_FOUND) => "the node's version is older than 0.6.0".to_owned(),
-            _ => error.to_string(),
-        };
-        Growth {
-            groups: Vec::new(),
-            unpredicted: vec![format!("the growth of the stored data, because {why}")],
-        }
+    let failed = |error: AdminError| Growth {
+        groups: Vec::new(),
+        unpredicted: vec![format!("the growth of the stored data, because {error}")],
     };
     let predicted = with_spinner("sampling the rows", request).await;
     predicted.unwrap_or_else(failed)

@@ -109,7 +109,7 @@ const SERVE_EXAMPLE: &str = "  mkdir -m 700 auth
 const WIDTH: usize = 80;
 
 /// Lists the subcommands by group. clap itself has only one heading for all of them.
-pub fn group_commands(root: Command) -> Command {
+pub(crate) fn group_commands(root: Command) -> Command {
     let help = Command::new("help").about("Print the help of a command");
     let mut template = introduction(&root, EXAMPLE);
     for group in COMMAND_GROUPS {
@@ -132,7 +132,7 @@ pub fn group_commands(root: Command) -> Command {
 }
 
 /// Adds a flag for each setting, under its group's heading.
-pub fn add_settings(serve: Command) -> Command {
+pub(crate) fn add_settings(serve: Command) -> Command {
     let mut settings = Vec::from_iter(SETTINGS);
     settings.sort_by_cached_key(|setting| group_index(setting.flag));
     let flags = settings.into_iter().map(|setting| {

@@ -13,6 +13,8 @@ use std::{
 };
 
 use clap::Args;
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     PartitionId,
     admin::Endpoint,
@@ -89,12 +91,20 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
     let (client, at, partition) = (&sender.client, &sender.at, args.at.partition());
     let expiry = expired::warning(&sender, &partition, &args.file, &file).await?;
     args.expiry.check(expiry.as_deref())?;
-    let before = client.deployment(at).await.ok().flatten();
+    let before = requests::GetDeployment
+        .send(client, at, &())
+        .await
+        .ok()
+        .flatten();
     sender.send_all(&args.file, file, &whole).await?;
     let unordered = application::unordered_migrations(client, at).await;
     sender.step(&Step::Finish(whole.end.counts), "").await?;
     sender.bar.finish_and_clear();
-    let imported = client.deployment(at).await.ok().flatten();
+    let imported = requests::GetDeployment
+        .send(client, at, &())
+        .await
+        .ok()
+        .flatten();
     let files = match imported.is_none_or(|active| active.manifest.files.is_empty()) {
         true => None,
         false => crate::files::after_import(client, at, &partition).await,

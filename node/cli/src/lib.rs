@@ -233,7 +233,7 @@ pub fn run() -> ExitCode {
             return serve::run(serve.unwrap_or(&matches));
         }
         Command::Dev { args, options } => {
-            return dev::run_with(&args, options, output == Output::Json);
+            return dev::run(&args, options, output == Output::Json);
         }
         Command::Completions { shell } => {
             let mut text = Vec::new();

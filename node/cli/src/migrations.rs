@@ -68,7 +68,10 @@ pub(super) async fn migrations(args: MigrationsArgs, output: Output) -> Result<(
     let root = client.clone().in_partition(Some(Partition::ROOT));
     let read = async || {
         // A deployment's migrations appear only once its backfill has ended.
-        let build = root.deployment(&at).await?.and_then(|active| active.build);
+        let build = requests::GetDeployment
+            .send(&root, &at, &())
+            .await?
+            .and_then(|active| active.build);
         let declared = statuses(&root, &at).await?;
         let all = summarize(&client, &at, &partitions().await?, &declared).await?;
         Ok::<_, Failure>((build.filter(|build| build.stage.is_none()), all))
@@ -154,7 +157,12 @@ async fn summarize(
                 .all(|other| other.migration.name != one.migration.name)
         });
         // A partition without an application has no rows.
-        if !lacking.is_empty() && client.deployment(at).await?.is_some() {
+        if !lacking.is_empty()
+            && requests::GetDeployment
+                .send(&client, at, &())
+                .await?
+                .is_some()
+        {
             own.extend(lacking.into_iter().map(|status| Status {
                 progress: Progress {
                     until: Some(NOT_STARTED.to_owned()),

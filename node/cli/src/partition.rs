@@ -112,14 +112,12 @@ enum Action {
     },
     /// Show a partition's quota and usage, or change its quota.
     ///
-    /// A limit that is not given stays as it is. The first quota in a group raises its feature level,
-    /// which rules out older releases.
+    /// A limit that is not given stays as it is.
     Quota(quota::QuotaArgs),
     /// Roll a partition back to a time from the cluster's backups, or undo that.
     ///
     /// The partition serves while the backup is read, then pauses while its data is exchanged. If
-    /// this command is interrupted before the pause, the partition keeps its data. The first
-    /// restore in a group raises its feature level, which rules out older releases.
+    /// this command is interrupted before the pause, the partition keeps its data.
     Restore(restore::RestoreArgs),
 }
 

@@ -3,6 +3,8 @@
 //! overridden.
 
 use clap::Args;
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     admin::{Recover, Survey, SurveyedMember},
     report::ConfigVersion,
@@ -22,7 +24,11 @@ pub(super) struct RecoverArgs {
 
 pub(super) async fn recover(args: RecoverArgs, output: Output) -> Result<(), Failure> {
     let (client, at) = args.at.client()?;
-    let survey = with_spinner("querying all members", client.survey(&at)).await?;
+    let survey = with_spinner(
+        "querying all members",
+        requests::SurveyRecovery.send(&client, &at, &()),
+    )
+    .await?;
     let accepted = args.accept_loss_after;
     if let Some(accept_loss_after) = accepted {
         let member = survey.identity.member.ok_or_else(|| {
@@ -32,7 +38,7 @@ pub(super) async fn recover(args: RecoverArgs, output: Output) -> Result<(), Fai
             member,
             accept_loss_after,
         };
-        client.recover(&at, &call).await?;
+        requests::Recover.send(&client, &at, &call).await?;
     }
     match output {
         Output::Json => print::json(&serde_json::json!({

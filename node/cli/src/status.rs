@@ -5,9 +5,11 @@ mod groups;
 
 use std::collections::BTreeMap;
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     MemberId,
-    admin::{AdminApi, AdminError, Endpoint},
+    admin::{AdminError, Endpoint},
     integrity,
     report::{FollowerLag, Lifecycle, Report, Role},
 };
@@ -195,7 +197,7 @@ async fn fetch_reports(client: &AdminClient, queried: &Report, at: &Endpoint) ->
             sibling_url(at, address)
         };
         let response = match endpoint {
-            Some(endpoint) => client.report(&endpoint).await,
+            Some(endpoint) => requests::GetReport.send(client, &endpoint, &()).await,
             None => Err(AdminError::Unreachable {
                 endpoint: address.clone(),
                 why: "its address has no port".to_owned(),
@@ -253,7 +255,7 @@ async fn gather(client: &AdminClient, queried: Report, at: &Endpoint) -> Status 
 pub(super) async fn status(at: AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = at.client()?;
     let asking = async {
-        let queried = client.report(&at).await?;
+        let queried = requests::GetReport.send(&client, &at, &()).await?;
         let other_groups = groups::others(&client, &at, &queried).await;
         Ok::<_, AdminError>(Status {
             other_groups,

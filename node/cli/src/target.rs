@@ -83,7 +83,7 @@ impl ClientTarget {
     pub(super) fn api(&self) -> Result<Api, Failure> {
         let token = token(self.token.as_deref(), self.auth_dir.as_deref(), "client")?;
         let connector = self.tls.connector().map_err(Failure::here)?;
-        Api::with_connector(&self.url, token.as_deref(), connector)
+        Api::new(&self.url, token.as_deref(), &connector)
             .map_err(|e| Failure::here(format!("--url: {e}")))
     }
 }
@@ -95,12 +95,12 @@ impl AdminTarget {
             self.auth_dir.as_deref(),
             "admin",
         )?;
-        // Validate here, so that the error names the flag instead of reporting an unreachable node.
-        Api::new(&self.admin_url, token.as_deref())
-            .map_err(|e| Failure::here(format!("--admin-url: {e}")))?;
         let connector = self.tls.connector().map_err(Failure::here)?;
+        // Validate here, so that the error names the flag instead of reporting an unreachable node.
+        Api::new(&self.admin_url, token.as_deref(), &connector)
+            .map_err(|e| Failure::here(format!("--admin-url: {e}")))?;
         Ok((
-            AdminClient::with_connector(token, connector),
+            AdminClient::new(token, connector),
             Endpoint(self.admin_url.clone()),
         ))
     }

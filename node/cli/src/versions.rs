@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{admin::Endpoint, manifest::Manifest};
 use flower_engine::admin::lint;
 use flower_runtime::config::CallLimits;
@@ -67,12 +69,15 @@ pub(crate) async fn warn_of_edits(
     {
         return;
     }
-    let active = client.source(at).await.unwrap_or_else(|why| {
-        print::error_line(format!(
-            "warning: cannot check for edits under an unchanged version: {why}"
-        ));
-        None
-    });
+    let active = requests::GetSource
+        .send(client, at, &())
+        .await
+        .unwrap_or_else(|why| {
+            print::error_line(format!(
+                "warning: cannot check for edits under an unchanged version: {why}"
+            ));
+            None
+        });
     if let Some(active) = active
         && let Some((before, _)) = bundle::inspect_bundle(&active, &limits)
     {

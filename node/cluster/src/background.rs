@@ -23,6 +23,7 @@ const RETRY: Duration = Duration::from_millis(500);
 const MAX_BATCH: usize = 64;
 const SLOW_STEP: Duration = Duration::from_millis(100);
 
+/// Does that work whenever this node leads, until it stops.
 pub async fn lead_partitions(cluster: Arc<Coordinator>) -> std::result::Result<(), Fatal> {
     let mut leadership = cluster.group.consensus.leadership();
     loop {

@@ -34,7 +34,9 @@ pub(crate) trait Handlers: Send + Sync {
 
 /// Locates partitions, sends requests to groups, and serves their requests.
 pub struct Coordinator {
+    /// This node's group.
     pub group: Arc<Group>,
+    /// The other groups.
     pub groups: Groups,
     pub(crate) validator: Arc<Validator>,
     handlers: Box<dyn Handlers>,

@@ -65,6 +65,7 @@ pub struct Deployer {
 }
 
 impl Deployer {
+    /// A deployer for the group of this node.
     pub fn new(cluster: &Arc<Coordinator>) -> Self {
         Self {
             group: cluster.group.clone(),
@@ -203,7 +204,16 @@ impl Deployer {
             .map_err(|e| unreadable(&self.group.env.tasks, &e))?;
         let limits = *self.group.workers.limits();
         let inspect = move |_: &mut Isolates, deadline: &_| {
-            js::inspect_for_deployment(&inspected, &limits, deadline, stored)
+            let origin = if stored {
+                js::Origin::Stored
+            } else {
+                js::Origin::New
+            };
+            js::inspect(&inspected, &limits, deadline, origin).map(|found| {
+                let mut warnings = found.group_warnings();
+                warnings.extend(found.reload_warning());
+                (found.manifest, warnings)
+            })
         };
         let (manifest, warnings) = self
             .group

@@ -6,7 +6,7 @@ pub(crate) mod handler;
 use std::sync::Arc;
 
 use flower_engine::{
-    admin::files::{inventory::FileInventory, page},
+    admin::files::inventory::FileInventory,
     partition::{Change, Command, catalog::List, restore::History},
 };
 use flower_group::{group::Group, users::revocations, write::route::Origin};
@@ -189,14 +189,6 @@ static TABLE: &[&dyn Serve] = &[
         },
     ),
     &read(
-        &requests::FILES,
-        Registered,
-        |Server { cluster, .. }, view, (partition, after)| {
-            locate::check_served(cluster, view, partition)?;
-            cluster.group.stored(page(&partition.within(view), after))
-        },
-    ),
-    &read(
         &requests::UNUSED_FILES,
         Registered,
         |Server { cluster, .. }, view, (partition, objects)| {
@@ -242,6 +234,14 @@ static TABLE: &[&dyn Serve] = &[
             Box::pin(growth::own_growth(&cluster.group, bundle, origin.deadline))
         },
     ),
+    &on_any(
+        &requests::SUPPORTED_LEVEL,
+        Always,
+        |Server { cluster, .. }, _, ()| {
+            let level = cluster.group.consensus.members().supported_level();
+            Box::pin(level.map(|level| Ok(level.map(|level| level.0))))
+        },
+    ),
 ];
 
 fn is_arrival(command: &Command) -> bool {
@@ -263,8 +263,7 @@ async fn run(cluster: &Coordinator, command: &Arc<Command>, deadline: Mono) -> R
 mod tests {
     #[test]
     fn requests_are_numbered_in_order() {
-        for (request, number) in super::TABLE.iter().zip(0..) {
-            assert_eq!(request.number(), number);
-        }
+        let numbers = super::TABLE.iter().map(|request| request.number());
+        assert!(numbers.is_sorted_by(|a, b| a < b));
     }
 }

@@ -84,7 +84,7 @@ impl Files {
         let bytes = sizing::files_bytes(limit);
         group.env.memory().set_ceiling(Owner::Transfers, bytes);
         Some(Arc::new(Self {
-            settings: group.options.files.clone()?,
+            settings: group.settings.files.clone()?,
             group: group.clone(),
             cluster: cluster.clone(),
             backups: backups.clone(),
@@ -122,6 +122,7 @@ impl Files {
         Box::new(problem.setting("FLOWER_FILES_URL"))
     }
 
+    /// The store's part of the node's report; `None` until it has been used.
     pub fn status(&self) -> Option<FileStoreStatus> {
         self.ownership.status()
     }

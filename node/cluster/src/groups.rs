@@ -35,13 +35,17 @@ const MAX_ROUTES: usize = 50_000;
 /// may be unreachable from here.
 const SEEK_PAUSE: Duration = Duration::from_secs(10);
 
+/// What this node knows about the other groups.
 pub struct Groups {
     env: Env,
     consensus: Consensus,
+    /// Sends requests to their nodes.
     pub forwarder: Forwarder,
     /// One HTTP/1.1 connection per watch or export, so that a slow reader stalls no other.
     pub streams: Client<Dialer, axum::body::Body>,
+    /// The tokens for those requests, once they are loaded.
     pub tokens: OnceLock<Arc<Tokens>>,
+    /// The number of requests that were passed on to them.
     pub proxied: AtomicU64,
     cache: Mutex<Cache>,
 }
@@ -96,6 +100,7 @@ impl Cache {
 
 /// The node to try next.
 pub struct Contact {
+    /// Its ports.
     pub address: NodeAddress,
     /// The size of its group.
     pub nodes: usize,
@@ -105,6 +110,7 @@ pub struct Contact {
 }
 
 impl Groups {
+    /// Knows no group yet. `response_bytes` limits the responses of others.
     pub fn new(env: &Env, consensus: &Consensus, response_bytes: u64) -> Self {
         let dialer = Dialer::new(env.net.clone(), env.clock.clone());
         let response_bytes = response_bytes.max(limits::RESULT_BYTES);
@@ -146,7 +152,7 @@ impl Groups {
     }
 
     /// Whether this group replaces a lost one and has yet to be registered again.
-    pub fn is_rejoining(&self) -> bool {
+    pub(crate) fn is_rejoining(&self) -> bool {
         self.consensus.me().recovery().is_some() && self.is_stranded() && self.cache.lock().unowned
     }
 
@@ -207,10 +213,12 @@ impl Groups {
         }
     }
 
+    /// The group that last held a partition, if this node remembers.
     pub fn route(&self, partition: &Partition) -> Option<GroupId> {
         self.cache.lock().routes.get(partition).copied()
     }
 
+    /// Remembers or forgets where a partition is.
     pub fn set_route(&self, partition: &Partition, group: Option<GroupId>) {
         let routes = &mut self.cache.lock().routes;
         if routes.len() >= MAX_ROUTES {
@@ -223,6 +231,7 @@ impl Groups {
     }
 }
 
+/// The error for a group that does not respond.
 pub fn unavailable(group: GroupId, why: &str) -> Box<Problem> {
     let detail =
         format!("group {group} is unavailable: {why}. Check it with `flower status`, then retry");

@@ -10,8 +10,6 @@
 //! upload, download ──► Files ──► object store, and the file's row in its group
 //! ```
 
-#![allow(missing_docs, reason = "most public items only serve the crates above")]
-
 #[macro_use]
 extern crate flower_runtime;
 
@@ -21,6 +19,7 @@ pub mod deploy;
 pub mod dispatch;
 pub mod files;
 pub mod groups;
+pub mod levels;
 mod placement;
 pub mod protocol;
 mod registry;

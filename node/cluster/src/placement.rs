@@ -71,6 +71,7 @@ impl Limits {
 }
 
 impl Coordinator {
+    /// The operations on partitions.
     pub fn placements(&self) -> Placements<'_> {
         Placements {
             group: &self.group,
@@ -272,7 +273,7 @@ impl Placements<'_> {
             all.extend(page.0);
             next = page.1;
         }
-        // A group that runs an older release has none.
+        // The list is still of use without the loads.
         let deadline = self.group.now() + SURVEY;
         let request = GROUP_LOADS.of(());
         let loads = self.cluster.ask(group, &request, deadline);

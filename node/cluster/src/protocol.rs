@@ -91,6 +91,7 @@ pub(crate) fn undecodable(why: impl Display) -> Box<Problem> {
 
 pub(crate) type Result<T> = std::result::Result<T, Box<Problem>>;
 
+/// The route of all requests between groups.
 pub const PATH: &str = "/v1/admin/internal/1";
 
 pub(crate) fn conflict(detail: String) -> Box<Problem> {

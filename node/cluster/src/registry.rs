@@ -10,10 +10,7 @@ use flower_api::{
     admin::Done,
     partitions::{GroupAddresses, MAX_GROUPS, SetGroups, code},
 };
-use flower_engine::{
-    deploy,
-    partition::{self, Command, catalog},
-};
+use flower_engine::partition::{self, Command, catalog};
 use flower_group::group::Group;
 use flower_runtime::{env::Mono, net::problem::malformed};
 use futures::future::join_all;
@@ -39,6 +36,7 @@ pub struct Registrar<'a> {
 }
 
 impl Coordinator {
+    /// The operations on groups.
     pub fn registrar(&self) -> Registrar<'_> {
         Registrar {
             group: &self.group,
@@ -216,13 +214,7 @@ impl Registrar<'_> {
         let Some((config, bundles)) = config.zip(bundles) else {
             return Ok(());
         };
-        // An older release would accept the bundle, and then fail to run it.
-        for bundle in &bundles {
-            let level = self.group.stored(deploy::feature_level(bundle))?;
-            if let Some(enable) = Command::enabling(level) {
-                self.cluster.run_in(group, enable, deadline).await?;
-            }
-        }
+        self.cluster.share_level(group, deadline).await?;
         self.cluster
             .run_in(group, Command::Configure(config, bundles), deadline)
             .await

@@ -108,6 +108,5 @@ function editQuota(name, quota, reload) {
     return { read, element: h("div", { class: "field" }, h("label", { for: input.id }, label), input) };
   });
   const submit = () => admin("partitions/quota", { name, ...Object.fromEntries(fields.map(({ read }) => read())) }).then(reload);
-  const note = muted("The first quota in a group raises its feature level, which rules out older releases.");
-  dialog({ title: `Quota of ${name}`, action: "Save", submit }, h("div", { class: "editor" }, fields.map(({ element }) => element), note));
+  dialog({ title: `Quota of ${name}`, action: "Save", submit }, h("div", { class: "editor" }, fields.map(({ element }) => element)));
 }

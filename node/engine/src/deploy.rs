@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::{
     Revision,
-    features::FeatureLevel,
     manifest::{Manifest, Table},
 };
 
@@ -196,15 +195,6 @@ pub fn load(view: &dyn View, hash: &str) -> Result<Option<Arc<Deployment>>, View
 /// If it is missing or the state cannot be read.
 pub fn load_shared(group: &dyn View, hash: &str) -> Result<Arc<Deployment>, ViewError> {
     layout::load_shared(group, hash).map(Arc::new)
-}
-
-/// The feature level of the bundle in a stored record.
-///
-/// # Errors
-/// If the record is corrupt.
-pub fn feature_level(record: &[u8]) -> Result<FeatureLevel, ViewError> {
-    let deployment = record::decode_bundle("", record)?;
-    Ok(deployment.manifest_with_tokenizers().feature_level())
 }
 
 /// Loads the active deployment.

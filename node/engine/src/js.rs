@@ -30,18 +30,17 @@ pub mod source_map;
 mod stack;
 pub(crate) mod tokens;
 
-use flower_api::manifest::Manifest;
-
 use crate::data::{reads::ReadSet, view::PatchBuilder};
 pub use crate::{
     error::CallError,
     limits::{Cost, Deadline, Limits, Stamp},
 };
+pub use bundle::Origin;
 pub use console::emit_held;
 pub use globals::multipart;
-use isolate::Inspection;
 pub use isolate::Isolate;
 pub(crate) use isolate::Loaded;
+pub use isolate::{Inspection, inspect};
 
 #[cfg(test)]
 mod tests;
@@ -90,61 +89,4 @@ pub fn has_imports(source: &str) -> bool {
             && token.text.starts_with(quotes)
             && token.text.trim_matches(quotes) != scripts::SDK_NAME
     })
-}
-
-/// Runs the bundle under limits in a throwaway isolate and extracts its manifest.
-///
-/// # Errors
-/// If the bundle does not load or its declarations are invalid.
-pub fn inspect(
-    source: &str,
-    limits: &Limits,
-    deadline: &Deadline,
-) -> Result<Manifest, BundleError> {
-    Ok(Inspection::of(source, limits, deadline, bundle::Origin::New)?.manifest)
-}
-
-/// Like [`inspect`], for a bundle that was deployed before, such as the one in an export. It
-/// tolerates the ignored arguments and options that earlier versions accepted.
-///
-/// # Errors
-/// If the bundle does not load or its declarations are invalid.
-pub fn inspect_stored(
-    source: &str,
-    limits: &Limits,
-    deadline: &Deadline,
-) -> Result<Manifest, BundleError> {
-    Ok(Inspection::of(source, limits, deadline, bundle::Origin::Stored)?.manifest)
-}
-
-/// Like [`inspect`], or [`inspect_stored`] if `is_stored`. Also returns a warning if calls would have
-/// to load the bundle again under these limits.
-///
-/// # Errors
-/// If the bundle does not load or its declarations are invalid.
-pub fn inspect_with_warning(
-    source: &str,
-    limits: &Limits,
-    deadline: &Deadline,
-    is_stored: bool,
-) -> Result<(Manifest, Option<String>), BundleError> {
-    let inspection = Inspection::of(source, limits, deadline, bundle::Origin::of(is_stored))?;
-    let warning = inspection.reload_warning();
-    Ok((inspection.manifest, warning))
-}
-
-/// Like [`inspect_with_warning`], with every warning that a deployment should give.
-///
-/// # Errors
-/// If the bundle does not load or its declarations are invalid.
-pub fn inspect_for_deployment(
-    source: &str,
-    limits: &Limits,
-    deadline: &Deadline,
-    is_stored: bool,
-) -> Result<(Manifest, Vec<String>), BundleError> {
-    let inspection = Inspection::of(source, limits, deadline, bundle::Origin::of(is_stored))?;
-    let mut warnings = inspection.group_warnings();
-    warnings.extend(inspection.reload_warning());
-    Ok((inspection.manifest, warnings))
 }

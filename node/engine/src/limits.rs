@@ -31,13 +31,6 @@ pub mod setting {
         BYTES_WRITTEN = "FLOWER_LIMIT_BYTES_WRITTEN",
         RANGES = "FLOWER_LIMIT_RANGES",
         CELLS = "FLOWER_LIMIT_CELLS",
-        BUILD_WALL_MS = "FLOWER_LIMIT_BUILD_WALL_MS",
-        BUILD_GAS = "FLOWER_LIMIT_BUILD_GAS",
-        BUILD_ROWS_READ = "FLOWER_LIMIT_BUILD_ROWS_READ",
-        BUILD_BYTES_READ = "FLOWER_LIMIT_BUILD_BYTES_READ",
-        BUILD_BYTES_WRITTEN = "FLOWER_LIMIT_BUILD_BYTES_WRITTEN",
-        BUILD_RANGES = "FLOWER_LIMIT_BUILD_RANGES",
-        BUILD_CELLS = "FLOWER_LIMIT_BUILD_CELLS",
     }
 }
 
@@ -80,14 +73,20 @@ pub struct Limits {
 /// computing a value and all its dependencies from scratch can cost far more than an incremental
 /// update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct BuildLimits {
+    /// Replaces [`Limits::wall_ms`].
     pub wall_ms: u64,
+    /// Replaces [`Limits::gas`].
     pub gas: u64,
+    /// Replaces [`Limits::rows_read`].
     pub rows_read: u64,
+    /// Replaces [`Limits::bytes_read`].
     pub bytes_read: u64,
+    /// Replaces [`Limits::patch_bytes`].
     pub patch_bytes: u64,
+    /// Replaces [`Limits::ranges`].
     pub ranges: u64,
+    /// Replaces [`Limits::cells`].
     pub cells: u64,
 }
 
@@ -95,7 +94,7 @@ impl Limits {
     /// The gas limit of one derived function. It is lower than a call's, so that an infinite loop
     /// fails the same way in every context and its reader can continue. Backfills use the same
     /// limit; otherwise they could create values that no mutation can maintain.
-    pub fn cell_gas(&self) -> u64 {
+    pub(crate) fn cell_gas(&self) -> u64 {
         (self.call_gas.unwrap_or(self.gas) / 10).max(1)
     }
 
@@ -113,23 +112,6 @@ impl Limits {
             cells: build.cells.max(self.cells),
             call_gas: Some(self.gas),
             ..*self
-        }
-    }
-
-    /// The setting that raises a limit here, given the corresponding setting for calls.
-    pub fn named(&self, of_calls: &'static str) -> &'static str {
-        if self.call_gas.is_none() {
-            return of_calls;
-        }
-        match of_calls {
-            setting::WALL_MS => setting::BUILD_WALL_MS,
-            setting::GAS => setting::BUILD_GAS,
-            setting::ROWS_READ => setting::BUILD_ROWS_READ,
-            setting::BYTES_READ => setting::BUILD_BYTES_READ,
-            setting::BYTES_WRITTEN => setting::BUILD_BYTES_WRITTEN,
-            setting::RANGES => setting::BUILD_RANGES,
-            setting::CELLS => setting::BUILD_CELLS,
-            same => same,
         }
     }
 }

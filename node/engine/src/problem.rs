@@ -11,13 +11,10 @@ const DERIVED_LIMIT: &str = "A derived value exceeded a limit";
 
 /// A budget is exhausted. The error names it, its limit and the setting that raises it.
 pub(crate) fn budget(limits: &Limits, what: &str, limit: u64, setting: &'static str) -> CallError {
-    let (setting, who) = (
-        limits.named(setting),
-        match limits.call_gas {
-            None => "call",
-            Some(_) => "backfill",
-        },
-    );
+    let who = match limits.call_gas {
+        None => "call",
+        Some(_) => "backfill",
+    };
     let title = format!("The {who} exceeded a limit");
     let detail = format!("the {who} exceeded its budget for {what} (limit {limit})");
     CallError::Refused(

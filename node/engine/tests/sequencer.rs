@@ -333,7 +333,7 @@ fn responses_based_only_on_applied_state_confirm_leadership_first() {
     let refused = bench.ended(job, Prepared::Refuse(Box::new(refused)), None);
     let mark = bench.step(Event::Arrived {
         ticket: Ticket(2),
-        work: Command::Mark(Mark::Formed),
+        work: Command::Mark(Mark::Formed(Default::default())),
         deadline_ms: 10_000,
     });
     let (job, ..) = preparing(&mark);
@@ -532,7 +532,7 @@ fn a_full_queue_refuses_calls_but_not_admin_commands() {
     );
     let mark = bench.step(Event::Arrived {
         ticket: Ticket(13),
-        work: Command::Mark(Mark::Formed),
+        work: Command::Mark(Mark::Formed(Default::default())),
         deadline_ms: 10_000,
     });
     assert!(mark.is_empty());
@@ -546,7 +546,7 @@ fn marks_and_deployments_get_their_own_entries_in_order() {
     bench.call(2, "b", "{}");
     bench.step(Event::Arrived {
         ticket: Ticket(3),
-        work: Command::Mark(Mark::Formed),
+        work: Command::Mark(Mark::Formed(Default::default())),
         deadline_ms: 10_000,
     });
     bench.call(4, "c", "{}");
@@ -734,7 +734,7 @@ fn a_deployment_is_evaluated_alone() {
     let a = preparations(&bench.call(1, "a", "{}"))[0].0;
     let mark = bench.step(Event::Arrived {
         ticket: Ticket(2),
-        work: Command::Mark(Mark::Formed),
+        work: Command::Mark(Mark::Formed(Default::default())),
         deadline_ms: 10_000,
     });
     assert!(preparations(&mark).is_empty(), "a mutation is under way");

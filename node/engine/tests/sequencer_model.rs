@@ -109,7 +109,7 @@ fn prepare(
     let Command::Mutate(call) = command else {
         let alone = match command {
             Command::Trim { cutoff_ms, limit } => {
-                let trim = receipt::trim(view, *cutoff_ms, *limit).unwrap();
+                let trim = receipt::trim(view, *cutoff_ms, *limit, 0).unwrap();
                 let reply = Reply::Trimmed {
                     trimmed: trim.trimmed,
                     next_due_ms: trim.next_due_ms,

@@ -63,6 +63,7 @@ struct Sizing {
 }
 
 impl Monitor {
+    /// Starts from the node's first memory plan, if it has a limit.
     pub fn new(
         group: &Arc<Group>,
         watches: &Watches,
@@ -90,6 +91,7 @@ impl Monitor {
         }
     }
 
+    /// How the memory limit is split now; `None` without a limit.
     pub fn plan(&self) -> Option<MemoryPlan> {
         self.sizing.lock().plan
     }
@@ -193,10 +195,7 @@ impl Monitor {
             snapshot_bandwidth_bytes: consensus.snapshot_bandwidth(),
             snapshot_seconds_left: consensus.snapshot_seconds_left(),
             compaction: consensus.me().compaction(),
-            compaction_needs_bytes: compaction::needs_bytes_on(
-                &*self.group.env.disk,
-                &consensus.view(),
-            ),
+            compaction_needs_bytes: compaction::needs_bytes_for(&consensus.view()),
         }
     }
 

@@ -20,20 +20,24 @@ use flower_api::{
     GroupId,
     admin::{self, Bootstrap, Done, Preconditions},
     errors,
+    features::{FeatureLevel, LevelPolicy},
     report::{Identity, Lifecycle},
     wire::{Problem, ReadClass},
 };
 use flower_engine::{
+    Space, View,
+    data::{key::meta, view::feature_level},
     partition::{Successor, restore::Rollbacks},
     sequencer::{Command, Mark, Reply, SequencerSettings},
     txn::receipt::{self, IdempotencyKey, Receipt, Scope},
 };
 use flower_raft::Consensus;
 use flower_runtime::{
-    config::{Options, ServeSettings},
+    config::ServeSettings,
     env::{Env, External, Fatal, Mono},
     net::{forward::Forwarder, otlp::Tracer},
 };
+use flower_store::sabotage::substitute;
 use tokio::sync::Semaphore;
 
 use crate::{
@@ -55,22 +59,29 @@ const STARTUP_WAIT: Duration = Duration::from_secs(10);
 
 /// This node's part of its group.
 pub struct Group {
+    /// The node's effects.
     pub env: Env,
     /// Like `env`, with the wall clock that a majority agrees on.
     pub agreed_time: Env,
+    /// The replicated log and the state.
     pub consensus: Consensus,
+    /// The threads that run application code.
     pub workers: Workers,
     /// The threads that run actions, and nothing else.
     pub action_workers: ActionWorkers,
     /// The services and variables that actions use.
     pub external: Arc<dyn External>,
-    pub options: Options,
+    /// The metrics of uploads and downloads.
     pub file_metrics: FileMetrics,
+    /// Takes mutations to the leader.
     pub router: Router,
+    /// Provides views of the requested freshness.
     pub reader: Reader,
+    /// Evaluates and caches queries.
     pub queries: Queries,
     /// Drives backfills.
     pub builder: Builder,
+    /// The node's settings.
     pub settings: Arc<ServeSettings>,
     /// One export at a time.
     exporting: Arc<Semaphore>,
@@ -83,13 +94,12 @@ impl Group {
         env: &Env,
         consensus: &Consensus,
         settings: ServeSettings,
-        options: Options,
         name: &str,
         metrics: &Arc<Metrics>,
     ) -> Self {
         let workers = Workers::new(env, settings.limits, settings.workers, settings.queue);
         workers.set_error_details(settings.error_details);
-        let tracer = Tracer::start(env, &options.app, name);
+        let tracer = Tracer::start(env, &settings.traces, name);
         workers.observer().start(name, metrics, tracer);
         let agreed_time = Env {
             clock: consensus.clocks().agreed_clock(),
@@ -113,13 +123,12 @@ impl Group {
         if settings.backup.is_some() && consensus.me().cluster().is_some() {
             writer.startup().close();
         }
-        writer.set_batch_wait(options.write.batch_wait_ms);
         let bounds = watch::bounds(&settings.watches);
         let cache_bytes = settings.query_cache_bytes;
         let queries = Queries::new(env, consensus, &workers, cache_bytes, bounds);
         let forwarder = Forwarder::new(env, settings.response_bytes() as usize);
         let router = Router::new(env, consensus, writer, forwarder);
-        relay::serve(env, consensus, &router, metrics, settings.unread_bytes);
+        relay::serve(env, consensus, &router, settings.unread_bytes);
         Scheduler {
             env: agreed_time.clone(),
             consensus: consensus.clone(),
@@ -127,7 +136,7 @@ impl Group {
             metrics: metrics.clone(),
             queue: settings.queue,
         }
-        .start(options.write.hold_jobs);
+        .start(settings.hold_jobs);
         Self {
             env: env.clone(),
             agreed_time,
@@ -138,8 +147,7 @@ impl Group {
             queries,
             action_workers: ActionWorkers::new(&workers),
             workers,
-            external: env.external(&options.app),
-            options,
+            external: env.external(&settings.actions),
             file_metrics: metrics.files.clone(),
             settings: Arc::new(settings),
             exporting: Arc::new(Semaphore::new(1)),
@@ -147,14 +155,17 @@ impl Group {
         }
     }
 
+    /// The group's number.
     pub fn id(&self) -> GroupId {
         self.consensus.me().group
     }
 
+    /// Admits calls within their partitions' quotas.
     pub fn gate(&self) -> &Gate {
         self.router.writer().gate()
     }
 
+    /// The time on the monotonic clock.
     pub fn now(&self) -> Mono {
         self.env.clock.mono()
     }
@@ -258,10 +269,30 @@ impl Group {
         Ok(self.done())
     }
 
+    /// Lets the group accept mutations. Its members have adopted the leader's level as they joined.
+    pub async fn mark_formed(&self, deadline: Mono) -> Result<Done, Box<Problem>> {
+        let level = self.consensus.me().feature_level();
+        self.mark(Mark::Formed(level), deadline).await
+    }
+
+    /// Whether this node knows that the group has been formed.
+    pub fn is_formed(&self) -> bool {
+        let mark = self.consensus.view().get(Space::Meta, meta::FORMED);
+        mark.is_ok_and(|mark| mark.is_some())
+    }
+
     /// Makes this node the first member of a group, and records the group's owner. A group of one
     /// is formed immediately. A retry resumes an interrupted call.
     pub async fn bootstrap(&self, call: &Bootstrap, deadline: Mono) -> Result<Done, Box<Problem>> {
-        self.consensus.bootstrap(call).await?;
+        // A further group may belong to an upgraded cluster, and gets that one's level when it is
+        // registered. A restored group keeps the level of its archive.
+        let first = substitute::<LevelPolicy>().unwrap_or_default().first;
+        let level = match self.consensus.view().applied() {
+            Some(_) => FeatureLevel::BASE,
+            None if self.id() == GroupId(0) => first,
+            None => first.min(FeatureLevel::BASELINE),
+        };
+        self.consensus.members().bootstrap(call, level).await?;
         let mut leadership = self.consensus.leadership();
         let elected = leadership.wait_for(Option::is_some);
         if !matches!(self.env.until(deadline, elected).await, Some(Ok(_))) {
@@ -269,7 +300,7 @@ impl Group {
         }
         self.act_for(&call.fence, deadline).await?;
         match call.size {
-            0 | 1 => self.mark(Mark::Formed, deadline).await,
+            0 | 1 => self.mark_formed(deadline).await,
             _ => Ok(self.done()),
         }
     }
@@ -314,16 +345,33 @@ impl Group {
         }
     }
 
+    /// The feature level that the group has reached, as far as this node has applied its log.
+    pub fn level(&self) -> Result<FeatureLevel, Box<Problem>> {
+        self.stored(feature_level(&*self.consensus.view()))
+    }
+
+    /// Raises all members to `level`, and then records it. Leader only.
+    pub async fn raise_level(
+        &self,
+        level: FeatureLevel,
+        deadline: Mono,
+    ) -> Result<(), Box<Problem>> {
+        self.consensus.members().raise_feature_level(level).await?;
+        self.mark(Mark::FeatureLevel(level), deadline).await?;
+        match level > FeatureLevel::BASELINE {
+            true => {
+                warn!("the group is now at {level}, and can no longer go back to release 0.6.0")
+            }
+            false => info!("the group is now at {level}"),
+        }
+        Ok(())
+    }
+
     /// Runs a command on this leader, enabling the feature level that it needs first if necessary.
     pub async fn lead_gated(&self, work: Command, deadline: Mono) -> Result<Reply, Box<Problem>> {
         match self.router.lead(work.clone(), deadline).await {
             Err(problem) if problem.code == admin::code::UPGRADE_REQUIRED => {
-                let needed = problem
-                    .data
-                    .and_then(|data| data["featureLevel"].as_u64()?.try_into().ok());
-                let level = needed.map_or(work.feature_level(), flower_api::features::FeatureLevel);
-                self.consensus.raise_feature_level(level).await?;
-                self.mark(Mark::FeatureLevel(level), deadline).await?;
+                self.raise_level(work.feature_level(), deadline).await?;
                 self.router.lead(work, deadline).await
             }
             outcome => outcome,

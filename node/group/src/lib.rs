@@ -12,8 +12,6 @@
 //!
 //! [`group::Group`] starts both paths, [`read`] and [`write`].
 
-#![allow(missing_docs, reason = "most public items only serve the crates above")]
-
 #[macro_use]
 extern crate flower_runtime;
 

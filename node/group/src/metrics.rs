@@ -68,6 +68,7 @@ impl CallKind {
 }
 
 impl CallOutcome {
+    /// How a call that failed with `problem` counts.
     pub fn of_problem(problem: &Problem) -> Self {
         match problem {
             p if p.outcome == Outcome::Unknown => Self::Unknown,
@@ -128,6 +129,7 @@ impl CallMetrics {
         }
     }
 
+    /// Counts a call that has ended.
     pub fn record(&self, kind: CallKind, outcome: CallOutcome, seconds: f64) {
         self.counts[kind as usize][outcome as usize].inc();
         self.seconds[kind as usize].observe(seconds);
@@ -139,16 +141,22 @@ impl CallMetrics {
 pub struct Metrics {
     registry: Registry,
     pub(crate) timers: timers::TimerMetrics,
+    /// Those of each function.
     pub functions: functions::FunctionMetrics,
+    /// The part of the resident set that maps files.
     pub mapped_bytes: prometheus::IntGauge,
+    /// Those of the memory account.
     pub memory: memory::MemoryMetrics,
+    /// Those of waits for the disk.
     pub waits: waits::WaitMetrics,
     pub(crate) files: FileMetrics,
+    /// Those of revoked logins.
     pub revocations: RevocationMetrics,
-    calls: CallMetrics,
     /// Only the calls that did not come from another node.
     pub client_calls: CallMetrics,
+    /// Requests without a usable client address.
     pub address_fallbacks: IntCounter,
+    /// Requests that were refused as `overloaded`.
     pub overloaded: IntCounter,
     pub(crate) writes_held: prometheus::Counter,
     batch_mutations: Histogram,
@@ -190,11 +198,6 @@ impl Metrics {
             waits: waits::WaitMetrics::default(),
             files: FileMetrics::new(&registry),
             revocations: RevocationMetrics::new(&registry),
-            calls: CallMetrics::new(
-                &registry,
-                "flower_calls_total",
-                "flower_call_duration_seconds",
-            ),
             client_calls: CallMetrics::new(
                 &registry,
                 "flower_client_calls_total",
@@ -233,11 +236,6 @@ impl Metrics {
         }
     }
 
-    /// Records a call that took `seconds`.
-    pub fn call(&self, kind: CallKind, outcome: CallOutcome, seconds: f64) {
-        self.calls.record(kind, outcome, seconds);
-    }
-
     /// Counts mutations that were evaluated again after a conflict.
     pub fn conflicts(&self, more: u64) {
         self.conflicts.inc_by(more);
@@ -259,7 +257,7 @@ impl Metrics {
     }
 
     /// One durable commit of the log.
-    pub fn log_flush(&self, seconds: f64) {
+    pub(crate) fn log_flush(&self, seconds: f64) {
         self.log_flush_seconds.observe(seconds);
     }
 
@@ -286,11 +284,7 @@ impl Metrics {
     }
 
     /// The exposition in Prometheus' text format.
-    pub fn exposition(&self, report: &Report, observed: &Observed) -> String {
-        self.exposition_with(report, observed, Clocks::default(), &Tenants::default())
-    }
-
-    pub fn exposition_with(
+    pub fn exposition(
         &self,
         report: &Report,
         observed: &Observed,

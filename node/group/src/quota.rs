@@ -35,7 +35,7 @@ impl Gate {
     }
 
     /// Whether a watch that ended now might be refused when it reconnects.
-    pub fn is_near_quota(&self, partition: &Partition) -> bool {
+    pub(crate) fn is_near_quota(&self, partition: &Partition) -> bool {
         let Ok(quota) = self.quota(partition.name(), &Caller::Service) else {
             return true;
         };

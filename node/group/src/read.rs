@@ -180,6 +180,7 @@ impl Reader {
         Self::query_result(self.queries.cached(partition, key, &view)?).ok()
     }
 
+    /// The result of a query in a view that satisfies `class`.
     pub async fn query_key(
         &self,
         key: &Key,

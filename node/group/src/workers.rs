@@ -93,7 +93,7 @@ impl Wall {
     }
 
     /// The same limit for a call that may also wait for the disk, until its deadline.
-    pub fn plus_disk_waits(self, deadline: Mono) -> Self {
+    pub(crate) fn plus_disk_waits(self, deadline: Mono) -> Self {
         let disk_until = Some(deadline);
         Self { disk_until, ..self }
     }
@@ -196,24 +196,23 @@ impl Workers {
     }
 
     /// Sets whether error responses include the exception. It is always logged.
-    pub fn set_error_details(&self, enabled: bool) {
+    pub(crate) fn set_error_details(&self, enabled: bool) {
         for state in &self.0.states {
             state.error_details.store(enabled, Ordering::Relaxed);
         }
     }
 
-    pub fn tell_errors(&self, enabled: bool) {
-        self.set_error_details(enabled);
-    }
-
+    /// The load of each partition.
     pub fn meters(&self) -> &Meters {
         &self.0.meters
     }
 
+    /// The metrics, log and traces of calls.
     pub fn observer(&self) -> &Observer {
         &self.0.observer
     }
 
+    /// The loaded bundles.
     pub fn bundles(&self) -> &Bundles {
         &self.0.bundles
     }
@@ -240,11 +239,6 @@ impl Workers {
     /// The limits of one evaluation.
     pub fn limits(&self) -> &Limits {
         &self.0.limits
-    }
-
-    /// The number of workers that run queries.
-    pub fn for_queries(&self) -> usize {
-        self.count().saturating_sub(1).max(1)
     }
 
     /// Bytes of all JavaScript heaps, as of their last calls.

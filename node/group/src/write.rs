@@ -29,7 +29,6 @@ use flower_engine::{
 };
 use flower_raft::Consensus;
 use flower_runtime::{
-    config::WriteOptions,
     env::{Env, Fatal, Fut, Mono, Tasks},
     net::permit::MemoryPermit,
 };
@@ -91,7 +90,7 @@ impl Writer {
         }));
         let (proposals, to_propose) = mpsc::unbounded_channel();
         let (defer, deferred) = mpsc::unbounded_channel();
-        let sequencer = Sequencer::new(settings).with_linger(WriteOptions::default().batch_wait_ms);
+        let sequencer = Sequencer::new(settings).with_linger(BATCH_WAIT_MS);
         let driver = Driver::new(sequencer, parts.clone(), writer.clone(), proposals, defer);
         *writer.0.driver.lock() = Some(driver);
         tasks.spawn(
@@ -144,6 +143,7 @@ impl Writer {
         &self.0.gate
     }
 
+    /// Holds background work back while the node starts.
     pub fn startup(&self) -> &StartupGate {
         &self.0.startup
     }
@@ -163,13 +163,6 @@ impl Writer {
         driver
             .as_ref()
             .is_some_and(|d| d.sequencer.in_flight(&record_key))
-    }
-
-    /// Sets the longest wait of a batch.
-    pub(crate) fn set_batch_wait(&self, ms: u64) {
-        if let Some(driver) = self.0.driver.lock().as_mut() {
-            driver.sequencer.set_linger(ms);
-        }
     }
 
     /// Commands waiting in the sequencer's queue.
@@ -242,3 +235,6 @@ pub fn unknown() -> Problem {
          to get its outcome")
     .unknown()
 }
+
+/// The longest time that a batch of mutations stays open.
+const BATCH_WAIT_MS: u64 = 10;

@@ -180,7 +180,7 @@ fn check_history(ops: &[Op], traces: &[u64]) -> Option<String> {
 /// Runs the load and returns the violation, if any.
 async fn run(args: &RunArgs, output: Output) -> Result<Option<String>> {
     let connector = args.tls.connector().map_err(anyhow::Error::msg)?;
-    let target = Real::with_connector(&args.url, args.token.as_deref(), &connector)?;
+    let target = Real::new(&args.url, args.token.as_deref(), &connector)?;
     is_empty(&target, &args.url[0]).await?;
     let seed = args.seed.unwrap_or_else(|| rand::rng().next_u64());
     let clients = clients(args);

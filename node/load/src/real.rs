@@ -86,25 +86,14 @@ impl Real {
     ///
     /// # Errors
     /// `BadUrl` for anything but a scheme, a host and a port.
-    pub fn new(urls: &[String], token: Option<&str>) -> Result<Self, BadUrl> {
-        Self::with_connector(urls, token, &Connector::default())
-    }
-
-    /// Like [`Real::new`], with other TLS settings.
-    ///
-    /// # Errors
-    /// As [`Real::new`].
-    pub fn with_connector(
+    pub fn new(
         urls: &[String],
         token: Option<&str>,
         connector: &Connector,
     ) -> Result<Self, BadUrl> {
-        let apis = urls.iter().map(|url| {
-            Ok((
-                url.clone(),
-                Api::with_connector(url, token, connector.clone())?,
-            ))
-        });
+        let apis = urls
+            .iter()
+            .map(|url| Ok((url.clone(), Api::new(url, token, connector)?)));
         Ok(Self {
             apis: Arc::new(apis.collect::<Result<_, BadUrl>>()?),
             tries: Arc::default(),

@@ -83,7 +83,7 @@ async fn the_history_of_sixteen_clients_passes_and_a_tampered_one_fails() {
         .iter()
         .map(|node| format!("http://{}", node.running.client()))
         .collect();
-    let target = Real::new(&urls, None).unwrap();
+    let target = Real::new(&urls, None, &Default::default()).unwrap();
     let clients = clients(&urls);
     clients.clone().open(&target).await;
     let running: Vec<_> = (1..=CLIENTS)

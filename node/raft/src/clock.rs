@@ -70,7 +70,7 @@ impl AgreedClock {
     }
 
     /// Whether this node hands over if it leads.
-    pub fn is_outvoted(&self) -> bool {
+    pub(crate) fn is_outvoted(&self) -> bool {
         self.is_outvoted.load(Relaxed)
     }
 
@@ -273,7 +273,7 @@ mod tests {
             (FAST, &[10, 20], 0, 2, Outvoted(10)),
             (-FAST, &[10, 20], UNCHECKED, 2, Outvoted(10)),
             (FAST, &[0, -FAST], 0, 2, Undecided),
-            // One peer is down, or runs an older release.
+            // One peer is down.
             (FAST, &[10], 0, 2, Doubted(0)),
             (FAST, &[10], UNCHECKED, 2, Undecided),
             (0, &[FAST], 0, 2, Undecided),

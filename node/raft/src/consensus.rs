@@ -4,7 +4,7 @@ mod facade;
 
 use std::sync::Arc;
 
-use flower_api::{MemberId, Revision, features::FeatureLevel};
+use flower_api::{MemberId, Revision};
 use flower_runtime::env::{Env, Fatal, Listener, Mono};
 use flower_store::{LogPosition, StateStats, StateView};
 use rand::Rng;
@@ -106,7 +106,7 @@ impl Consensus {
     ) -> Result<Self, Fatal> {
         let (listener, listening) = listen(env, settings.listen).await?;
         let log = FlushedLog::new(env, me.member, log);
-        log.start_journal(me.feature_level() > FeatureLevel::BASE);
+        log.start_journal();
         let state = StateStore::new(env, state, log.clone(), settings.recent_bytes)
             .await
             .map_err(|e| Fatal::new(format!("cannot load the state: {e}")))?;
@@ -247,42 +247,57 @@ impl Consensus {
         tasks.spawn("peer addresses", addresses::refresh(local.clone()));
     }
 
+    /// Slows writes while the followers are behind.
     pub fn pacer(&self) -> &Pacer {
         &self.0.pacer
     }
 
+    /// Sends and receives snapshots.
     pub fn snapshots(&self) -> &Snapshots {
         &self.0.snapshots
     }
 
+    /// Keeps the log until it is archived.
     pub fn retention(&self) -> &LogRetention {
         &self.0.retention
     }
 
+    /// Keeps the log for absent voters.
     pub fn retained_log(&self) -> &RetainedLog {
         &self.0.volume.retained
     }
 
+    /// The followers that are catching up.
     pub fn catch_ups(&self) -> &CatchUps {
         &self.0.snapshots.catch_ups
     }
 
+    /// The group's members and its feature level.
+    pub fn members(&self) -> &Members {
+        &self.0.members
+    }
+
+    /// The space on this node's disk.
     pub fn volume(&self) -> &LocalVolume {
         &self.0.volume
     }
 
+    /// Compares the members' wall clocks.
     pub fn clocks(&self) -> &ClockMonitor {
         &self.0.clocks
     }
 
+    /// Reacts to a damaged state file.
     pub fn damage(&self) -> &DamageMonitor {
         &self.0.damage
     }
 
+    /// Reacts to this member's faults.
     pub fn health(&self) -> &HealthMonitor {
         &self.0.health
     }
 
+    /// Builds Raft's part of the node's report.
     pub fn reporter(&self) -> &Reporter {
         &self.0.reporter
     }
@@ -307,10 +322,6 @@ impl Consensus {
     pub async fn read_index(&self, deadline: Mono) -> Result<u64, ReadIndexError> {
         let read_index = self.0.read_indexes.read_index(deadline).await?;
         Ok(read_index.index)
-    }
-
-    pub async fn fence(&self, deadline: Mono) -> Result<u64, ReadIndexError> {
-        self.read_index(deadline).await
     }
 
     /// Whether this node has led continuously in `term`, so that no other leader can have changed

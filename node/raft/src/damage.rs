@@ -190,7 +190,11 @@ impl DamageMonitor {
     fn decide(&self, containment: &mut Containment) -> MemberRole {
         let (role, state) = (self.role(&mut containment.elected), &self.integrity);
         let last = containment.mode;
-        let mode = role.mode(&state.peers.lock(), last.unwrap_or(Mode::Withdrawn));
+        let mode = match self.local.view().has_checksums() {
+            true => role.mode(&state.peers.lock(), last.unwrap_or(Mode::Withdrawn)),
+            // Nothing tells its wrong rows from the right ones.
+            false => Mode::Withdrawn,
+        };
         containment.mode = Some(mode);
         state.set_mode(mode);
         (self.local.env.tasks).set_last_resort(mode != Mode::Withdrawn);

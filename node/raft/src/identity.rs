@@ -95,6 +95,7 @@ impl LocalMember {
         self.life.load().as_deref().map(|life| life.cluster.clone())
     }
 
+    /// Whether this node has joined or formed a cluster.
     pub fn has_cluster(&self) -> bool {
         self.life.load().is_some()
     }
@@ -177,7 +178,7 @@ impl LocalMember {
         if level > self.feature_level() {
             (self.persist)(Note::FeatureLevel(level)).await?;
             self.load_feature_level(level);
-            info!("enabled {level}; older releases can no longer use this data");
+            info!("enabled {level}");
         }
         Ok(())
     }

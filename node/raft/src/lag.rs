@@ -254,7 +254,7 @@ impl CatchUps {
         CatchUpReport {
             retained_log_bytes: self.retained.bytes(),
             snapshot_bytes: view.encoded_bytes(),
-            snapshot_file_bytes: compaction::needs_bytes_on(&*env.disk, view),
+            snapshot_file_bytes: compaction::needs_bytes_for(view),
             refusal,
             rebuild: self.rebuild(view),
             followers: stragglers

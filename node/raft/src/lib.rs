@@ -13,8 +13,6 @@
 //!
 //! The crates above use [`Consensus`].
 
-#![allow(missing_docs, reason = "most public items only serve the crates above")]
-
 #[macro_use]
 extern crate flower_runtime;
 

@@ -196,8 +196,8 @@ async fn join(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Stage
         let why = last.unwrap_or_else(|| "the volume has no room for a second copy".into());
         warn!(
             why,
-            "the state file is not converted as FLOWER_STORAGE_FORMAT and FLOWER_STORAGE_CHECKSUMS \
-             ask; to try again, run `flower compact` and restart the node"
+            "the state file is not converted as FLOWER_STORAGE_FORMAT asks; \
+             to try again, run `flower compact` and restart the node"
         );
     }
     Ok(Stage::Running(start(env, settings, open).await?))

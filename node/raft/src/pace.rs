@@ -21,7 +21,6 @@ use tokio::sync::watch;
 use self::{
     progress::{History, Position, Progress},
     rule::{Pace, Voters},
-    survey::Survey,
 };
 use super::{local::LocalRaft, members::membership::Members};
 use crate::{leadership::Leadership, status::is_alone};
@@ -85,7 +84,6 @@ impl Pacer {
         leadership: watch::Receiver<Option<Leadership>>,
     ) -> Result<(), Fatal> {
         let local = &self.local;
-        let mut survey = Survey::new(local);
         let mut changes = local.group_changes.subscribe();
         let led_term = || local.elected().filter(|_| !is_alone(&local.metrics()));
         loop {
@@ -93,8 +91,8 @@ impl Pacer {
             let term_ends =
                 async { while changes.changed().await.is_ok() && led_term() == term {} };
             let lead = async {
-                self.take_over(&mut survey, &members, &leadership).await;
-                self.follow_group(&mut survey).await;
+                self.take_over(&members, &leadership).await;
+                self.follow_group().await;
             };
             let is_stopping = tokio::select! {
                 biased;
@@ -110,19 +108,14 @@ impl Pacer {
     }
 
     /// Waits until this leader has applied its backlog, or has found a voter that has none.
-    async fn take_over(
-        &self,
-        survey: &mut Survey,
-        members: &Members,
-        leadership: &watch::Receiver<Option<Leadership>>,
-    ) {
+    async fn take_over(&self, members: &Members, leadership: &watch::Receiver<Option<Leadership>>) {
         let local = &self.local;
         local.env.sleep(TAKEOVER_LIMIT).await;
         while leadership.borrow().is_none() {
             let own = local.view().applied();
             // The previous leader has failed, or had a reason to hand over.
             let is_candidate = |id| own.is_none_or(|own| own.leader != id);
-            let answers = survey.ask(0, is_candidate).await;
+            let answers = survey::ask(local, is_candidate).await;
             let last = local.metrics().last_log_index;
             let current = answers.iter().find(|(_, applied)| Some(**applied) >= last);
             if let Some((id, _)) = current.filter(|_| leadership.borrow().is_none()) {
@@ -139,7 +132,7 @@ impl Pacer {
 
     /// Never returns. Followers that have applied everything are not asked, so an idle group
     /// exchanges nothing.
-    async fn follow_group(&self, survey: &mut Survey) {
+    async fn follow_group(&self) {
         let local = &self.local;
         let mut history = History::default();
         let mut followers = BTreeMap::<u64, Progress>::new();
@@ -153,7 +146,7 @@ impl Pacer {
             });
             let known = followers.iter().map(|(id, known)| (*id, known.applied()));
             let current: BTreeMap<_, _> = known.filter(|(_, applied)| *applied >= index).collect();
-            let answers = survey.ask(index, |id| !current.contains_key(&id)).await;
+            let answers = survey::ask(local, |id| !current.contains_key(&id)).await;
             for (id, applied) in answers.into_iter().chain(current) {
                 let progress = followers.entry(id).or_insert_with(|| Progress::new(now));
                 progress.record(now, applied, &history);

@@ -43,11 +43,10 @@ impl Purpose {
 }
 
 /// The frame number of a snapshot's responses if the receiver accepts the blocks of a dense file.
-/// Older releases send 0, and ignore the number.
 pub(crate) const ACCEPTS_BLOCKS: u64 = 1;
 
 /// The number of an extra frame with which a follower tells its leader that it cannot connect to it.
-/// It holds a `Failed` response, which older releases drop because no request has this number.
+/// It holds a `Failed` response.
 pub(crate) const COMPLAINT: u64 = u64::MAX;
 
 /// The frame size limit for everything except entries and snapshots.
@@ -73,14 +72,13 @@ pub(crate) enum PeerRequest {
     },
     /// The leader's read index.
     ReadIndex,
-    /// The member's wall clock. Older releases close the connection, so it needs its own.
+    /// The member's wall clock.
     Clock,
     /// The health of the member's state file, asked by one whose own has been damaged this long.
-    /// Older releases close the connection.
     Health { damaged_for: Duration },
-    /// How far the member has applied its log. Older releases close the connection.
+    /// How far the member has applied its log.
     Applied,
-    /// How badly the member would do in another's place. Older releases close the connection.
+    /// How badly the member would do in another's place.
     Trouble,
 }
 

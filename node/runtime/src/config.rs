@@ -2,15 +2,15 @@
 //! reference page, and their values are validated into [`Config`]. The caller passes in the
 //! environment.
 
-use std::{net::IpAddr, path::PathBuf};
+use std::{net::IpAddr, path::PathBuf, time::Duration};
 
 use flower_api::{
     GroupId,
-    capacity::StorageFormat,
     limits::{self, GIB, MIB},
     sizing::{self, CachePolicy, Profile, Workload},
 };
 
+mod actions;
 mod archive;
 mod backup;
 mod budgets;
@@ -18,13 +18,13 @@ mod cors;
 mod environment;
 mod files;
 mod given;
-mod options;
 mod serve;
 mod table;
 pub(crate) mod traces;
 mod users;
 mod value;
 
+pub use actions::ActionSettings;
 pub use archive::ArchiveOptions;
 pub use backup::BackupSettings;
 pub use budgets::{CallLimits, WatchLimits};
@@ -34,10 +34,10 @@ pub use environment::{CLI_VARIABLES, unknown_variables};
 pub use files::FileSettings;
 pub use given::RawSettings;
 use given::Source;
-pub use options::{AppOptions, Options, WriteOptions, storage_checksums, storage_format};
 pub use serve::ServeSettings;
 pub use table::{SETTINGS, Setting};
-pub use users::{JwtSettings, KeySource, ProviderOptions, UserSettings};
+pub use traces::TraceOptions;
+pub use users::{JwtSettings, KeySource, UserSettings};
 
 use value::Reader;
 
@@ -129,51 +129,24 @@ pub struct Config {
     pub users: UserSettings,
     /// Limits on calls.
     pub limits: CallLimits,
-}
-
-/// All settings, parsed once. The released types and functions are views of it.
-pub struct Settings {
-    pub config: Config,
-    pub options: Options,
-    pub provider: ProviderOptions,
-    pub storage_format: Option<StorageFormat>,
-    pub storage_checksums: Option<bool>,
-}
-
-impl Settings {
-    /// See [`Config::from_given`].
-    pub fn parse(given: &RawSettings, host: &str) -> Result<Self, BadSettings> {
-        let (settings, wrong) = Self::read(given, host);
-        wrong
-            .is_empty()
-            .then_some(settings)
-            .ok_or(BadSettings(wrong))
-    }
-
-    /// For values that are known to be valid.
-    fn of(given: &RawSettings) -> Self {
-        Self::read(given, "flower").0
-    }
-
-    fn read(given: &RawSettings, host: &str) -> (Self, Vec<String>) {
-        let profile = Profile::named(given.0.get("profile").map(|(name, _)| name.as_str()));
-        let defaults = profile.defaults().iter();
-        let given = given
-            .clone()
-            .or(defaults.map(|(flag, value)| (*flag, (*value).to_owned())));
-        let mut read = Reader::new(&given);
-        let format = read.one_of("storage-format", &["auto", "plain", "dense"]);
-        let checksums = read.one_of("storage-checksums", &["auto", "on", "off"]);
-        let mut formats = [StorageFormat::Plain, StorageFormat::Dense].into_iter();
-        let settings = Self {
-            config: Config::read(&mut read, profile, host),
-            options: Options::read(&mut read),
-            provider: users::provider(&mut read),
-            storage_format: formats.find(|known| known.name() == format),
-            storage_checksums: (checksums != "auto").then(|| checksums == "on"),
-        };
-        (settings, read.wrong)
-    }
+    /// What actions can reach, and their limits.
+    pub actions: ActionSettings,
+    /// Where traces go, and which calls have one.
+    pub traces: TraceOptions,
+    /// The file store; `None` turns uploads off.
+    pub files: Option<FileSettings>,
+    /// Kept snapshots, and the second store for backups.
+    pub archive: ArchiveOptions,
+    /// Whether timers and queues are held.
+    pub hold_jobs: bool,
+    /// The most log to retain for lagging voters; `None` follows the size of the data.
+    pub log_retention_bytes: Option<u64>,
+    /// The age by which clients are asked to reconnect, if any.
+    pub connection_age: Option<Duration>,
+    /// Whether HTTP/2 clients are asked too.
+    pub rebalances_http2: bool,
+    /// Whether a plain state file is converted to the dense format.
+    pub wants_dense: bool,
 }
 
 impl Config {
@@ -192,11 +165,22 @@ impl Config {
     /// # Errors
     /// All invalid settings, each with its name, its value and the allowed values.
     pub fn from_given(given: &RawSettings, host: &str) -> Result<Self, BadSettings> {
-        Settings::parse(given, host).map(|settings| settings.config)
+        let profile = Profile::named(given.0.get("profile").map(|(name, _)| name.as_str()));
+        let defaults = profile.defaults().iter();
+        let defaults = defaults.map(|(flag, value)| (*flag, (*value).to_owned()));
+        let given = given.clone().or(defaults);
+        let mut read = Reader::new(&given);
+        let config = Self::read(&mut read, profile, host);
+        match read.wrong.is_empty() {
+            true => Ok(config),
+            false => Err(BadSettings(read.wrong)),
+        }
     }
 
     fn read(read: &mut Reader<'_>, profile: Profile, host: &str) -> Self {
         read.one_of("profile", &["standard", "small"]);
+        // Pod templates may hold it.
+        read.one_of("storage-checksums", &["auto", "on", "off"]);
         let name = read.text("name").unwrap_or_else(|| host.to_owned());
         let ports = ports(read);
         let advertise = read
@@ -238,9 +222,9 @@ impl Config {
             ),
             log_format: read.log_format(),
             log_filter: read.text("log").unwrap_or_default(),
-            error_details: read.one_of("error-details", &["off", "on"]) == "on",
+            error_details: read.switch("error-details"),
             dev: false,
-            join_cluster: read.one_of("join-cluster", &["false", "true"]) == "true",
+            join_cluster: read.switch("join-cluster"),
             stop_grace_ms: read.number("stop-grace-ms", 0..=600_000),
             http_idle_timeout_ms: read.number("http-idle-timeout-ms", 1_000..=86_400_000),
             recent_bytes: read.bytes_if_given("recent-writes-bytes", sizing::RECENT),
@@ -249,8 +233,34 @@ impl Config {
             cors: cors(read),
             users: users::read(read),
             limits: call_limits(read),
+            actions: ActionSettings::read(read),
+            traces: TraceOptions::read(read),
+            files: files::read(read),
+            archive: archive::read(read),
+            hold_jobs: read.switch("hold-jobs"),
+            log_retention_bytes: read.bytes_if_given("log-retention-bytes", 0..=1024 * GIB),
+            connection_age: connection_age(read),
+            rebalances_http2: read.switch("rebalance-http2"),
+            wants_dense: read.one_of("storage-format", &["auto", "plain", "dense"]) == "dense",
         }
     }
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        let given = RawSettings::default();
+        Self::read(&mut Reader::new(&given), Profile::default(), "flower")
+    }
+}
+
+fn connection_age(read: &mut Reader<'_>) -> Option<Duration> {
+    let ms = read.number("connection-age-ms", 0..=86_400_000);
+    if (1..1_000).contains(&ms) {
+        read.wrong(format!(
+            "FLOWER_CONNECTION_AGE_MS is {ms} milliseconds; use at least 1000, or 0 for no limit"
+        ));
+    }
+    (ms > 0).then(|| Duration::from_millis(ms))
 }
 
 fn ports(read: &mut Reader<'_>) -> Ports {

@@ -29,7 +29,7 @@ use std::{
 use flower_store::Disk;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-pub use external::{External, RequestBody, ResponseBody, VariableValues};
+pub use external::{External, RequestBody, ResponseBody, VariableValues, parse_dotenv};
 pub use probe::{NoProbe, Probe};
 pub use real::{RealClock, RealNet, RealThreads};
 pub use seeds::SeedTree;

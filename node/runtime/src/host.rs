@@ -76,8 +76,7 @@ impl Host {
     /// Like [`Self::read`], but replaces invalid bytes.
     pub fn read_lossy(&self, path: &Path) -> io::Result<String> {
         let bytes = self.read_bytes(path)?;
-        let (encoding, _) = text::detect(&bytes);
-        Ok(encoding.decode_with_bom_removal(&bytes).0.into_owned())
+        Ok(encoding_rs::UTF_8.decode(&bytes).0.into_owned())
     }
 
     /// A file with one number; `None` when it is missing or holds something else.

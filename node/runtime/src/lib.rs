@@ -14,8 +14,6 @@
 //!
 //! `net` has outgoing HTTP, and `shares` counts the slots that each tenant holds.
 
-#![allow(missing_docs, reason = "most public items only serve the crates above")]
-
 #[macro_use]
 pub mod log;
 

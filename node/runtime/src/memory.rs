@@ -163,6 +163,7 @@ impl Account {
         self.lock().refusals[owner] += 1;
     }
 
+    /// The bytes that one kind of work holds for a partition.
     pub fn held_by(&self, partition: &Partition, owner: Owner) -> u64 {
         self.lock().ledger.held_by(Some(partition))[owner]
     }
@@ -190,6 +191,7 @@ impl Account {
         self.0.needs_measurement.notified().await;
     }
 
+    /// The figures now.
     pub fn balance(&self) -> Balance {
         *self.lock().ledger.balance()
     }
@@ -211,10 +213,12 @@ impl Account {
 }
 
 impl Reservation {
+    /// Its size.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
+    /// The account that it returns to.
     pub fn account(&self) -> &Account {
         &self.account
     }

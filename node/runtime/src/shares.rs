@@ -22,18 +22,26 @@ const RESERVED_PART: u64 = 128;
 /// Something whose total is counted. One claim can count for several.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Holder {
+    /// Everything together.
     All,
+    /// Scheduled jobs.
     Scheduler,
+    /// One partition.
     Partition(Partition),
+    /// The signed-in users of a partition.
     Users(Partition),
+    /// The anonymous callers of a partition.
     Visitors(Partition),
+    /// The anonymous callers of all partitions.
     AllVisitors,
 }
 
+/// The total of each holder.
 #[derive(Default)]
 pub struct Held(BTreeMap<Holder, u64>);
 
 impl Held {
+    /// The total of one holder.
     pub fn by(&self, holder: &Holder) -> u64 {
         self.0.get(holder).copied().unwrap_or(0)
     }
@@ -69,20 +77,24 @@ pub struct Claim {
 }
 
 impl Counter {
+    /// Starts with nothing held.
     pub fn new(limit: u64) -> Self {
         let counter = Self::default();
         counter.set_limit(limit);
         counter
     }
 
+    /// The size of the resource.
     pub fn limit(&self) -> u64 {
         self.limit.load(Relaxed)
     }
 
+    /// Changes the size. Existing claims stay.
     pub fn set_limit(&self, limit: u64) {
         self.limit.store(limit, Relaxed);
     }
 
+    /// The total of one holder.
     pub fn held_by(&self, holder: &Holder) -> u64 {
         self.held.lock().by(holder)
     }
@@ -141,6 +153,7 @@ impl Claim {
         Ok(())
     }
 
+    /// Gives back a part.
     pub fn shrink(&mut self, amount: u64) {
         self.set(self.amount.saturating_sub(amount));
     }

@@ -47,7 +47,6 @@ async function sign(key, claims) {
  * @type {(ctx: Context, store: Store, context: Unchecked) => Promise<Unchecked>}
  */
 async function revocableLogin(ctx, store, { session: { session }, internalAdapter }) {
-  if (!ctx.deletePartition) throw new Error("this node would ignore revocations; upgrade it to version 0.4.0 or later");
   const lastRevocation = await store.read({ op: "lastRevocation", user: session.userId });
   const login = await internalAdapter.findSession(session.token);
   // A ban deletes the sessions in a later step.

@@ -331,7 +331,6 @@ export class ClusterWorker {
         this.#update(partitions);
         this.#reportUnavailable(unavailableGroups.join(", "));
       } catch (error) {
-        // A node of an older release does not have the route.
         if (!signal.aborted) this.#runner.failed(error, [...FATAL, "not-found"]);
       }
       this.#runner.wake();

@@ -3,9 +3,11 @@
 
 use std::time::Duration;
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     ClusterId, GroupId, MemberId, PartitionId,
-    admin::{AddLearner, AdminApi, AdminError, Deploy, Endpoint, OfMember, Preconditions},
+    admin::{AddLearner, AdminError, Deploy, Endpoint, OfMember, Preconditions},
     formation::{Addresses, Formation},
     report::{Report, Role},
     wire::{Problem, header},
@@ -79,7 +81,10 @@ impl Cluster {
     /// A node's report, once it responds and satisfies `fits`.
     pub async fn report(&self, host: &str, fits: impl Fn(&Report) -> bool) -> Report {
         loop {
-            match self.admin.report(&endpoint(host)).await {
+            match requests::GetReport
+                .send(&self.admin, &endpoint(host), &())
+                .await
+            {
                 Ok(report) if fits(&report) => return report,
                 _ => tokio::time::sleep(RETRY_DELAY).await,
             }
@@ -90,7 +95,9 @@ impl Cluster {
     pub async fn leader(&self, hosts: &[String]) -> (String, Report) {
         loop {
             for host in hosts {
-                if let Ok(report) = self.admin.report(&endpoint(host)).await
+                if let Ok(report) = requests::GetReport
+                    .send(&self.admin, &endpoint(host), &())
+                    .await
                     && report.role == Role::Leader
                     && report.quorum_lease
                     && report.configuration.as_ref().is_some_and(|c| c.committed)
@@ -128,7 +135,9 @@ impl Cluster {
             source: APP.into(),
             managed_by: None,
         };
-        let deployed = self.admin.deploy(&endpoint(&leader), &deploy).await;
+        let deployed = requests::Deploy
+            .send(&self.admin, &endpoint(&leader), &deploy)
+            .await;
         deployed.expect("the application is deployed");
     }
 
@@ -141,7 +150,9 @@ impl Cluster {
                 member,
                 address,
             };
-            self.admin.add_learner(&endpoint(leader), &call).await
+            requests::AddLearner
+                .send(&self.admin, &endpoint(leader), &call)
+                .await
         })
         .await;
     }
@@ -150,7 +161,9 @@ impl Cluster {
     pub async fn promote(&self, hosts: &[String], member: MemberId) {
         self.retry_on_leader(hosts, async |leader: &str, fence: Preconditions| {
             let call = OfMember { fence, member };
-            self.admin.promote(&endpoint(leader), &call).await
+            requests::Promote
+                .send(&self.admin, &endpoint(leader), &call)
+                .await
         })
         .await;
     }
@@ -159,7 +172,9 @@ impl Cluster {
     pub async fn remove(&self, hosts: &[String], member: MemberId) {
         self.retry_on_leader(hosts, async |leader: &str, fence: Preconditions| {
             let call = OfMember { fence, member };
-            self.admin.remove(&endpoint(leader), &call).await
+            requests::Remove
+                .send(&self.admin, &endpoint(leader), &call)
+                .await
         })
         .await;
     }

@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use flower_api::admin::{AdminApi, Deploy};
+use flower_api::admin::Deploy;
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_store::sabotage::{self, Bug};
 use futures::future::join_all;
 use serde_json::json;
@@ -64,7 +66,9 @@ fn concurrent_inserts_share_a_total(seed: u64) -> Result<(), String> {
             source: TOTALS_APP.into(),
             managed_by: None,
         };
-        let deployed = cluster.admin().deploy(&endpoint(&leader), &call).await;
+        let deployed = requests::Deploy
+            .send(cluster.admin(), &endpoint(&leader), &call)
+            .await;
         deployed.expect("the application is deployed");
         let pay = async |number: u64| {
             let args = json!({ "payer": "ann", "cents": 1 });

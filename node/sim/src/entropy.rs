@@ -146,7 +146,12 @@ mod tests {
         let next_bytes_after = |runtimes: usize| {
             with_seed(1, || {
                 for _ in 0..runtimes {
-                    drop(inspect("", &Limits::default(), &Deadline::never()));
+                    drop(inspect(
+                        "",
+                        &Limits::default(),
+                        &Deadline::never(),
+                        flower_engine::js::Origin::New,
+                    ));
                 }
                 let mut bytes = [0; 16];
                 assert!(fill(&mut bytes));

@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use flower_runtime::config::{Options, ServeSettings};
+use flower_runtime::config::ServeSettings;
 use flower_runtime::env::{
     ByteStream, Clock, Env, External, Fut, Listener, Mono, Net, NoProbe, SeedTree, Tasks, ThreadId,
 };
@@ -45,7 +45,6 @@ struct Settings {
     inline_operations: AtomicU64,
     resets: AtomicU64,
     serve: Mutex<ServeSettings>,
-    options: Mutex<Options>,
     external: OnceLock<Arc<dyn External>>,
 }
 
@@ -89,13 +88,6 @@ impl Controls {
     /// The settings that the host's next process starts from.
     pub(crate) fn serve(&self) -> std::sync::MutexGuard<'_, ServeSettings> {
         self.0.serve.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-    /// The options that it starts with.
-    pub(crate) fn options(&self) -> std::sync::MutexGuard<'_, Options> {
-        self.0
-            .options
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
     /// Sets what the host's actions reach, before its first process starts.
     #[cfg(test)]

@@ -10,7 +10,7 @@ mod tests;
 
 use std::{cell::Cell, collections::BTreeMap, rc::Rc, sync::mpsc, time::Duration};
 
-use flower_runtime::config::{BackupSettings, Options, RawSettings};
+use flower_runtime::config::{BackupSettings, Config, RawSettings};
 use flower_store::sabotage::{self, Bug};
 use object_store::memory::InMemory;
 
@@ -62,11 +62,14 @@ fn connect(sim: &Simulation) -> Bucket {
         interval: Duration::from_millis(200),
     }));
     for place in sim.places.values() {
-        *place.controls.options() = Options::of(&RawSettings::of([
+        let given = RawSettings::of([
             ("files-url", format!("s3://backups/{UPLOADS}")),
             ("files-credentials-dir", "/nonexistent".into()),
             ("files-grace-ms", GRACE_MS.to_string()),
-        ]));
+        ]);
+        place.controls.serve().files = Config::from_given(&given, "")
+            .expect("valid settings")
+            .files;
     }
     let rng = sim.seeds.child("bucket").rng();
     let bucket = Bucket::new(InMemory::new(), rng, Service::HEALTHY);

@@ -96,7 +96,7 @@ impl Http {
         let response = tokio::time::timeout(limit, self.client.request(request)).await;
         let response = response.ok()?.ok()?;
         let opened = response.status() == StatusCode::OK;
-        let chunks = Chunks::new(response.into_body(), authority);
+        let chunks = Chunks::new(reqwest::Body::wrap(response.into_body()), authority);
         opened.then(|| Stream::new(chunks))
     }
 

@@ -11,7 +11,7 @@ use flower_backup::{
     copy::prune::{Rules, prune},
     kept,
 };
-use flower_runtime::config::{BackupSettings, Options, RawSettings};
+use flower_runtime::config::{BackupSettings, Config, RawSettings};
 use futures::{FutureExt, TryStreamExt};
 use object_store::{ObjectStore, ObjectStoreExt, memory::InMemory, path::Path};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -57,12 +57,17 @@ fn start(seed: u64, days_behind: u64) -> (Simulation, Bucket) {
         interval: Duration::from_millis(200),
     }));
     let controls = sim.places[HOST].controls.clone();
-    *controls.options() = Options::of(&RawSettings::of([
+    let given = RawSettings::of([
+        ("backup-url", "s3://backups".into()),
+        ("backup-credentials-dir", "/nonexistent".into()),
         ("backup-keep-daily", "2".into()),
         ("backup-keep-monthly", "2".into()),
         ("backup-copy-url", second_store().url),
         ("backup-copy-credentials-dir", "/nonexistent".into()),
-    ]));
+    ]);
+    controls.serve().archive = Config::from_given(&given, "")
+        .expect("valid settings")
+        .archive;
     controls.set_wall(-((days_behind * DAY_MS) as i64));
     let bucket = Bucket::new(
         InMemory::new(),

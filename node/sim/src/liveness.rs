@@ -253,7 +253,7 @@ impl<'a> Run<'a> {
             }
         }
         for (host, live) in self.sim.registry.shared() {
-            if (live.service.as_ref()).is_some_and(|service| service.workers.stuck() > 0) {
+            if (live.service.as_ref()).is_some_and(|service| service.group.workers.stuck() > 0) {
                 return Err(format!("workers: {host} blames a call for its disk"));
             }
         }

@@ -105,7 +105,7 @@ pub struct Live {
     /// `None` if the data is broken.
     pub consensus: Option<Consensus>,
     /// `None` if the data is broken.
-    pub service: Option<Service>,
+    pub service: Option<Arc<Service>>,
     /// Why it is broken.
     pub broken: Option<String>,
     /// The member id of its data directory.
@@ -233,9 +233,8 @@ impl Program {
 
     async fn serve(&self, env: &Env) -> Result<(), Fatal> {
         let tasks = env.tasks.clone();
-        let options = self.controls.options().clone();
         let running = tokio::select! {
-            running = Running::start_with(self.parts(env)?, options) => running?,
+            running = Running::start(self.parts(env)?) => running?,
             fatal = tasks.fatal() => return Err(fatal),
         };
         let (stop, mut stop_requests) = mpsc::unbounded_channel();
@@ -298,6 +297,7 @@ impl Program {
         Ok(Parts {
             env: env.clone(),
             node,
+            revocations_dir: None,
             serve: ServeSettings {
                 limits: Limits::default(),
                 retention_ms: limits.retention_ms,

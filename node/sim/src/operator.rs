@@ -5,7 +5,7 @@ use std::{cmp::Ordering, time::Duration};
 
 use flower_api::{
     ClusterId, GroupId,
-    admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, OfMember, Preconditions},
+    admin::{AddLearner, AdminError, Bootstrap, Deploy, OfMember, Preconditions},
     request::Request,
     requests,
 };
@@ -119,7 +119,14 @@ async fn observe(admin: &SimAdmin, kube: &Kube) -> Observed {
     let mut requests = tokio::task::JoinSet::new();
     for &ordinal in observed.pods.keys() {
         let admin = admin.clone();
-        requests.spawn(async move { (ordinal, admin.report(&endpoint(&host(ordinal))).await) });
+        requests.spawn(async move {
+            (
+                ordinal,
+                requests::GetReport
+                    .send(&admin, &endpoint(&host(ordinal)), &())
+                    .await,
+            )
+        });
     }
     while let Some(Ok((ordinal, response))) = requests.join_next().await {
         let node = match response {
@@ -308,7 +315,7 @@ pub async fn send(admin: &SimAdmin, to: Ordinal, call: Sent) -> Result<(), Admin
                 // Only the `MarkFormed` step forms the group.
                 size: 3,
             };
-            admin.bootstrap(&at, &call).await.map(drop)
+            requests::Bootstrap.send(admin, &at, &call).await.map(drop)
         }
         Step::AddLearner { ordinal, member } => {
             let call = AddLearner {
@@ -316,20 +323,35 @@ pub async fn send(admin: &SimAdmin, to: Ordinal, call: Sent) -> Result<(), Admin
                 member: *member,
                 address: peer(&host(*ordinal)),
             };
-            admin.add_learner(&at, &call).await.map(drop)
+            requests::AddLearner.send(admin, &at, &call).await.map(drop)
         }
-        Step::Promote { member, .. } => admin.promote(&at, &of(member)).await.map(drop),
-        Step::Transfer { member, .. } => admin.transfer(&at, &of(member)).await.map(drop),
-        Step::Remove { member, .. } => admin.remove(&at, &of(member)).await.map(drop),
-        Step::MarkFormed | Step::NoteGeneration => admin.formed(&at, &fence).await.map(drop),
-        Step::ReleaseApp => admin.release_app(&at, &loose).await.map(drop),
+        Step::Promote { member, .. } => requests::Promote
+            .send(admin, &at, &of(member))
+            .await
+            .map(drop),
+        Step::Transfer { member, .. } => requests::Transfer
+            .send(admin, &at, &of(member))
+            .await
+            .map(drop),
+        Step::Remove { member, .. } => requests::Remove
+            .send(admin, &at, &of(member))
+            .await
+            .map(drop),
+        Step::MarkFormed | Step::NoteGeneration => requests::MarkFormed
+            .send(admin, &at, &fence)
+            .await
+            .map(drop),
+        Step::ReleaseApp => requests::ReleaseApp
+            .send(admin, &at, &loose)
+            .await
+            .map(drop),
         Step::Deploy { .. } => {
             let call = Deploy {
                 fence: loose,
                 source: bundle,
                 managed_by: Some("w/app".into()),
             };
-            admin.deploy(&at, &call).await.map(drop)
+            requests::Deploy.send(admin, &at, &call).await.map(drop)
         }
         _ => Ok(()),
     }

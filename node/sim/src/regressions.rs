@@ -249,7 +249,7 @@ async fn update(stream: &mut Stream) -> Step {
 /// watched query again, with the same result.
 fn updates_around_an_unchanged_result() -> [Step; 2] {
     let mut stage = Stage::new(SEED);
-    let queries = stage.sim.node("a").service.unwrap().queries;
+    let queries = stage.sim.node("a").service.unwrap().group.queries.clone();
     stage.sim.script(|name, audit| async move {
         let (cluster, at) = (Cluster::new(&name, &audit), ["a".to_owned()]);
         let write = async |mutation: &str, key: &str, args| {

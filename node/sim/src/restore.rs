@@ -3,9 +3,11 @@
 
 use std::{sync::Arc, time::Duration};
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     ClusterId, GroupId, Revision,
-    admin::{AdminApi, Bootstrap},
+    admin::Bootstrap,
     backup::{ListArchives, Phase, Restore, Target, Window},
 };
 use flower_engine::View;
@@ -121,7 +123,9 @@ fn window(sim: &mut Simulation) -> Result<Option<Window>, String> {
         let call = ListArchives {
             store: Bucket::location(),
         };
-        let listed = cluster.admin().archives(&endpoint(HOST), &call).await;
+        let listed = requests::ListArchives
+            .send(cluster.admin(), &endpoint(HOST), &call)
+            .await;
         let mut archives = listed.map_err(|why| why.to_string())?.archives;
         Ok(archives.pop().and_then(|archive| archive.window))
     })
@@ -153,7 +157,10 @@ pub(crate) fn restore(sim: &mut Simulation, target: Target) -> Result<Restored, 
                 groups: 1,
             };
             loop {
-                match cluster.admin().restore(&endpoint(HOST), &call).await {
+                match requests::Restore
+                    .send(cluster.admin(), &endpoint(HOST), &call)
+                    .await
+                {
                     Ok(job) if job.phase != Phase::Running => {
                         return job.error.map_or(Ok(job.restored), Err);
                     }

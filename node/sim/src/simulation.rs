@@ -9,7 +9,6 @@ use std::{
 };
 
 use flower_api::MemberId;
-use flower_runtime::config::{Options, RawSettings};
 use flower_runtime::{config::BackupSettings, env::SeedTree};
 use flower_store::Latency;
 use flower_store::{Disk, FileName, SimDisk, sabotage};
@@ -116,8 +115,7 @@ impl Simulation {
             }
             let controls = Controls::default();
             if !shape.limits.retains_log {
-                let settings = RawSettings::of([("log-retention-bytes", "0".into())]);
-                *controls.options() = Options::of(&settings);
+                controls.serve().log_retention_bytes = Some(0);
             }
             let program = Program {
                 name: name.clone(),

@@ -3,9 +3,11 @@
 
 use std::{cell::Cell, collections::BTreeMap, rc::Rc, time::Duration};
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     ClusterId, GroupId, Revision,
-    admin::{AdminApi, AdminError, Bootstrap},
+    admin::{AdminError, Bootstrap},
     backup::{
         self, Phase, Restore, Store, Target,
         standby::{Cut, Follow, FollowerStatus, PromotionKind},
@@ -250,9 +252,8 @@ impl Run {
         self.script(move |cluster| async move {
             let ask = async |standby: Groups, group: usize| {
                 let call = follow(standby, group, &store, promotion);
-                cluster
-                    .admin()
-                    .follow(&endpoint(standby[group][0]), &call)
+                requests::Follow
+                    .send(cluster.admin(), &endpoint(standby[group][0]), &call)
                     .await
                     .unwrap_or_default()
             };
@@ -364,7 +365,11 @@ impl Run {
                 };
                 let at = endpoint(host);
                 let job = loop {
-                    match cluster.admin().promote_standby(&at, &call).await.unwrap() {
+                    match requests::PromoteStandby
+                        .send(cluster.admin(), &at, &call)
+                        .await
+                        .unwrap()
+                    {
                         job if job.phase == Phase::Running => sleep(50).await,
                         job => break job,
                     }

@@ -4,7 +4,9 @@
 
 use std::{cell::Cell, time::Duration};
 
-use flower_api::admin::{AdminApi, Deploy};
+use flower_api::admin::Deploy;
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_sim::{
     APP,
     check::bounds,
@@ -42,7 +44,9 @@ fn keeps_within_bounds(seed: u64) -> Result<(), String> {
             source: format!("{APP}{TEXTS}"),
             managed_by: None,
         };
-        let deployed = cluster.admin().deploy(&endpoint(&leader), &call).await;
+        let deployed = requests::Deploy
+            .send(cluster.admin(), &endpoint(&leader), &call)
+            .await;
         deployed.expect("an application with texts is deployed");
     });
     for writer in 0..4 {
@@ -113,8 +117,11 @@ fn crowd(seed: u64) -> Result<[usize; 2], String> {
         for (_, live) in sim.registry.running() {
             let [queued, waiting] = most.get();
             if let Some(service) = live.service {
-                let now = service.router.writer().queued();
-                most.set([queued.max(now), waiting.max(service.workers.waiting())]);
+                let now = service.group.router.writer().queued();
+                most.set([
+                    queued.max(now),
+                    waiting.max(service.group.workers.waiting()),
+                ]);
             }
         }
         false

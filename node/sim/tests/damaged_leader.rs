@@ -3,7 +3,9 @@
 
 use std::{ops::Range, time::Duration};
 
-use flower_api::{admin::AdminApi, integrity::Scrub, wire::code};
+use flower_api::request::Request;
+use flower_api::requests;
+use flower_api::{integrity::Scrub, wire::code};
 use flower_load::target::AttemptResult;
 use flower_sim::{
     cluster::{Cluster, endpoint},
@@ -38,7 +40,7 @@ fn write(sim: &mut Simulation, serials: Range<u64>) {
 
 fn serves(sim: &Simulation, host: &str) -> bool {
     let service = sim.registry.live(host).and_then(|live| live.service);
-    service.is_some_and(|one| one.takes_part().is_ok())
+    service.is_some_and(|one| one.group.takes_part().is_ok())
 }
 
 fn pass(sim: &mut Simulation, seconds: u64) {
@@ -79,7 +81,10 @@ fn damage(sim: &mut Simulation, host: &str) {
     let (at, member) = (endpoint(host), sim.node(host).member.unwrap());
     sim.script(|name, audit| async move {
         let cluster = Cluster::new(&name, &audit);
-        cluster.admin().scrub(&at, &Scrub { member }).await.unwrap();
+        requests::Scrub
+            .send(cluster.admin(), &at, &Scrub { member })
+            .await
+            .unwrap();
     });
     let node = sim.node(host).consensus.unwrap();
     sim.until("it finds the damage", |_| node.view().damage().map(drop));

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
-    admin::{AdminApi, Deploy},
+    admin::Deploy,
     limits::{self, MIB},
     wire::code,
 };
@@ -52,9 +54,8 @@ async fn fill(cluster: Cluster, disk: SimDisk) -> Vec<Observation> {
         source: APP.into(),
         managed_by: None,
     };
-    cluster
-        .admin()
-        .deploy(&endpoint(HOST), &deploy)
+    requests::Deploy
+        .send(cluster.admin(), &endpoint(HOST), &deploy)
         .await
         .unwrap();
     let mut pace = tokio::time::interval(PACE);

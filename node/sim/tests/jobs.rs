@@ -6,7 +6,9 @@ mod tenants;
 
 use std::{cell::Cell, rc::Rc, time::Duration};
 
-use flower_api::admin::{AdminApi, Deploy};
+use flower_api::admin::Deploy;
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_load::target::AttemptResult;
 use flower_sim::{
     check::jobs::{Event, violation},
@@ -33,9 +35,8 @@ async fn deploy(cluster: &Cluster) {
             source: APP.into(),
             managed_by: None,
         };
-        if cluster
-            .admin()
-            .deploy(&endpoint(&leader), &call)
+        if requests::Deploy
+            .send(cluster.admin(), &endpoint(&leader), &call)
             .await
             .is_ok()
         {

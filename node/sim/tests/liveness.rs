@@ -1,5 +1,7 @@
 //! Lasting faults: a few random plans, each fix with and without it, and the operator's part.
 
+use flower_api::request::Request;
+use flower_api::requests;
 use std::time::Duration;
 
 use flower_sim::{
@@ -115,8 +117,15 @@ impl Managed {
         let clients = Clients::new(&sim, &Vec::from_iter((0..replicas).map(host)));
         let mut managed = Self { sim, kube, clients };
         managed.until("all pods serve", |it| {
-            let reports =
-                (0..replicas).map(|at| it.sim.registry.live(&host(at))?.service?.report(None).ok());
+            let reports = (0..replicas).map(|at| {
+                it.sim
+                    .registry
+                    .live(&host(at))?
+                    .service?
+                    .status
+                    .blocking_report(None)
+                    .ok()
+            });
             reports
                 .into_iter()
                 .all(|report| report.is_some_and(|it| it.deployment.is_some()))
@@ -163,12 +172,15 @@ fn no_call_fails_while_a_group_shrinks_under_a_surplus_leader() {
             let mut managed = Managed::start(from);
             let member = managed.sim.node(&host(leader)).member.unwrap();
             managed.sim.script(|name, audit| async move {
-                use flower_api::admin::{AdminApi, OfMember};
+                use flower_api::admin::OfMember;
                 let cluster = Cluster::new(&name, &audit);
                 let (at, _) = cluster.leader(&[host(0)]).await;
                 let (at, fence) = (flower_sim::cluster::endpoint(&at), Default::default());
                 let transfer = OfMember { fence, member };
-                cluster.admin().transfer(&at, &transfer).await.unwrap();
+                requests::Transfer
+                    .send(cluster.admin(), &at, &transfer)
+                    .await
+                    .unwrap();
             });
             managed.clients.start(&mut managed.sim, &["_"]);
             managed.pass(3);

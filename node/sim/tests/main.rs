@@ -8,6 +8,7 @@ mod failover;
 mod forecast;
 mod injected_bugs;
 mod jobs;
+mod levels;
 mod liveness;
 mod lost_syncs;
 mod pace;

@@ -2,7 +2,9 @@
 
 use std::{cell::Cell, rc::Rc, time::Duration};
 
-use flower_api::admin::{AdminApi, Deploy};
+use flower_api::admin::Deploy;
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_runtime::env::ThreadId;
 use flower_sim::{
     cluster::{Cluster, endpoint, preconditions},
@@ -68,7 +70,9 @@ impl Run {
                 source: APP.into(),
                 managed_by: None,
             };
-            let deployed = cluster.admin().deploy(&endpoint(&leader), &call).await;
+            let deployed = requests::Deploy
+                .send(cluster.admin(), &endpoint(&leader), &call)
+                .await;
             deployed.expect("the application is deployed");
         });
         let acknowledged = Rc::new(Cell::new(0));

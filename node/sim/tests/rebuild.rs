@@ -2,8 +2,10 @@
 
 use std::{ops::Range, time::Duration};
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
-    admin::{AdminApi, Deploy, OfMember},
+    admin::{Deploy, OfMember},
     report::catch_up::Rebuild,
 };
 use flower_runtime::env::ThreadId;
@@ -78,7 +80,9 @@ fn an_earlier_snapshot_predicts_a_rebuild_and_its_receiver_remembers_it() {
                 source: APP.into(),
                 managed_by: None,
             };
-            let deployed = cluster.admin().deploy(&endpoint(&leader), &call).await;
+            let deployed = requests::Deploy
+                .send(cluster.admin(), &endpoint(&leader), &call)
+                .await;
             deployed.expect("the application is deployed");
         });
         let away = stage.followers().remove(0);
@@ -100,7 +104,9 @@ fn an_earlier_snapshot_predicts_a_rebuild_and_its_receiver_remembers_it() {
             let (leader, report) = cluster.leader(&hosts()).await;
             let fence = preconditions(&report);
             let call = OfMember { fence, member };
-            let done = cluster.admin().transfer(&endpoint(&leader), &call).await;
+            let done = requests::Transfer
+                .send(cluster.admin(), &endpoint(&leader), &call)
+                .await;
             done.expect("the receiver takes over");
         });
         assert_eq!(stage.leader(), away);

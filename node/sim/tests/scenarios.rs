@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
-    admin::{AdminApi, Deploy, OfMember},
+    admin::{Deploy, OfMember},
     report::Role,
 };
 use flower_sim::{
@@ -163,9 +165,8 @@ fn a_transfer_to_an_unreachable_member_leaves_a_leader() {
                 fence: preconditions(&report),
                 member,
             };
-            cluster
-                .admin()
-                .transfer(&endpoint(&at), &call)
+            requests::Transfer
+                .send(cluster.admin(), &endpoint(&at), &call)
                 .await
                 .is_err()
         });
@@ -341,7 +342,9 @@ fn a_backfill_stops_while_there_is_still_space_for_mutations() {
                     source: bundle(3),
                     managed_by: None,
                 };
-                let ended = cluster.admin().deploy(&endpoint(&at), &call).await;
+                let ended = requests::Deploy
+                    .send(cluster.admin(), &endpoint(&at), &call)
+                    .await;
                 format!("{ended:?}")
             });
             if !response.contains(expected) {

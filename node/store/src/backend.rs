@@ -2,6 +2,7 @@
 //! that is closed before the database is dropped, because redb would otherwise make pending commits
 //! durable, possibly ahead of the log.
 
+mod checksums;
 mod layers;
 
 use std::{
@@ -13,8 +14,7 @@ use std::{
     },
 };
 
-use flower_api::capacity::StorageFormat;
-use flower_engine::{Space, View, data::key::meta};
+use flower_engine::View;
 use parking_lot::Mutex;
 use redb::{Builder, ReadableDatabase, ReadableTable, TableHandle, WriteTransaction};
 
@@ -35,8 +35,8 @@ const CHECK_CACHE_BYTES: usize = 1 << 20;
 /// An open file.
 pub(crate) struct OpenFile {
     pub(crate) db: redb::Database,
-    /// The format that an empty state takes; `None` leaves that to the group.
-    pub(crate) wanted: Option<StorageFormat>,
+    /// Whether an empty state becomes dense even if its group was not created so.
+    pub(crate) wants_dense: bool,
     pub(crate) pages: Arc<PageFile>,
     pub(crate) damage: Finding,
     pub(crate) scrub: Mutex<Option<Scrub>>,
@@ -44,27 +44,6 @@ pub(crate) struct OpenFile {
 }
 
 impl OpenFile {
-    /// Gives a file that is still small page checksums if they are `wanted`, or else if its group
-    /// was created with them.
-    pub(crate) fn choose_checksums(
-        &self,
-        txn: &WriteTransaction,
-        disk: &dyn Disk,
-        file: FileName,
-        wanted: Option<bool>,
-    ) -> Result<(), redb::Error> {
-        if self.pages.has_checksums() {
-            return Ok(());
-        }
-        let table = txn.open_table(tables::of_space(Space::Meta))?;
-        let mark = table.get(meta::DENSE)?;
-        let by_group = mark.is_some_and(|mark| mark.value() == meta::DENSE_WITH_CHECKSUMS);
-        if wanted.unwrap_or(by_group) && self.pages.add_checksums(disk, file)? {
-            tables::add_to_format(txn, WITH_CHECKSUMS)?;
-        }
-        Ok(())
-    }
-
     /// Opens the last durable commit a second time, without this file's page cache. `None` if that
     /// would take a repair.
     pub(crate) fn uncached(&self) -> Option<Uncached> {
@@ -119,12 +98,14 @@ pub(crate) struct OpenedFile {
     pub(crate) walked: bool,
 }
 
-/// Opens `file`, and initializes it with `init` if it is new.
+type Init<'a> = dyn Fn(&WriteTransaction) -> Result<(), redb::Error> + 'a;
+
+/// Opens `file`, and initializes it with `init` if it is new. A state file gets page checksums.
 pub(crate) fn open(
     disk: &dyn Disk,
     file: FileName,
     cache_bytes: u64,
-    init: &dyn Fn(&WriteTransaction) -> Result<(), redb::Error>,
+    init: &Init<'_>,
 ) -> Result<OpenedFile, OpenError> {
     let length = disk.len(file).map_err(|e| OpenError::io(file, &e))?;
     let stored = match length {
@@ -133,15 +114,22 @@ pub(crate) fn open(
     };
     let begun = stored.is_some();
     let additions = stored.and_then(tables::additions).unwrap_or_default();
-    let has_checksums = additions.contains(&WITH_CHECKSUMS);
-    if has_checksums {
-        rebuild_checksums(disk, file).map_err(|e| OpenError::from_redb(file, e))?;
-    }
-    let pages = PageFile::open(disk, file, has_checksums);
-    let pages = Arc::new(pages.map_err(|e| OpenError::from_redb(file, e.into()))?);
-    if pages.has_checksums() {
-        try_checkpoints(&pages).map_err(|e| OpenError::from_redb(file, e))?;
-    }
+    let had_checksums = additions.contains(&WITH_CHECKSUMS);
+    let open_pages = || {
+        if had_checksums {
+            checksums::rebuild(disk, file)?;
+        }
+        let pages = Arc::new(PageFile::open(disk, file, had_checksums)?);
+        let damage = Finding::default();
+        if !had_checksums && file != FileName::Log {
+            checksums::add(disk, file, &pages, begun, &damage)?;
+        }
+        if begun && pages.has_checksums() {
+            try_checkpoints(&pages)?;
+        }
+        Ok((pages, damage))
+    };
+    let (pages, damage) = open_pages().map_err(|e| OpenError::from_redb(file, e))?;
     let sealed = Arc::new(AtomicBool::new(false));
     let gate = Gate {
         inner: pages.clone(),
@@ -154,16 +142,17 @@ pub(crate) fn open(
         .set_repair_callback(move |_| seen.set(true))
         .create_with_backend(gate)
         .map_err(|e| OpenError::from_redb(file, e.into()))?;
-    if !begun {
-        initialize(&db, init).map_err(|e| OpenError::from_redb(file, e))?;
+    if !begun || pages.has_checksums() != had_checksums {
+        let init = (!begun).then_some(init);
+        initialize(&db, init, pages.has_checksums()).map_err(|e| OpenError::from_redb(file, e))?;
         disk.sync_dir().map_err(|e| OpenError::io(file, &e))?;
     }
     Ok(OpenedFile {
         open: OpenFile {
             db,
-            wanted: disk.storage_format(),
+            wants_dense: disk.wants_dense(),
             pages,
-            damage: Finding::default(),
+            damage,
             scrub: Mutex::default(),
             sealed,
         },
@@ -185,19 +174,6 @@ fn open_copy(
     Ok(builder.create_with_backend(Probe::over(Box::new(reader))?)?)
 }
 
-/// Replaces a missing file of page checksums, if redb's own checksums show that `file` is intact.
-fn rebuild_checksums(disk: &dyn Disk, file: FileName) -> Result<(), redb::Error> {
-    if PageFile::finds_checksums(disk, file)? {
-        return Ok(());
-    }
-    let pages = Arc::new(PageFile::open(disk, file, false)?);
-    if open_copy(Builder::new(), &pages, &Arc::default())?.check_integrity()? {
-        pages.add_checksums(disk, file)?;
-        redb::StorageBackend::sync_data(&*pages)?;
-    }
-    Ok(())
-}
-
 /// Reads redb's lists of free pages. Damage there would stop the node at every checkpoint, so it
 /// must make the directory broken instead. A page takes two commits to be freed.
 fn try_checkpoints(pages: &Arc<PageFile>) -> Result<(), redb::Error> {
@@ -211,15 +187,22 @@ fn try_checkpoints(pages: &Arc<PageFile>) -> Result<(), redb::Error> {
     Ok(())
 }
 
+/// Creates the tables of a new file with `init`, and records the format.
 fn initialize(
     db: &redb::Database,
-    init: &dyn Fn(&WriteTransaction) -> Result<(), redb::Error>,
+    init: Option<&Init<'_>>,
+    has_checksums: bool,
 ) -> Result<(), redb::Error> {
     let mut txn = db.begin_write()?;
     txn.set_quick_repair(true);
-    init(&txn)?;
-    txn.open_table(OWN)?
-        .insert(own::FORMAT, &FORMAT.to_be_bytes()[..])?;
+    if let Some(init) = init {
+        init(&txn)?;
+        txn.open_table(OWN)?
+            .insert(own::FORMAT, &FORMAT.to_be_bytes()[..])?;
+    }
+    if has_checksums {
+        tables::add_to_format(&txn, WITH_CHECKSUMS)?;
+    }
     txn.commit()?;
     Ok(())
 }

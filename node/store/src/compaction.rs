@@ -1,38 +1,33 @@
 //! Compaction of the state file. redb reuses freed pages but rarely returns them, so the state is
 //! rewritten as a snapshot would be, and a crash-safe rename replaces the old file. The copy
-//! has the configured format, so this also converts a file.
+//! can be dense, so this also converts a plain file.
 
 use flower_api::{
     capacity::{Compaction, CompactionResult, StorageFormat},
     limits::MIB,
 };
 
-use crate::{Disk, Fatal, OpenDir, StateView, Totals, Verified, disk::wanted_checksums};
+use crate::{Disk, Fatal, OpenDir, StateView, Totals, Verified};
 
 /// Page cache of the new file while it is written.
 const CACHE_BYTES: u64 = 16 * MIB;
 
 /// Estimated free space needed for the second copy.
-pub fn needs_bytes(totals: &Totals) -> u64 {
+pub(crate) fn needs_bytes(totals: &Totals) -> u64 {
     totals.stored_bytes() / 2 * 3 + totals.all_records() * 8 + 8 * MIB
 }
 
-/// Like [`needs_bytes`], for a copy of `view` in the format that `disk` asks for.
-pub fn needs_bytes_on(disk: &dyn Disk, view: &StateView) -> u64 {
-    match (view.storage_format(), disk.storage_format()) {
-        (Some(StorageFormat::Dense), None | Some(StorageFormat::Dense)) => {
-            view.encoded_bytes() / 2 * 3 + 8 * MIB
-        }
+/// Like [`needs_bytes`], for a copy of `view`.
+pub fn needs_bytes_for(view: &StateView) -> u64 {
+    match view.storage_format() {
+        Some(StorageFormat::Dense) => view.encoded_bytes() / 2 * 3 + 8 * MIB,
         _ => needs_bytes(view.committed_totals()),
     }
 }
 
-/// Whether the file of `view` differs from what `disk` asks for, in its format or its checksums.
+/// Whether the file of `view` is plain, and `disk` asks for a dense one.
 pub fn needs_conversion(disk: &dyn Disk, view: &StateView) -> bool {
-    let formats = disk.storage_format().zip(view.storage_format());
-    let checksums = wanted_checksums(disk).filter(|_| view.applied().is_some());
-    formats.is_some_and(|(wanted, actual)| wanted != actual)
-        || checksums.is_some_and(|wanted| wanted != view.has_checksums())
+    disk.wants_dense() && view.storage_format() == Some(StorageFormat::Plain)
 }
 
 impl OpenDir {
@@ -47,7 +42,7 @@ impl OpenDir {
         let Compaction { pending, last } = self.dir.compaction();
         let disk = &**self.dir.disk();
         let has_space = || {
-            let needed = needs_bytes_on(disk, &self.state.view());
+            let needed = needs_bytes_for(&self.state.view());
             disk.space().is_ok_and(|space| space.free >= needed)
         };
         let failed = last.is_some_and(|last| last.error.is_some());

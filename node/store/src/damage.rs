@@ -109,15 +109,15 @@ impl Finding {
     }
 
     /// Records the cause of `error`, and returns whether that is damage.
-    pub fn record_error(&self, error: &redb::Error) -> bool {
+    pub(crate) fn record_error(&self, error: &redb::Error) -> bool {
         cause(error).inspect(|why| self.record(why)).is_some()
     }
 
-    pub fn unsaved(&self) -> Option<&str> {
+    pub(crate) fn unsaved(&self) -> Option<&str> {
         self.get().filter(|_| !self.saved.load(Ordering::Relaxed))
     }
 
-    pub fn set_saved(&self) {
+    pub(crate) fn set_saved(&self) {
         self.saved.store(true, Ordering::Relaxed);
     }
 }

@@ -12,7 +12,6 @@ mod read;
 mod tests;
 mod write;
 
-use flower_api::capacity::StorageFormat;
 use flower_engine::{Space, data::key::meta};
 use redb::{ReadableTable, WriteTransaction};
 
@@ -81,7 +80,7 @@ impl<'a> Writer<'a> {
         txn: &'a WriteTransaction,
         space: Space,
         totals: &Totals,
-        wanted: Option<StorageFormat>,
+        wanted: bool,
     ) -> Result<Option<Self>, redb::Error> {
         if !is_packed(space) {
             return Ok(None);
@@ -126,15 +125,9 @@ impl<'a> Writer<'a> {
     }
 }
 
-fn prefers_dense(
-    txn: &WriteTransaction,
-    wanted: Option<StorageFormat>,
-) -> Result<bool, redb::Error> {
-    if let Some(format) = wanted {
-        return Ok(format == StorageFormat::Dense);
-    }
+fn prefers_dense(txn: &WriteTransaction, wanted: bool) -> Result<bool, redb::Error> {
     let table = txn.open_table(tables::of_space(Space::Meta))?;
-    Ok(table.get(meta::DENSE)?.is_some())
+    Ok(wanted || table.get(meta::DENSE)?.is_some())
 }
 
 fn damaged() -> redb::Error {

@@ -21,7 +21,6 @@ use std::{
     },
 };
 
-use flower_api::capacity::StorageFormat;
 use redb::{BackendError, StorageBackend, backends::FileBackend};
 
 use cache::{FileCache, KernelCache};
@@ -174,14 +173,9 @@ pub trait Disk: Send + Sync {
     /// When the system refuses.
     fn space(&self) -> io::Result<DiskSpace>;
 
-    /// The format that the state file must have; `None` accepts either.
-    fn storage_format(&self) -> Option<StorageFormat> {
-        None
-    }
-
-    /// Whether the state file must have page checksums; `None` leaves that to the group.
-    fn storage_checksums(&self) -> Option<bool> {
-        None
+    /// Whether a plain state file is to be converted to the dense format.
+    fn wants_dense(&self) -> bool {
+        false
     }
 
     /// The files that hold page checksums, each under the name of the file that it describes.
@@ -203,21 +197,13 @@ pub trait Disk: Send + Sync {
     }
 }
 
-/// Whether the settings demand page checksums or their absence. A plain file is meant for every
-/// release, so it has none unless they are asked for.
-pub fn wanted_checksums(disk: &dyn Disk) -> Option<bool> {
-    let plain = disk.storage_format() == Some(StorageFormat::Plain);
-    disk.storage_checksums().or(plain.then_some(false))
-}
-
 /// A directory of the real file system, locked for this process.
 #[derive(Debug)]
 pub struct RealDisk {
     dir: PathBuf,
     /// The directory lock, held for as long as any of its files is open.
     lock: Arc<File>,
-    format: Option<StorageFormat>,
-    checksums: Option<bool>,
+    dense: bool,
     /// Appended to every file name.
     suffix: &'static str,
     /// Only statistics, which a panic cannot make harmful.
@@ -316,24 +302,17 @@ impl RealDisk {
         Ok(Self {
             dir,
             lock,
-            format: None,
-            checksums: None,
+            dense: false,
             suffix: "",
             call_reads: AssertUnwindSafe::default(),
             pending: Arc::default(),
         })
     }
 
-    /// Sets the result of [`Disk::storage_format`].
+    /// Sets the result of [`Disk::wants_dense`].
     #[must_use]
-    pub fn with_storage_format(self, format: Option<StorageFormat>) -> Self {
-        Self { format, ..self }
-    }
-
-    /// Sets the result of [`Disk::storage_checksums`].
-    #[must_use]
-    pub fn with_storage_checksums(self, checksums: Option<bool>) -> Self {
-        Self { checksums, ..self }
+    pub fn with_dense(self, dense: bool) -> Self {
+        Self { dense, ..self }
     }
 
     /// The directory.
@@ -430,12 +409,8 @@ impl Disk for RealDisk {
         statvfs(&self.dir)
     }
 
-    fn storage_format(&self) -> Option<StorageFormat> {
-        self.format
-    }
-
-    fn storage_checksums(&self) -> Option<bool> {
-        self.checksums
+    fn wants_dense(&self) -> bool {
+        self.dense
     }
 
     fn checksum_files(&self) -> Option<Arc<dyn Disk>> {

@@ -69,7 +69,6 @@ pub struct Log {
     shared: Arc<Shared>,
     tail_bytes: u64,
     walked: bool,
-    predates_journal: bool,
     /// Held while the in-memory log is modified.
     turn: Mutex<()>,
     /// Held by a flush.
@@ -118,7 +117,6 @@ impl Log {
             }),
             tail_bytes,
             walked: found.walked,
-            predates_journal: epoch.is_none(),
             turn: Mutex::default(),
             file: Mutex::default(),
         })
@@ -128,11 +126,6 @@ impl Log {
     /// needs that.
     pub fn walked(&self) -> bool {
         self.walked
-    }
-
-    /// Whether a version without a journal created this log, and none has been used since.
-    pub fn predates_journal(&self) -> bool {
-        self.predates_journal
     }
 
     /// Sends small appends to `raft.journal` from now on, which makes flushes several times

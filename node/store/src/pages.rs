@@ -115,7 +115,7 @@ impl PageFile {
             sums.file
                 .write(place_of_sum(offset), &sums_of(offset, &buffer))?;
         }
-        self.unsynced.store(true, Ordering::SeqCst);
+        sums.file.sync_data()?;
         *slot = Some(sums);
         Ok(true)
     }

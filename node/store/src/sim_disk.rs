@@ -15,7 +15,6 @@ use std::{
     sync::Arc,
 };
 
-use flower_api::capacity::StorageFormat;
 use parking_lot::Mutex;
 use redb::{BackendError, StorageBackend};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
@@ -80,8 +79,8 @@ pub struct SimDisk {
     device: Arc<Mutex<Device>>,
     /// The epoch that this handle is bound to; see [`Self::for_program`].
     bound: Option<u64>,
-    format: Option<StorageFormat>,
-    checksums: Option<bool>,
+    dense: bool,
+    checksums: bool,
     /// Whether this is the result of [`Disk::checksum_files`].
     holds_checksums: bool,
     pending: Arc<PendingIo>,
@@ -168,8 +167,8 @@ impl SimDisk {
                 slow: None,
             })),
             bound: None,
-            format: None,
-            checksums: None,
+            dense: false,
+            checksums: true,
             holds_checksums: false,
             pending: Arc::default(),
         }
@@ -185,18 +184,18 @@ impl SimDisk {
         }
     }
 
-    /// A handle with this result of [`Disk::storage_format`].
+    /// A handle with this result of [`Disk::wants_dense`].
     #[must_use]
-    pub fn with_storage_format(&self, format: Option<StorageFormat>) -> Self {
+    pub fn with_dense(&self, dense: bool) -> Self {
         Self {
-            format,
+            dense,
             ..self.clone()
         }
     }
 
-    /// A handle with this result of [`Disk::storage_checksums`].
+    /// A handle that has page checksums, or else writes files as release 0.2.0 did.
     #[must_use]
-    pub fn with_storage_checksums(&self, checksums: Option<bool>) -> Self {
+    pub fn with_checksums(&self, checksums: bool) -> Self {
         Self {
             checksums,
             ..self.clone()
@@ -615,15 +614,14 @@ impl Disk for SimDisk {
         self.sync_dir()
     }
 
-    fn storage_format(&self) -> Option<StorageFormat> {
-        self.format
-    }
-
-    fn storage_checksums(&self) -> Option<bool> {
-        self.checksums
+    fn wants_dense(&self) -> bool {
+        self.dense
     }
 
     fn checksum_files(&self) -> Option<Arc<dyn Disk>> {
+        if !self.checksums {
+            return None;
+        }
         Some(Arc::new(Self {
             holds_checksums: true,
             ..self.clone()

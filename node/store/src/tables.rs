@@ -23,7 +23,7 @@ pub(crate) const OWN: ByteTable = TableDefinition::new("own");
 /// In `raft.redb`: encoded records by index.
 pub(crate) const LOG: TableDefinition<'static, u64, &'static [u8]> = TableDefinition::new("log");
 
-/// In `state.redb`, once the group uses quotas: the sizes of the partitions. Not replicated.
+/// In `state.redb`: the sizes of the partitions. Not replicated.
 pub(crate) const SIZES: ByteTable = TableDefinition::new("sizes");
 
 /// In a damaged `state.redb`: the writes since one has failed, by space and key.

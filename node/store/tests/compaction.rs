@@ -70,41 +70,39 @@ fn a_power_cut_at_any_step_keeps_the_data() {
 }
 
 #[test]
-fn a_conversion_in_either_direction_survives_a_power_cut_at_any_step() {
-    for (from, to) in [(Plain, Dense), (Dense, Plain)] {
-        for step in 0.. {
-            let sim = SimDisk::new(step);
-            let disk = |format| Arc::new(sim.with_storage_format(format)) as Arc<dyn Disk>;
-            let mut open = sparse(&disk(Some(from)), 200);
-            open.compact_if_pending(4).unwrap();
-            let before = (open.state.applied(), *open.state.view().totals());
-            drop(open);
-            let mut open = open_dir(&disk(Some(to)));
-            assert_eq!(open.state.view().storage_format(), Some(from));
-            sim.fail_after(step, Fault::PowerCut);
-            let finished = open.compact_if_pending(5).is_ok();
-            sim.cut_power();
-            drop(open);
-            // After a failure, it takes a request to try again.
-            let mut open = open_dir(&disk(Some(to)));
-            if open.needs_conversion() {
-                open.dir.schedule_compaction().unwrap();
-            }
-            open.compact_if_pending(6).unwrap();
-            drop(open);
-            let mut open = open_dir(&disk(None));
-            open.compact_if_pending(7).unwrap();
-            let view = open.state.view();
-            assert_eq!(
-                (view.applied(), view.recount().unwrap()),
-                before,
-                "step {step}"
-            );
-            assert_eq!(view.storage_format(), Some(to), "step {step}");
-            if finished {
-                assert!(step > 10, "only {step} steps were interrupted");
-                break;
-            }
+fn a_conversion_survives_a_power_cut_at_any_step() {
+    for step in 0.. {
+        let sim = SimDisk::new(step);
+        let disk = |dense| Arc::new(sim.with_dense(dense)) as Arc<dyn Disk>;
+        let mut open = sparse(&disk(false), 200);
+        open.compact_if_pending(4).unwrap();
+        let before = (open.state.applied(), *open.state.view().totals());
+        drop(open);
+        let mut open = open_dir(&disk(true));
+        assert_eq!(open.state.view().storage_format(), Some(Plain));
+        sim.fail_after(step, Fault::PowerCut);
+        let finished = open.compact_if_pending(5).is_ok();
+        sim.cut_power();
+        drop(open);
+        // After a failure, it takes a request to try again.
+        let mut open = open_dir(&disk(true));
+        if open.needs_conversion() {
+            open.dir.schedule_compaction().unwrap();
+        }
+        open.compact_if_pending(6).unwrap();
+        drop(open);
+        let mut open = open_dir(&disk(false));
+        open.compact_if_pending(7).unwrap();
+        let view = open.state.view();
+        assert_eq!(
+            (view.applied(), view.recount().unwrap()),
+            before,
+            "step {step}"
+        );
+        assert_eq!(view.storage_format(), Some(Dense), "step {step}");
+        if finished {
+            assert!(step > 10, "only {step} steps were interrupted");
+            break;
         }
     }
 }
@@ -112,8 +110,8 @@ fn a_conversion_in_either_direction_survives_a_power_cut_at_any_step() {
 #[test]
 fn a_dense_file_is_smaller_than_its_records_even_with_random_text() {
     let sim = SimDisk::new(1);
-    let disk = |format| Arc::new(sim.with_storage_format(format)) as Arc<dyn Disk>;
-    let (mut open, mut fill, mut rng) = (open_dir(&disk(None)), PatchBuilder::new(), SeededRng(7));
+    let disk = |dense| Arc::new(sim.with_dense(dense)) as Arc<dyn Disk>;
+    let (mut open, mut fill, mut rng) = (open_dir(&disk(false)), PatchBuilder::new(), SeededRng(7));
     let key = |row: u32| format!("_\0accounts\0{row:016}\0r").into_bytes();
     let mut values = Vec::new();
     for row in 0..20_000 {
@@ -136,7 +134,7 @@ fn a_dense_file_is_smaller_than_its_records_even_with_random_text() {
     assert!(!open.needs_conversion() && !open.is_compaction_due());
     assert_eq!(open.state.view().storage_format(), Some(Plain));
     drop(open);
-    let mut open = open_dir(&disk(Some(Dense)));
+    let mut open = open_dir(&disk(true));
     open.compact_if_pending(1).unwrap();
     let view = open.state.view();
     assert!(

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 use flower_api::capacity::StorageFormat::{Dense, Plain};
 use flower_engine::{Direction, PatchBuilder, Space, View, data::key::meta};
 use flower_store::{
-    DataDir, Disk, FileName, OpenDir, Opened, ScrubProgress, SimDisk, SnapshotReader, Verified,
-    is_damage, sim_disk::Fault,
+    DataDir, Disk, FileName, OpenDir, Opened, ScrubProgress, SimDisk, SnapshotReader, is_damage,
+    sim_disk::Fault,
 };
 
 use crate::common::{MEMBER, SeededRng, entry, open_dir, record, scrub, settings};
@@ -120,8 +120,7 @@ fn pages(sim: &SimDisk) -> Vec<u64> {
 #[test]
 fn with_checksums_a_flip_in_any_page_is_never_read_and_stops_no_write() {
     for format in [Dense, Plain] {
-        let original = SimDisk::new(1).with_storage_format(Some(format));
-        let original = original.with_storage_checksums(Some(true));
+        let original = SimDisk::new(1).with_dense(format == Dense);
         let (_, before) = filled(&original, b"1");
         let (mut rng, mut damaged, mut partial, mut broken) = (SeededRng(7), 0, 0, 0);
         for page in pages(&original) {
@@ -163,7 +162,9 @@ fn with_checksums_a_flip_in_any_page_is_never_read_and_stops_no_write() {
 #[test]
 fn without_checksums_a_scrub_and_a_snapshot_find_every_flip_that_matters() {
     for format in [Dense, Plain] {
-        let original = SimDisk::new(1).with_storage_format(Some(format));
+        let original = SimDisk::new(1)
+            .with_dense(format == Dense)
+            .with_checksums(false);
         let (_, model) = filled(&original, b"1");
         let (mut rng, mut silent) = (SeededRng(9), 0);
         for page in pages(&original) {
@@ -193,9 +194,9 @@ fn without_checksums_a_scrub_and_a_snapshot_find_every_flip_that_matters() {
 
 #[test]
 fn a_scrub_sees_past_the_page_cache() {
-    for mark in [b"1", meta::DENSE_WITH_CHECKSUMS] {
-        let sim = SimDisk::new(1);
-        let (open, model) = filled(&sim, mark);
+    for checksums in [false, true] {
+        let sim = SimDisk::new(1).with_checksums(checksums);
+        let (open, model) = filled(&sim, b"1");
         assert_eq!(scrub(&open.state), ScrubProgress::Passed);
         let file = sim.contents(FileName::State).unwrap();
         let value = &model[&b"row 00700"[..]][42..48];
@@ -232,69 +233,79 @@ fn a_scrub_passes_while_entries_are_committed_and_checkpointed() {
 }
 
 #[test]
-fn only_a_new_group_or_a_setting_gives_a_file_checksums() {
-    let new = meta::DENSE_WITH_CHECKSUMS;
-    let cases = [
-        (new, None, None, true),
-        (new, Some(Dense), None, true),
-        (new, Some(Plain), None, false),
-        (new, None, Some(false), false),
-        (b"1", None, None, false),
-        (b"1", Some(Plain), Some(true), true),
-    ];
-    for (mark, format, setting, expected) in cases {
-        let with = |sim: SimDisk| {
-            sim.with_storage_format(format)
-                .with_storage_checksums(setting)
-        };
-        let (mut open, _) = filled(&with(SimDisk::new(1)), mark);
-        assert_eq!(open.state.view().has_checksums(), expected);
-        assert!(!open.needs_conversion());
-        open.dir.schedule_compaction().unwrap();
-        open.compact_if_pending(1).unwrap();
-        assert_eq!(open.state.view().has_checksums(), expected, "compacted");
-
-        let other = with(SimDisk::new(2));
-        let mut follower = open_dir(&disk(&other));
-        let mut stage = flower_store::Receiving::start(disk(&other), 1 << 20).unwrap();
-        for frame in SnapshotReader::new(open.state.view()) {
-            match stage.accept(&frame.unwrap()).unwrap() {
-                flower_store::Received::More(more) => stage = *more,
-                flower_store::Received::Whole(whole) => {
-                    Verified::install(*whole, &mut follower.state).unwrap();
-                    break;
-                }
-            }
+fn a_file_without_checksums_gets_them_at_its_opening_or_counts_as_damaged() {
+    for format in [Dense, Plain] {
+        let old = SimDisk::new(1).with_checksums(false);
+        let (open, model) = filled(&old.with_dense(format == Dense), b"0");
+        assert!(!open.state.view().has_checksums());
+        drop(open);
+        let (original, mut rng, mut damaged) = (old.with_checksums(true), SeededRng(5), 0);
+        for page in pages(&original) {
+            let (sim, Some(open)) = flipped(&original, page, &mut rng) else {
+                continue;
+            };
+            let is_damaged = open.state.view().damage().is_some();
+            drop(open);
+            let view = open_dir(&disk(&sim)).state.view();
+            assert_eq!(view.damage().is_some(), is_damaged, "page {page}");
+            assert_eq!(view.has_checksums(), !is_damaged, "page {page}");
+            assert!(
+                is_damaged || read_all(&*view, &model) == (0, 0),
+                "page {page}"
+            );
+            damaged += usize::from(is_damaged);
         }
-        assert_eq!(follower.state.view().has_checksums(), expected, "received");
-        assert_eq!(scrub(&follower.state), ScrubProgress::Passed);
+        assert!(damaged >= 35, "{damaged}");
     }
 }
 
 #[test]
-fn rewriting_a_file_with_or_without_checksums_survives_a_power_cut_at_any_step() {
-    for (from, to) in [(false, true), (true, true), (true, false)] {
-        let original = SimDisk::new(1).with_storage_checksums(Some(from));
-        let (mut open, mut model) = (open_dir(&disk(&original)), Model::new());
-        write(&mut open, &mut model, 0..30, 1);
-        checkpoint(&mut open);
-        open.dir.schedule_compaction().unwrap();
+fn adding_checksums_survives_a_power_cut_at_any_step() {
+    let old = SimDisk::new(1).with_checksums(false);
+    let (_, model) = filled(&old, b"1");
+    for step in 0.. {
+        let sim = old.copy().with_checksums(true);
+        sim.fail_after(step, Fault::PowerCut);
+        let finished = matches!(
+            DataDir::open(disk(&sim), &settings(), MEMBER),
+            Ok(Opened::Fresh(_) | Opened::Member(_))
+        );
+        sim.cut_power();
+        let view = open_dir(&disk(&sim)).state.view();
+        assert!(
+            view.has_checksums() && view.damage().is_none(),
+            "step {step}"
+        );
+        assert_eq!(read_all(&*view, &model), (0, 0), "step {step}");
+        if finished {
+            assert!(step > 3, "only {step} steps were interrupted");
+            break;
+        }
+    }
+}
+
+#[test]
+fn rewriting_a_file_with_its_checksums_survives_a_power_cut_at_any_step() {
+    let original = SimDisk::new(1);
+    let (mut open, mut model) = (open_dir(&disk(&original)), Model::new());
+    write(&mut open, &mut model, 0..30, 1);
+    checkpoint(&mut open);
+    open.dir.schedule_compaction().unwrap();
+    drop(open);
+    for step in 0.. {
+        let sim = original.copy();
+        let mut open = open_dir(&disk(&sim));
+        sim.fail_after(step, Fault::PowerCut);
+        let finished = open.compact_if_pending(1).is_ok();
+        sim.cut_power();
         drop(open);
-        for step in 0.. {
-            let sim = original.copy().with_storage_checksums(Some(to));
-            let mut open = open_dir(&disk(&sim));
-            sim.fail_after(step, Fault::PowerCut);
-            let finished = open.compact_if_pending(1).is_ok();
-            sim.cut_power();
-            drop(open);
-            let open = open_dir(&disk(&sim));
-            assert_eq!(read_all(&*open.state.view(), &model), (0, 0), "step {step}");
-            let files = sim.checksum_files().unwrap().list().unwrap();
-            assert_eq!(files.len(), usize::from(open.state.view().has_checksums()));
-            if finished {
-                assert_eq!(open.state.view().has_checksums(), to);
-                break;
-            }
+        let open = open_dir(&disk(&sim));
+        assert_eq!(read_all(&*open.state.view(), &model), (0, 0), "step {step}");
+        let files = sim.checksum_files().unwrap().list().unwrap();
+        assert_eq!(files.len(), 1);
+        if finished {
+            assert!(open.state.view().has_checksums());
+            break;
         }
     }
 }

@@ -102,7 +102,7 @@ fn entries() {
 }
 
 fn receive(frames: &[Vec<u8>], format: Option<StorageFormat>) -> Result<bool, String> {
-    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(9).with_storage_format(format));
+    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(9).with_dense(format.is_some()));
     let mut receiving = Receiving::start(disk, 1 << 20).unwrap();
     for frame in frames {
         match receiving.accept(frame) {
@@ -128,7 +128,7 @@ fn snapshots_of_blocks() {
 }
 
 fn damage_snapshots(format: Option<StorageFormat>) {
-    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(1).with_storage_format(format));
+    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(1).with_dense(format.is_some()));
     let mut open = open_dir(&disk);
     let (state, log) = (&mut open.state, &mut open.log);
     for index in 0..=60 {

@@ -43,7 +43,14 @@ fn limits() -> Limits {
 /// A database with an application and a few rows.
 fn database() -> (MemoryView, Arc<Deployment>) {
     let mut view = MemoryView::default();
-    let manifest = inspect(APP, &Limits::default(), &Deadline::never()).unwrap();
+    let manifest = inspect(
+        APP,
+        &Limits::default(),
+        &Deadline::never(),
+        flower_engine::js::Origin::New,
+    )
+    .unwrap()
+    .manifest;
     let planned = deploy::plan_deployment(&view, APP, manifest, None, Revision(1)).unwrap();
     view.apply(&planned.patch);
     let deployment = deploy::current(&view).unwrap().unwrap();
@@ -121,7 +128,14 @@ fn stored_deployments() {
     let hash = deployment.hash.clone();
     let stored = view.get(Space::Deploy, hash.as_bytes()).unwrap().unwrap();
     let other = APP.replace("'size'", "'much'").replace("(0, 9)", "()");
-    let manifest = inspect(&other, &Limits::default(), &Deadline::never()).unwrap();
+    let manifest = inspect(
+        &other,
+        &Limits::default(),
+        &Deadline::never(),
+        flower_engine::js::Origin::New,
+    )
+    .unwrap()
+    .manifest;
     let second = deploy::plan_deployment(&view, &other, manifest, None, Revision(20)).unwrap();
     let second = second.patch.writes().iter();
     let second = second.filter(|write| write.space == Space::Deploy);
@@ -156,7 +170,14 @@ fn marks_of_deployments_backfills_and_imports() {
     tally.must_be_deep();
 
     let other = APP.replace("['n', 'text'] }", "['n', 'text'], byText: ['text'] }");
-    let manifest = inspect(&other, &Limits::default(), &Deadline::never()).unwrap();
+    let manifest = inspect(
+        &other,
+        &Limits::default(),
+        &Deadline::never(),
+        flower_engine::js::Origin::New,
+    )
+    .unwrap()
+    .manifest;
     let planned = deploy::plan_deployment(&view, &other, manifest, None, Revision(20)).unwrap();
     assert!(planned.building);
     let build = planned
@@ -333,7 +354,14 @@ fn bundles() {
     let limits = limits();
     let tally = fuzz(6, &valid, BUNDLES, another_expression, |bytes| {
         let text = String::from_utf8_lossy(bytes);
-        match inspect(&text, &limits, &Deadline::never()) {
+        match inspect(
+            &text,
+            &limits,
+            &Deadline::never(),
+            flower_engine::js::Origin::New,
+        )
+        .map(|found| found.manifest)
+        {
             Ok(manifest) => {
                 // An accepted manifest can be served, and it round-trips.
                 let json = serde_json::to_vec(&manifest).unwrap();

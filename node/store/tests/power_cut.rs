@@ -380,9 +380,7 @@ impl<'a> Life<'a> {
 /// Runs [`LIVES`] consecutive periods on one disk, each ended by a power cut.
 fn campaign(truth: &CommittedHistory, seed: u64, format: StorageFormat, cuts: &mut Cuts) {
     let reached = &mut cuts.reached;
-    let sim = SimDisk::new(seed).with_storage_format(Some(format));
-    let checksums = format == StorageFormat::Dense && seed % 5 < 3;
-    let sim = sim.with_storage_checksums(Some(checksums));
+    let sim = SimDisk::new(seed).with_dense(format == StorageFormat::Dense);
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
     let settings = DirSettings {
         // If all pages fit in the cache, an apply rarely touches the disk and few cuts would hit

@@ -70,8 +70,7 @@ impl Cold {
     }
 
     fn create(format: StorageFormat) -> SimDisk {
-        let disk = SimDisk::new(1).with_storage_format(Some(format));
-        let disk = disk.with_storage_checksums(Some(format == Dense));
+        let disk = SimDisk::new(1).with_dense(format == Dense);
         fill(&(Arc::new(disk.clone()) as _));
         disk
     }
@@ -271,7 +270,7 @@ fn real_file_systems_give_the_same_rows_from_a_cold_cache() {
     ];
     for folder in folders.into_iter().flatten() {
         let disk = RealDisk::open(folder.path()).unwrap();
-        let disk: Arc<dyn Disk> = Arc::new(disk.with_storage_checksums(Some(true)));
+        let disk: Arc<dyn Disk> = Arc::new(disk);
         fill(&disk);
         let mut open = open_dir(&disk);
         disk.evict_cache();

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use flower_api::features::FeatureLevel;
 use flower_engine::{
     PatchBuilder, Space,
     data::{
@@ -32,7 +31,7 @@ struct Fixture {
 
 impl Fixture {
     /// A state with enough data for several steps of a measurement.
-    fn new(level: FeatureLevel) -> Self {
+    fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(dir.path()).unwrap());
         let mut this = Self {
@@ -44,11 +43,11 @@ impl Fixture {
             rng: SeededRng(7),
             index: 0,
         };
-        let (mut patch, level) = (PatchBuilder::new(), u64::from(level.0));
+        let mut patch = PatchBuilder::new();
         patch.put(
             Space::Meta,
             meta::FEATURE_LEVEL,
-            level.to_be_bytes().to_vec(),
+            5_u64.to_be_bytes().to_vec(),
         );
         this.apply(patch);
         (0..40).for_each(|_| this.write());
@@ -99,16 +98,17 @@ impl Fixture {
         self.state = Some(open_state(&self.disk));
     }
 
-    /// Removes the saved parts, which an earlier release does not write.
-    fn forget_parts(&mut self) {
+    /// Removes a saved record, which an earlier release does not write.
+    fn forget(&mut self, record: &[u8]) {
         self.restart();
         self.state = None;
         let db = redb::Database::open(self.dir.path().join("state.redb")).unwrap();
         let txn = db.begin_write().unwrap();
         let own = redb::TableDefinition::<&[u8], &[u8]>::new("own");
-        txn.open_table(own).unwrap().remove(&b"parts"[..]).unwrap();
+        txn.open_table(own).unwrap().remove(record).unwrap();
         txn.commit().unwrap();
         drop(db);
+        std::fs::remove_file(self.dir.path().join("state.redb.checksums")).unwrap();
         self.state = Some(open_state(&self.disk));
     }
 
@@ -153,9 +153,9 @@ impl Fixture {
 
 #[test]
 fn a_measurement_is_exact_despite_writes_between_its_steps() {
-    let mut fixture = Fixture::new(FeatureLevel::PARTITIONS);
+    let mut fixture = Fixture::new();
     fixture.check();
-    fixture.restart();
+    fixture.forget(b"sizes");
     assert_eq!(
         fixture.state().view().committed_bytes_of(&Partition::ROOT),
         None
@@ -175,17 +175,14 @@ fn a_measurement_is_exact_despite_writes_between_its_steps() {
         fixture.write();
     }
     fixture.restart();
-    assert!(
-        !fixture.state().view().is_measured(),
-        "nothing is saved without quotas"
-    );
+    fixture.check();
 }
 
 #[test]
 fn parts_are_exact_after_writes_a_measurement_across_restarts_and_a_snapshot() {
-    let mut fixture = Fixture::new(FeatureLevel::BASE);
+    let mut fixture = Fixture::new();
     fixture.check_parts();
-    fixture.forget_parts();
+    fixture.forget(b"parts");
     let mut steps = 0;
     while fixture.state().view().part_sizes().is_none() {
         let step = fixture.state().view().measure().unwrap();
@@ -200,14 +197,4 @@ fn parts_are_exact_after_writes_a_measurement_across_restarts_and_a_snapshot() {
     let copy = Verified::copy_of(fixture.state().view(), fixture.disk.clone(), 1 << 20);
     copy.unwrap().install(fixture.state()).unwrap();
     fixture.check_parts();
-}
-
-#[test]
-fn sizes_are_saved_once_the_group_uses_quotas() {
-    let mut fixture = Fixture::new(FeatureLevel::TENANTS);
-    for _ in 0..3 {
-        fixture.restart();
-        fixture.check();
-        fixture.write();
-    }
 }

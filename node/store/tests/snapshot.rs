@@ -376,8 +376,9 @@ fn a_power_cut_at_any_moment_of_an_install_leaves_the_old_state_or_the_new() {
 
 #[test]
 fn blocks_and_buffered_writes_give_the_same_state_in_either_format() {
-    let disk_with =
-        |format| -> Arc<dyn Disk> { Arc::new(SimDisk::new(1).with_storage_format(Some(format))) };
+    let disk_with = |format| -> Arc<dyn Disk> {
+        Arc::new(SimDisk::new(1).with_dense(format == StorageFormat::Dense))
+    };
     let mut leader = open_dir(&disk_with(StorageFormat::Dense));
     let mut bulk = PatchBuilder::new();
     bulk.put(Space::Cells, &b"large"[..], vec![7; 3 << 20]);

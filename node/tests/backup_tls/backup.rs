@@ -4,9 +4,11 @@ use std::{
     fs, net::TcpListener, os::unix::fs::MetadataExt, path::PathBuf, sync::atomic::Ordering::SeqCst,
 };
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     ClusterId, GroupId,
-    admin::{AdminApi, Bootstrap, Preconditions},
+    admin::{Bootstrap, Preconditions},
     backup::{BackupStatus, Job, Phase, Restore, Store, TakeBackup, Target},
     report::{Lifecycle, Report},
 };
@@ -211,7 +213,7 @@ fn restores_to_just_before_a_bad_mutation_without_touching_the_source() {
     assert_ne!(leads(&restored).identity.cluster, last.identity.cluster);
     let identity = fs::read_to_string(fixture.path("c/identity.json")).unwrap();
     assert!(
-        identity.contains(r#""format": 2"#),
+        identity.contains(r#""format": 7"#),
         "the feature level is restored"
     );
     fails(
@@ -334,12 +336,8 @@ fn a_new_leader_completes_the_upload_and_the_log() {
         name: "manual".into(),
         verify: false,
     };
-    wait(
-        nodes[old]
-            .admin_client()
-            .backup(&nodes[old].admin(), &request),
-    )
-    .unwrap();
+    wait(requests::TakeBackup.send(&nodes[old].admin_client(), &nodes[old].admin(), &request))
+        .unwrap();
     eventually("the upload stalls", || {
         (!controls.stall_manifest.load(SeqCst)).then_some(())
     });
@@ -452,12 +450,8 @@ fn an_empty_node_restores_and_grows_and_prunes_only_its_own_archive() {
         uid: uid.into(),
         ..preconditions(report)
     };
-    wait(
-        source
-            .admin_client()
-            .formed(&source.admin(), &owner("old", &leads(&source))),
-    )
-    .unwrap();
+    let old = owner("old", &leads(&source));
+    wait(requests::MarkFormed.send(&source.admin_client(), &source.admin(), &old)).unwrap();
     add(&source, None);
     archived(&source);
     source.stop();
@@ -483,23 +477,29 @@ fn an_empty_node_restores_and_grows_and_prunes_only_its_own_archive() {
         groups: 1,
     };
     let (client, at) = (nodes[0].admin_client(), nodes[0].admin());
-    let restore = |request: &Restore| finished(|| wait(client.restore(&at, request)).unwrap());
+    let restore = |request: &Restore| {
+        finished(|| wait(requests::Restore.send(&client, &at, request)).unwrap())
+    };
     assert!(restore(&request).error.unwrap().contains("outside"));
     assert_eq!(
-        wait(client.identity(&at)).unwrap().lifecycle,
+        wait(requests::GetIdentity.send(&client, &at, &()))
+            .unwrap()
+            .lifecycle,
         Lifecycle::Uninitialized
     );
     request.target = Target::Latest;
     assert_eq!(restore(&request).error, None);
     assert!(!leads(&nodes[0]).formed);
     join(&nodes[0], &nodes[1]);
-    wait(client.formed(&at, &owner("new", &leads(&nodes[0])))).unwrap();
+    wait(requests::MarkFormed.send(&client, &at, &owner("new", &leads(&nodes[0])))).unwrap();
     add(&nodes[1], None);
     nodes[0].kill();
     nodes[0].restart(&settings);
     assert_eq!(count(&nodes[0]), 2);
     assert_eq!(
-        wait(client.restore(&at, &request)).unwrap_err().code(),
+        wait(requests::Restore.send(&client, &at, &request))
+            .unwrap_err()
+            .code(),
         Some("already-initialized")
     );
 

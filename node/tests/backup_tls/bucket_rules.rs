@@ -31,7 +31,7 @@ fn start(fixture: &Fixture) -> Node {
 }
 
 fn request(node: &Node, method: Method, rest: &str, body: &[u8]) -> BufferedResponse {
-    let api = Api::with_connector(&node.client(), None, node.connector()).unwrap();
+    let api = Api::new(&node.client(), None, &node.connector()).unwrap();
     let path = format!("/v1/p/_/files/docs{rest}");
     wait(api.send(method, &path, &[], body.to_vec().into(), PATIENCE)).unwrap()
 }

@@ -1,13 +1,13 @@
 //! Restores of a partition from the archives of earlier clusters and stores, and of an encrypted
 //! group into its cluster.
 
+use flower_api::request::Request;
+use flower_api::requests;
+use serde_json::{Value, from_value, json};
 use std::{
     fs::{self, File},
     time::{Duration, SystemTime},
 };
-
-use flower_api::admin::AdminApi;
-use serde_json::{Value, from_value, json};
 
 use super::{
     backup::{archived, finished},
@@ -73,7 +73,9 @@ fn recover(site: &Site, nodes: &[Node], name: &str, source: &str, target: &Value
             "store": { "url": site.archive(), "keysFile": site.path("old") },
         });
         let call = from_value(call).unwrap();
-        let job = finished(|| wait(node.admin_client().restore(&node.admin(), &call)).unwrap());
+        let job = finished(|| {
+            wait(requests::Restore.send(&node.admin_client(), &node.admin(), &call)).unwrap()
+        });
         assert_eq!(job.error, None);
         leads(node);
     }
@@ -230,7 +232,7 @@ files("scans", { maxBytes: 100 });
     let nodes = start(&site, "second", "archive", "both");
     recover(&site, &nodes[..1], "second", "live", &json!("latest"));
     let call = from_value(bootstrap(&nodes[1], "second")).unwrap();
-    wait(nodes[1].admin_client().bootstrap(&nodes[1].admin(), &call)).unwrap();
+    wait(requests::Bootstrap.send(&nodes[1].admin_client(), &nodes[1].admin(), &call)).unwrap();
     register(nodes.each_ref()).unwrap();
     site.run(&nodes[0], &["partition", "move", "acme", "--group=1"]);
     let restored = restore(&site, &nodes[0], &["--time", &before]);

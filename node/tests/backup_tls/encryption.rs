@@ -442,7 +442,11 @@ fn a_key_file_may_have_any_common_form() {
         format!("# keys\n\n\t{new}  # since March\r{old}\n{new}"),
         format!("{url_safe}\n{in_hex}\n"),
     ] {
-        let utf16 = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+        let utf16 = Vec::from_iter(
+            format!("\u{feff}{text}")
+                .encode_utf16()
+                .flat_map(u16::to_le_bytes),
+        );
         for bytes in [text.as_bytes(), &utf16] {
             assert_eq!(ids(bytes), json!([NEW[1], OLD[1]]), "{text}");
         }

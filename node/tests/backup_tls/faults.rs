@@ -7,9 +7,10 @@ use std::{
     sync::atomic::Ordering::SeqCst,
 };
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     ClusterId,
-    admin::AdminApi,
     backup::{BackupStatus, Lineage, ListArchives, STORE_UNAVAILABLE},
 };
 use serde_json::Value;
@@ -234,12 +235,13 @@ fn archives_record_which_one_they_were_restored_from() {
     let call = ListArchives {
         store: fixture.store(),
     };
-    let list = || wait(spare.admin_client().archives(&spare.admin(), &call));
+    let list = || wait(requests::ListArchives.send(&spare.admin_client(), &spare.admin(), &call));
     let own = ClusterId("own".into());
     assert_eq!(list().unwrap().lineage(&own), Lineage::Empty);
     let mut directory = call.clone();
     directory.store.url = format!("file://{}", fixture.path("not yet created"));
-    let listed = wait(spare.admin_client().archives(&spare.admin(), &directory));
+    let listed =
+        wait(requests::ListArchives.send(&spare.admin_client(), &spare.admin(), &directory));
     assert_eq!(listed.unwrap().archives, []);
     fixture.s3.controls.status.store(404, SeqCst);
     assert_eq!(list().unwrap_err().code(), Some(STORE_UNAVAILABLE));

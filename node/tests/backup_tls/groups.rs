@@ -1,7 +1,9 @@
 //! Restores of clusters with several groups or a recovered quorum. All nodes require TLS.
 
-use flower_api::admin::{AdminApi, AdminError, Done, Recover};
+use flower_api::admin::{AdminError, Done, Recover};
 use flower_api::backup::Target;
+use flower_api::request::Request;
+use flower_api::requests;
 use serde_json::{Value, from_value, json};
 
 use super::{
@@ -85,7 +87,7 @@ pub fn registration(nodes: [&Node; 2]) -> Value {
 
 pub fn register(nodes: [&Node; 2]) -> Result<Done, AdminError> {
     let call = from_value(registration(nodes)).unwrap();
-    wait(nodes[0].admin_client().set_groups(&nodes[0].admin(), &call))
+    wait(requests::SetGroups.send(&nodes[0].admin_client(), &nodes[0].admin(), &call))
 }
 
 /// Group 0 from after a move and group 1 from before it would both serve the partition.
@@ -98,7 +100,7 @@ fn a_split_partition_is_refused(site: &Site, source: &Node, early: &Node) {
         "source": "old", "groups": 2, "target": "latest",
     });
     let call = from_value(call).unwrap();
-    finished(|| wait(late.admin_client().restore(&late.admin(), &call)).unwrap());
+    finished(|| wait(requests::Restore.send(&late.admin_client(), &late.admin(), &call)).unwrap());
     leads(&late);
     let error = register([&late, early]).unwrap_err().to_string();
     assert!(error.contains("'acme' is in two groups"), "{error}");
@@ -110,7 +112,7 @@ fn partitions_of_all_groups_are_restored_beside_their_running_source() {
     let source = [site.start("a", 0), site.start("b", 1)];
     for node in &source {
         let call = from_value(bootstrap(node, "old")).unwrap();
-        wait(node.admin_client().bootstrap(&node.admin(), &call)).unwrap();
+        wait(requests::Bootstrap.send(&node.admin_client(), &node.admin(), &call)).unwrap();
     }
     register(source.each_ref()).unwrap();
     site.run(&source[0], &["deploy", &site.path("app.js")]);
@@ -136,7 +138,10 @@ fn partitions_of_all_groups_are_restored_beside_their_running_source() {
                 "groups": groups, "target": target,
             });
             let call = from_value(call).unwrap();
-            finished(|| wait(node.admin_client().restore(&node.admin(), &call)).unwrap()).error
+            finished(|| {
+                wait(requests::Restore.send(&node.admin_client(), &node.admin(), &call)).unwrap()
+            })
+            .error
         };
         assert!(error(1, json!("latest")).unwrap().contains("has 2 groups"));
         assert!(
@@ -181,7 +186,7 @@ fn a_state_from_before_a_group_was_added_is_restored_without_it() {
     archived(&first);
     let time = jiff::Timestamp::now().as_millisecond() as u64;
     let call = from_value(bootstrap(&second, "test")).unwrap();
-    wait(second.admin_client().bootstrap(&second.admin(), &call)).unwrap();
+    wait(requests::Bootstrap.send(&second.admin_client(), &second.admin(), &call)).unwrap();
     register([&first, &second]).unwrap();
     call_in(&first, "_/m/add", &none, None);
     archived(&first);
@@ -192,7 +197,8 @@ fn a_state_from_before_a_group_was_added_is_restored_without_it() {
             "groups": groups, "target": Target::TimeMs(time),
         });
         let call = from_value(call).unwrap();
-        finished(|| wait(new.admin_client().restore(&new.admin(), &call)).unwrap()).error
+        finished(|| wait(requests::Restore.send(&new.admin_client(), &new.admin(), &call)).unwrap())
+            .error
     };
     assert!(error(2).unwrap().contains("fewer groups"));
     assert_eq!(error(1), None);
@@ -209,7 +215,7 @@ fn a_recovery_waits_for_untrusted_members_and_starts_a_timeline() {
     let before = archived(&nodes[leader(&nodes, &[0, 1])]);
     let [survivor, lost] = &mut nodes;
     let (client, at) = (survivor.admin_client(), survivor.admin());
-    let survey = || wait(client.survey(&at)).unwrap();
+    let survey = || wait(requests::SurveyRecovery.send(&client, &at, &())).unwrap();
 
     lost.kill();
     site.new_certificates("foreign");
@@ -227,7 +233,7 @@ fn a_recovery_waits_for_untrusted_members_and_starts_a_timeline() {
             member: survey().identity.member?,
             accept_loss_after: survey().last_log?.index,
         };
-        wait(client.recover(&at, &call)).ok()
+        wait(requests::Recover.send(&client, &at, &call)).ok()
     });
     survivor.ended();
     survivor.restart(&site.settings(0).each_ref().map(|s| &**s));

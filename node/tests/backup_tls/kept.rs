@@ -1,9 +1,9 @@
 //! Pinned snapshots, which outlast the recovery window.
 
-use std::{fs, path::Path};
-
-use flower_api::admin::AdminApi;
+use flower_api::request::Request;
+use flower_api::requests;
 use serde_json::{Value, from_value, json};
+use std::{fs, path::Path};
 
 use super::{
     backup::{APP, Fixture, add, archived, finished, status, time},
@@ -229,7 +229,7 @@ fn a_pin_during_moves_restores_every_partition_once() {
     let source = [start("a", "0", &settings), start("b", "1", &settings)];
     for node in &source {
         let call = from_value(bootstrap(node, "old")).unwrap();
-        wait(node.admin_client().bootstrap(&node.admin(), &call)).unwrap();
+        wait(requests::Bootstrap.send(&node.admin_client(), &node.admin(), &call)).unwrap();
     }
     register(source.each_ref()).unwrap();
     fs::write(fixture.path("app.js"), APP).unwrap();
@@ -266,7 +266,9 @@ fn a_pin_during_moves_restores_every_partition_once() {
             "keptSnapshot": "moving",
         });
         let call = from_value(call).unwrap();
-        let job = finished(|| wait(node.admin_client().restore(&node.admin(), &call)).unwrap());
+        let job = finished(|| {
+            wait(requests::Restore.send(&node.admin_client(), &node.admin(), &call)).unwrap()
+        });
         assert_eq!(job.error, None);
         leads(node);
     }

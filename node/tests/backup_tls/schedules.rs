@@ -1,9 +1,8 @@
 //! Backup schedules that change, or are suspended, while the nodes run.
 
-use flower_api::{
-    admin::AdminApi,
-    backup::{BackupStatus, Schedules},
-};
+use flower_api::backup::{BackupStatus, Schedules};
+use flower_api::request::Request;
+use flower_api::requests;
 
 use super::{
     backup::{Fixture, add, archived, status},
@@ -24,7 +23,7 @@ fn every_second(suspended: bool) -> Schedules {
 }
 
 fn set(node: &Node, change: &Schedules) -> Result<(), String> {
-    let sent = wait(node.admin_client().set_schedules(&node.admin(), change));
+    let sent = wait(requests::SetSchedules.send(&node.admin_client(), &node.admin(), change));
     sent.map(drop).map_err(|error| error.to_string())
 }
 

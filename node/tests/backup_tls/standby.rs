@@ -1,8 +1,10 @@
 //! A planned promotion, and the requests that must not succeed around it.
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     ClusterId, GroupId, Revision,
-    admin::{AdminApi, AdminError, Bootstrap},
+    admin::{AdminError, Bootstrap},
     backup::{
         Job, Phase, Restore, Target,
         standby::{Follow, FollowerStatus, PromotionKind},
@@ -48,7 +50,8 @@ impl<'a> Standby<'a> {
             promotion,
         };
         eventually("the follower's status", || {
-            let status = wait(self.node.admin_client().follow(&self.node.admin(), &call));
+            let status =
+                wait(requests::Follow.send(&self.node.admin_client(), &self.node.admin(), &call));
             status.ok().filter(&fits)
         })
     }
@@ -73,11 +76,11 @@ impl<'a> Standby<'a> {
             groups: 1,
         };
         eventually("the promotion ends", || {
-            match wait(
-                self.node
-                    .admin_client()
-                    .promote_standby(&self.node.admin(), &call),
-            ) {
+            match wait(requests::PromoteStandby.send(
+                &self.node.admin_client(),
+                &self.node.admin(),
+                &call,
+            )) {
                 Ok(job) if job.phase == Phase::Running => None,
                 result => Some(result),
             }

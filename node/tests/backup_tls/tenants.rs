@@ -2,10 +2,9 @@
 
 use std::{fs::File, time::SystemTime};
 
-use flower_api::{
-    admin::AdminApi,
-    transport::{AdminRequest, AdminTransport, TimeoutClass},
-};
+use flower_api::request::Request;
+use flower_api::requests;
+use flower_api::transport::{AdminRequest, AdminTransport, TimeoutClass};
 use serde_json::{Value, from_value, json};
 
 use super::{
@@ -58,7 +57,7 @@ pub fn cluster(site: &Site) -> [Node; 2] {
 
 pub fn form(node: &Node) {
     let call = from_value(bootstrap(node, "live")).unwrap();
-    wait(node.admin_client().bootstrap(&node.admin(), &call)).unwrap();
+    wait(requests::Bootstrap.send(&node.admin_client(), &node.admin(), &call)).unwrap();
 }
 
 pub fn deploy(site: &Site, node: &Node, strict: bool, more: &str) {
@@ -286,7 +285,9 @@ fn rejoin(site: &Site, name: &str, group: usize, target: Value) -> Node {
         "groups": 2, "target": target,
     });
     let call = from_value(call).unwrap();
-    let job = finished(|| wait(node.admin_client().rejoin(&node.admin(), &call)).unwrap());
+    let job = finished(|| {
+        wait(requests::Rejoin.send(&node.admin_client(), &node.admin(), &call)).unwrap()
+    });
     assert_eq!(job.error, None);
     leads(&node);
     node

@@ -64,17 +64,34 @@ fn read(bytes: impl AsRef<[u8]>, flags: &str) -> Result<Vec<Value>, String> {
 }
 
 #[test]
+fn a_file_that_is_not_unicode_names_the_flag() {
+    let unmarked: Vec<u8> = "name,count\ntea,1\n"
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
+    for file in [
+        &b"name;count\r\ncaf\xe9;1\r\n"[..],
+        b"n\xe4me,count\ntea,1\n",
+        &unmarked,
+    ] {
+        let why = read(file, "").unwrap_err();
+        assert!(why.contains("--encoding"), "{why}");
+    }
+}
+
+#[test]
 fn layouts_and_encodings_give_the_rows_of_a_clean_file() {
     let clean = "name,count\ntea,1\ncafé,1200\n";
     let utf16 = format!("\u{feff}{}", clean.replace(',', "\t"));
     let utf16: Vec<u8> = utf16.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     gzip.write_all(clean.as_bytes()).unwrap();
-    let files: [(&[u8], &str); 14] = [
+    let files: [(&[u8], &str); 15] = [
         (clean.as_bytes(), ""),
         (&utf16, ""),
         (&gzip.finish().unwrap(), ""),
-        (b"name;count\r\ntea;1\r\ncaf\xe9;1.200\r\n", ""),
+        (b"name;count\r\ntea;1\r\ncaf\xe9;1.200\r\n", "--encoding windows-1252"),
+        (&utf16[2..], "--encoding utf-16le"),
         (b"name,count\rtea,1\rcaf\x8e,1200", "--encoding macintosh"),
         ("sep=:\nname:count\ntea:1\ncafé:1 200\n".as_bytes(), ""),
         ("Stock, May\nName:|Ann\n\n COUNT |Name|\n1|tea|\n||\n1200|café|\n".as_bytes(), ""),

@@ -253,7 +253,7 @@ async fn a_finished_import_is_repeated_only_on_request_or_into_an_empty_table() 
 
     node.write("people.csv", people(3).0);
     node.text("import --table people people.csv");
-    let admin = Api::new(&node.dev.admin, None).unwrap();
+    let admin = Api::new(&node.dev.admin, None, &Default::default()).unwrap();
     let (path, limit) = ("/v1/admin/call/v1/p/_/m/clear", super::common::PATIENCE);
     let cleared = admin.send(http::Method::POST, path, &[], "{}".into(), limit);
     assert_eq!(cleared.await.unwrap().status, 200);

@@ -6,9 +6,11 @@ use std::{
 };
 
 use super::{Node, eventually, preconditions, run};
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     ClusterId, MemberId,
-    admin::{AdminApi, AdminError, Deploy, OfMember, Preconditions},
+    admin::{AdminError, Deploy, OfMember, Preconditions},
     formation::{Addresses, Formation, FormationError},
     report::{Report, Role},
 };
@@ -41,7 +43,7 @@ pub fn form(nodes: &[Node], app: &str) {
             source: app.into(),
             managed_by: None,
         };
-        wait(client.deploy(&node.admin(), &deploy))
+        wait(requests::Deploy.send(&client, &node.admin(), &deploy))
     });
     let configuration = transfer(&all, &nodes[0]).configuration.unwrap();
     assert_eq!(
@@ -79,7 +81,7 @@ pub fn transfer(nodes: &[&Node], to: &Node) -> Report {
     let member = member(to);
     on_leader(nodes, "the leadership moves", |node, fence| {
         let call = OfMember { fence, member };
-        wait(node.admin_client().transfer(&node.admin(), &call))
+        wait(requests::Transfer.send(&node.admin_client(), &node.admin(), &call))
     });
     leads(to)
 }

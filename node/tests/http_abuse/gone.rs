@@ -150,7 +150,7 @@ async fn abandoned_queries_keep_their_memory_permits() {
     }
     let (node, gate) = busy(Purpose::Query).await;
     let callers = call(node.http.calls, "q/long").await;
-    let workers = &node.running.service().unwrap().workers;
+    let workers = &node.running.service().unwrap().group.workers;
     until("all wait for a worker", async || workers.waiting() == CALLS).await;
     leave(&node, "q/long", callers, gate).await;
 }

@@ -7,10 +7,9 @@ use std::{
     path::PathBuf,
 };
 
-use flower_api::{
-    admin::AdminApi,
-    transport::{AdminRequest, AdminTransport, TimeoutClass},
-};
+use flower_api::request::Request;
+use flower_api::requests;
+use flower_api::transport::{AdminRequest, AdminTransport, TimeoutClass};
 use serde_json::{Value, from_value, json};
 
 use super::common::{Node, Process, eventually, flower, group::wait, run};
@@ -34,10 +33,11 @@ impl Cluster {
             let node = Node::start(dir.path(), &format!("g{group}"), &[&own, flags].concat());
             let member = node.report("it starts", |_| true).identity.member;
             let call = json!({"fence": {}, "cluster": "test", "group": group, "member": member, "address": node.peer(), "size": 1});
-            wait(
-                node.admin_client()
-                    .bootstrap(&node.admin(), &from_value(call).unwrap()),
-            )
+            wait(requests::Bootstrap.send(
+                &node.admin_client(),
+                &node.admin(),
+                &from_value(call).unwrap(),
+            ))
             .unwrap();
             node
         };
@@ -61,11 +61,11 @@ impl Cluster {
         let call =
             json!({"fence": {}, "groups": Vec::from_iter(nodes.iter().enumerate().map(group))});
         let first = &self.nodes[0];
-        wait(
-            first
-                .admin_client()
-                .set_groups(&first.admin(), &from_value(call).unwrap()),
-        )
+        wait(requests::SetGroups.send(
+            &first.admin_client(),
+            &first.admin(),
+            &from_value(call).unwrap(),
+        ))
         .map(drop)
         .map_err(|error| error.to_string())
     }

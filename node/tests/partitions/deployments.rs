@@ -26,7 +26,6 @@ fn no_partition_switches_unless_the_rows_of_all_fit() {
     node.call("odd", "add", json!({"n": -3}));
     let before = versions(&cluster);
     assert!(before.iter().all(|version| version[0].is_string()));
-    let original = std::fs::read_to_string(cluster.file("g0/identity.json")).unwrap();
     let throws = "derived('inverse', { id: t.id('items') }, t.int(), (db, { id }) => {
         if (db.items.get(id).n < 0) throw new Error('negative'); return 0;
     }, { materialize: { each: 'items' } });";
@@ -46,9 +45,6 @@ fn no_partition_switches_unless_the_rows_of_all_fit() {
         }
         assert_eq!(versions(&cluster), before);
     }
-    // The unique index would have raised the feature level, which this file records.
-    let identity = std::fs::read_to_string(cluster.file("g0/identity.json")).unwrap();
-    assert_eq!(identity, original);
 
     node.call("odd", "clear", json!({}));
     cluster.deploy(&format!("{APP}{throws}")).unwrap();

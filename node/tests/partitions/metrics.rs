@@ -11,7 +11,7 @@ use crate::common::{
 
 /// Sends `count` requests. `path` starts with the partition.
 fn send(node: &Node, count: usize, path: &str, args: &'static str) {
-    let api = Api::with_connector(&node.client(), None, node.connector()).unwrap();
+    let api = Api::new(&node.client(), None, &node.connector()).unwrap();
     let path = format!("/v1/p/{path}");
     for _ in 0..count {
         wait(api.send(http::Method::POST, &path, &[], args.into(), PATIENCE)).unwrap();
@@ -36,7 +36,6 @@ fn calls(nodes: &[Node], kind: &str, outcome: &str) -> u64 {
 }
 
 const ADDS: &str = r#"flower_function_calls_total{function="add",kind="mutation",outcome="ok"}"#;
-const HANDLED: &str = r#"flower_calls_total{kind="mutation",outcome="ok"}"#;
 
 #[test]
 fn mutations_through_a_follower_count_once() {
@@ -53,7 +52,6 @@ fn mutations_through_a_follower_count_once() {
     let timed = r#"flower_client_call_duration_seconds_count{kind="mutation"}"#;
     assert_eq!(total(&nodes, timed), 100);
     assert_eq!(total(&nodes, ADDS), 100);
-    assert_eq!(total(&nodes, HANDLED), 200);
 }
 
 #[test]
@@ -69,5 +67,4 @@ fn calls_through_another_group_count_once_with_their_outcome() {
     assert_eq!(calls(nodes, "mutation", "refused"), 3);
     assert_eq!(calls(nodes, "mutation", "fault"), 0);
     assert_eq!(total(nodes, ADDS), 10);
-    assert_eq!(total(nodes, HANDLED), 10);
 }

@@ -73,14 +73,6 @@ impl Node {
         lines.map(str::to_owned).collect()
     }
 
-    fn level(&self) -> f64 {
-        let levels = self.report("a report", |_| true).feature_levels.unwrap();
-        assert!(levels.supported >= 4);
-        let level = self.metric("flower_feature_level");
-        assert_eq!(f64::from(levels.current), level);
-        level
-    }
-
     fn open_watch(&self, partition: &str, expected: &str) -> TcpStream {
         let (line, body) = (
             format!("POST /v1/p/{partition}/watch"),
@@ -311,9 +303,7 @@ fn a_quota_follows_a_move_and_ends_with_its_partition() {
         );
     }
     first.ok("partition move free --group 1");
-    assert_eq!([first.level(), second.level()], [4.0, 2.0]);
     first.ok("partition move a --group 1");
-    assert_eq!(second.level(), 4.0);
     for node in [first, second] {
         node.is_full("a");
         node.open_watch("a", "watch-quota-exceeded");
@@ -355,11 +345,7 @@ fn a_quota_survives_a_failover_and_a_snapshot() {
     nodes[0].ok("partition create a");
     nodes[1].call("a", "add", json!({"n": 1, "times": 100}));
 
-    // A member that is down might run an older release.
     nodes[2].kill();
-    let up = &nodes[leader(&nodes, &[0, 1])];
-    up.fails("partition quota a --watches 1", "upgrade-required");
-    assert_eq!(up.level(), 2.0);
     let short_log = ["--snapshot-after-log-bytes", "1Mi"];
     nodes[2].restart(&short_log);
     let old = leader(&nodes, &[0, 1, 2]);
@@ -471,7 +457,6 @@ fn bad_quotas_change_nothing() {
     ] {
         node.fails(&format!("partition quota {command}"), reason);
     }
-    assert_eq!(node.level(), 2.0, "rollback is still possible");
     assert!(!node.ok("partition list").to_string().contains("quota"));
 
     for (options, quota) in [

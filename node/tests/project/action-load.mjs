@@ -117,7 +117,7 @@ test("a job that loses a heap that cannot be replayed is not retried", async (t)
 
 test("computing delays neither new calls nor the actions that waited on its thread", async (t) => {
   // The node is killed, so its data goes where the test removes it.
-  const endless = { TMPDIR: project(t, { keep: "" }, { packages: false }).path(""), FLOWER_LIMIT_BUILD_WALL_MS: "60000", FLOWER_LIMIT_GAS: "10000000" };
+  const endless = { TMPDIR: project(t, { keep: "" }, { packages: false }).path(""), FLOWER_LIMIT_WALL_MS: "60000", FLOWER_LIMIT_GAS: "10000000" };
   const { service, dev, call, requested } = await start(t, { ...memory(512), ...endless }, ["other"]);
   const waiting = call("other", "a/read", { tag: "a", pages: 1, pause: true });
   await arrived(service, "/pause", 1);

@@ -36,8 +36,6 @@ export async function startWithBackups(t, source, { groups = 1, data, port, env 
     ...dev,
     archive: backup.FLOWER_BACKUP_URL,
     archived,
-    /** The feature level of each group. */
-    levels: async () => (await reports()).map((report) => report.featureLevels.current),
     /** A time that separates the writes before this call from those after it. */
     async moment() {
       await sleep(20);

@@ -63,7 +63,7 @@ test("an action that is interrupted does not deny its writes", async (t) => {
     import { action, mutation } from "@flower/sdk";
     export const write = mutation(() => {});
     export const spin = action(async (ctx) => { await ctx.mutation(write).catch(() => {}); for (;;); });`;
-  const env = { FLOWER_LIMIT_WALL_MS: "1000", FLOWER_LIMIT_BUILD_WALL_MS: "1000", FLOWER_LIMIT_GAS: "1000000" };
+  const env = { FLOWER_LIMIT_WALL_MS: "1000", FLOWER_LIMIT_GAS: "1000000" };
   const { client } = await startDev(t, source, { env });
   const { code, message } = await client.action("spin").catch((error) => error);
   assert.equal(code, "budget");

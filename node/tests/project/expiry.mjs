@@ -113,12 +113,10 @@ test("existing, restored, imported and moved rows expire, even over a quota", as
   await dev.flower("export acme.ndjson --partition acme");
   await dev.flower("partition quota acme --stored-bytes 1");
   await assert.rejects(insert("acme", { name: "more" }), { code: "storage-quota-exceeded" });
-  assert.ok((await dev.levels()).every((level) => level < 5));
 
   assert.match(await dev.deploy(app()), /deletes its rows once 'until' has passed/);
   await onlyKept("_");
   await onlyKept("acme");
-  assert.equal((await dev.levels())[0], 5);
 
   await dev.flower("partition quota acme --stored-bytes 100000000");
   await insert("acme", { name: "newer" });

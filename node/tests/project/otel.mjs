@@ -62,7 +62,7 @@ test("spans follow the conventions for HTTP, and reach the receiver that OTEL_* 
     assert.deepEqual([root.traceState, (await span(trace, "commit")).traceState], [STATE, STATE]);
   }
   const refused = await span(await call("_/m/write"), "mutation write");
-  assert.deepEqual([refused.status, values(refused.attributes)["http.response.status_code"]], [{}, 400]);
+  assert.deepEqual([refused.status.code, values(refused.attributes)["http.response.status_code"]], [0, 400]);
 
   const [first, ...later] = exports();
   assert.ok(later.some(({ body }) => body === first.body));

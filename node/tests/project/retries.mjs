@@ -126,7 +126,6 @@ await test("steps and the idempotency key follow a job through deployments, move
     export const schedule = mutation((tx) => work.schedule(tx, { n: 1 }, { key: "job" }));
     export const job = query((db) => work.get(db, "job"));`;
   const [dev, other] = await Promise.all([2, 1].map((groups) => startDev(t, source("t.int()"), { groups })));
-  const levels = (cluster) => Promise.all((cluster === dev ? dev.nodes() : [other]).map(({ adminUrl }) => metric(adminUrl, "flower_feature_level")));
   const failure = (cluster, partition) =>
     eventually(async () => {
       const { dueAt, error } = await cluster.client.partition(partition).query("job", {}, { read: "fresh" });
@@ -139,23 +138,18 @@ await test("steps and the idempotency key follow a job through deployments, move
   };
 
   await dev.flower("partition create acme --group 0");
-  assert.ok((await levels(dev)).every((level) => level < 5));
   await dev.client.partition("acme").mutate("schedule");
   const first = await failure(dev, "acme");
   for (const uuid of first) assert.match(uuid, UUID);
-  assert.deepEqual((await levels(dev)).sort(), [4, 5]);
 
   await dev.deploy(source("t.int(0, 9)"));
   await dev.flower("partition move acme --to 1");
-  await eventually(async () => assert.deepEqual(await levels(dev), [5, 5]));
   assert.deepEqual(await retry(dev), first);
 
   const file = project(t, {}, { packages: false }).path("../export.ndjson");
   await dev.flower(`export --partition acme ${file}`);
   await other.flower("partition create acme --for-import");
-  assert.deepEqual(await levels(other), [4]);
   await other.flower(`import --partition acme ${file}`);
-  assert.deepEqual(await levels(other), [5]);
   assert.deepEqual(await retry(other), first);
 
   await Promise.all([dev, other].map(({ client }) => client.mutate("schedule")));

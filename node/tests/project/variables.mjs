@@ -38,15 +38,6 @@ await test("missing variables", async (t) => {
     assert.match((await db.action("tryEach"))[1].message, /\.env, line 3/);
     await othersWork();
   });
-
-  await t.test("an unquoted value of two lines gets one warning, without the value", async () => {
-    files.write(".env", `${dotenv(service)}SPARE=TUlJQg\nc2Vjb25k==\n`);
-    for (let n = 0; n < 2; n++) assert.equal((await db.action("settings"))[1], "TUlJQg");
-    await assert.rejects(db.action("leak"));
-    await until(() => output().includes("leaked"));
-    assert.equal(output().match(/the value of SPARE ends on line 3.* put quotes around/g).length, 1);
-    assert.doesNotMatch(output(), /c2Vjb25k/);
-  });
 });
 
 // On `flower serve`, because `flower dev` deploys again whenever .env changes.

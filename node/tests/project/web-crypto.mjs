@@ -20,7 +20,7 @@ export const run = action({ args, timeoutMs: 300_000 }, (_, { name, input }) => 
 test("crypto.subtle", async (t) => {
   const { path } = project(t, { "app.js": APP, "web-crypto.js": source("web-crypto.js") });
   const jose = await import(createRequire(path("app.js")).resolve("jose"));
-  const app = await start(path("app.js"), { env: { FLOWER_LIMIT_WALL_MS: "60000", FLOWER_LIMIT_BUILD_WALL_MS: "60000" } });
+  const app = await start(path("app.js"), { env: { FLOWER_LIMIT_WALL_MS: "60000" } });
   t.after(app.stop);
   const run = (name, input) => app.client.action("run", { name, input });
   const [ours, theirs] = [await run("generatePairs"), await uses.generatePairs()];

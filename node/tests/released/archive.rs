@@ -139,7 +139,7 @@ async fn a_stranger_refuses(archive: &Archive, store: &Path) {
     let origin = || std::fs::read(store.join(ORIGIN)).ok();
     let before = origin();
     let stranger = TestNode::fresh(backing_up_to(archive.sample, store)).await;
-    let consensus = &stranger.running.service().unwrap().consensus;
+    let consensus = &stranger.running.service().unwrap().group.consensus;
     let call = Bootstrap {
         fence: no_preconditions(),
         cluster: ClusterId("lab".into()),

@@ -52,11 +52,11 @@ async fn a_text_index_keeps_its_tokenizer_until_the_application_asks() {
     let dir = tempfile::tempdir().unwrap();
     let app = dir.path().join("app.js");
     let declared = r#"search: ["shop", "receipt"]"#;
-    for (declaration, matches, level) in [
-        (declared, 0, 4),
-        (r#"search: ["receipt"]"#, 0, 4),
-        (r#"search: ["receipt"], tokenizer: 2"#, 1, 5),
-        (r#"search: ["receipt"]"#, 1, 5),
+    for (declaration, matches) in [
+        (declared, 0),
+        (r#"search: ["receipt"]"#, 0),
+        (r#"search: ["receipt"], tokenizer: 2"#, 1),
+        (r#"search: ["receipt"]"#, 1),
     ] {
         let source = DDBD74A.source();
         std::fs::write(&app, source.replace(declared, declaration)).unwrap();
@@ -65,8 +65,7 @@ async fn a_text_index_keeps_its_tokenizer_until_the_application_asks() {
             .http
             .query("find", "fresh", json!({ "text": "acme widget" }));
         let found = found.await.ok().as_array().unwrap().len();
-        let levels = node.http.report().await.feature_levels.unwrap();
-        assert_eq!((found, levels.current), (matches, level), "{declaration}");
+        assert_eq!(found, matches, "{declaration}");
     }
 }
 

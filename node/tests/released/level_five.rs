@@ -1,10 +1,9 @@
 //! The records of feature level 5, as releases wrote them, still take effect: a file, an expiring row
 //! and a finished step. Each is checked in the data directory, the archive and the export.
 
-use flower_api::{
-    ClusterId, GroupId,
-    admin::{AdminApi, Bootstrap},
-};
+use flower_api::request::Request;
+use flower_api::requests;
+use flower_api::{ClusterId, GroupId, admin::Bootstrap};
 use serde_json::{Value, json};
 
 use super::sample::{DUE_MS, LEVEL_FIVE, Sample, admin, file_url, records, rows, until_ready};
@@ -117,7 +116,7 @@ fn import(sample: Sample, node: &common::Node) {
         size: 1,
     };
     let admin = node.admin();
-    wait(node.admin_client().bootstrap(&admin, &call)).unwrap();
+    wait(requests::Bootstrap.send(&node.admin_client(), &admin, &call)).unwrap();
     let file = sample.file("export.ndjson");
     common::json(&["import", file.to_str().unwrap(), "--admin-url", &admin.0]);
 }

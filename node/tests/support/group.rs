@@ -14,7 +14,7 @@ use super::{TestNode, no_preconditions, until};
 pub async fn transfer(from: &TestNode, to: &TestNode) {
     until("the successor leads", async || {
         from.http.admin_post(path::TRANSFER, &of(member(to))).await;
-        to.running.service().unwrap().router.leads()
+        to.running.service().unwrap().group.router.leads()
     })
     .await;
 }
@@ -38,12 +38,13 @@ pub async fn form(nodes: impl IntoIterator<Item = &TestNode>, app: &str) {
             .running
             .service()
             .unwrap()
+            .group
             .consensus
             .listening()
             .to_string(),
     };
     let formation = Formation {
-        admin: &AdminClient::new(None),
+        admin: &AdminClient::default(),
         nodes: nodes.iter().map(addresses).collect(),
     };
     let cluster = ClusterId("cluster".into());
@@ -62,5 +63,5 @@ fn of(member: MemberId) -> OfMember {
 }
 
 pub fn member(node: &TestNode) -> MemberId {
-    node.running.service().unwrap().consensus.me().member
+    node.running.service().unwrap().group.consensus.me().member
 }

@@ -40,7 +40,14 @@ fn isolate(deployment: &Arc<Deployment>) -> Isolate {
 impl Database {
     fn new() -> Self {
         let mut view = MemoryView::default();
-        let manifest = inspect(APP, &Limits::default(), &Deadline::never(), flower_engine::js::Origin::New).unwrap().manifest;
+        let manifest = inspect(
+            APP,
+            &Limits::default(),
+            &Deadline::never(),
+            flower_engine::js::Origin::New,
+        )
+        .unwrap()
+        .manifest;
         let planned = deploy::plan_deployment(&view, APP, manifest, None, Revision(1)).unwrap();
         view.apply(&planned.patch);
         let deployment = deploy::current(&view).unwrap().unwrap();

@@ -98,7 +98,7 @@ pub const SETTINGS: Target = Target {
     },
     run: |input| {
         let text = String::from_utf8_lossy(input);
-        flower_runtime::env::external::parse_dotenv(&text).is_ok()
+        flower_runtime::env::parse_dotenv(&text).is_ok()
             | text.parse::<flower_api::egress::Policy>().is_ok()
     },
 };
@@ -162,7 +162,7 @@ fn log_records() -> Vec<LogRecord> {
 }
 
 fn sample_snapshot(format: Option<StorageFormat>) -> Vec<u8> {
-    let disk = Arc::new(SimDisk::new(1).with_storage_format(format));
+    let disk = Arc::new(SimDisk::new(1).with_dense(format.is_some()));
     let (mut state, _) = State::open(disk.clone(), 2 << 20, 0).unwrap();
     for record in log_records().into_iter().take(1) {
         state.apply(record.position, &record.payload).unwrap();

@@ -23,7 +23,7 @@ impl OwnHeap {
     pub fn reserve(group: &Group, partition: &Partition, bytes: u64, ceiling: u64) -> Option<Self> {
         let account = group.env.memory();
         let heap_limit = group.settings.limits.heap_bytes;
-        let needed = (2 * bytes + group.options.app.body_bytes as u64).min(heap_limit);
+        let needed = (2 * bytes + group.settings.actions.body_bytes as u64).min(heap_limit);
         account.set_ceiling(Owner::OwnHeaps, ceiling);
         Some(Self {
             memory: account.try_reserve(Owner::OwnHeaps, Some(partition), needed)?,

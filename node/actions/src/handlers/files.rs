@@ -179,8 +179,8 @@ impl Access<'_> {
             .actions
             .node
             .group
-            .options
-            .app
+            .settings
+            .actions
             .public_url
             .as_ref();
         let base = base.ok_or_else(|| {

@@ -6,6 +6,7 @@ use tokio_util::sync::CancellationToken;
 
 /// A body that arrives in chunks. It ends with an error unless it is complete.
 pub struct Source {
+    /// The bytes, in order.
     pub chunks: ResponseBody,
     /// Its length, if that is known.
     pub length: Option<u64>,
@@ -14,7 +15,7 @@ pub struct Source {
 impl Source {
     /// Fails if the body has another length. The last chunk is held back until that is certain,
     /// because a receiver that counts bytes would take it for the end.
-    pub fn with_length(self, length: u64) -> Self {
+    pub(crate) fn with_length(self, length: u64) -> Self {
         let wrong = move || format!("the body does not have its Content-Length of {length} bytes");
         let state = (self.chunks.fuse(), length);
         let chunks = stream::try_unfold(state, move |(mut chunks, left)| async move {

@@ -53,7 +53,7 @@ pub struct CanaryInfo {
     pub calls: f64,
     /// Those of them that the application failed. Declared faults are not errors.
     pub errors: f64,
-    /// Those of the calls that ran an action or an endpoint; 0 before version 0.3.0.
+    /// Those of the calls that ran an action or an endpoint.
     #[serde(default)]
     pub actions: f64,
     /// The errors among those.

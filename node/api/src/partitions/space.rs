@@ -65,7 +65,7 @@ pub struct Volume {
 }
 
 impl Volume {
-    /// The volume in a report. For version 0.2.0 and earlier, no page counts as reusable.
+    /// The volume in a report. If the node has not measured it, no page counts as reusable.
     pub fn of(report: &Report) -> Self {
         let resources = report.resources.unwrap_or_default();
         let is_dense = resources.storage_format == Some(StorageFormat::Dense);

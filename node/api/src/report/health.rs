@@ -30,6 +30,7 @@ pub struct Health {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Fault {
+    /// What has failed.
     pub kind: FaultKind,
     /// How long it has lasted.
     pub seconds: u64,
@@ -85,7 +86,9 @@ impl FaultKind {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Withdraw {
+    /// The member that the caller means, as a precondition.
     pub member: MemberId,
+    /// Why it is to stop serving.
     pub reason: WithdrawalReason,
     /// The time from now after which it lapses. It replaces that of an earlier request.
     pub seconds: u64,

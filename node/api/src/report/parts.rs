@@ -15,6 +15,7 @@ const LISTED: usize = 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PartKind {
+    /// The rows of a table.
     Table,
     /// An index of a table or of a derived value, with its maintained totals.
     Index,
@@ -22,6 +23,7 @@ pub enum PartKind {
     Derived,
     /// A timer's or a queue's jobs, with their indexes.
     Jobs,
+    /// The outcomes of mutations, which are kept for retries.
     Receipts,
     /// Bundles, and the records of deployments, partitions and restores.
     Metadata,
@@ -31,6 +33,7 @@ pub enum PartKind {
 }
 
 impl PartKind {
+    /// Its name in metrics and tables.
     pub fn name(self) -> &'static str {
         match self {
             Self::Table => "table",
@@ -47,6 +50,7 @@ impl PartKind {
 /// The size of one part.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
+    /// What it holds.
     pub kind: PartKind,
     /// Such as `orders`, `orders.byCustomer` or `queue emails`. Empty if the kind has one part.
     pub name: String,
@@ -81,6 +85,7 @@ impl FromIterator<Part> for Parts {
 }
 
 impl Parts {
+    /// The stored bytes of all parts.
     pub fn bytes(&self) -> u64 {
         self.0.iter().map(|part| part.bytes).sum()
     }
@@ -124,6 +129,7 @@ pub struct MeasurePartition {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionPage {
+    /// The sizes in this page.
     pub parts: Parts,
     /// Absent on the last page.
     pub next: Option<String>,

@@ -91,8 +91,12 @@ mod tests {
         for (name, least, two_threads) in [("standard", 250, 512), ("small", 128, 256)] {
             let load = Workload::of_variables(|key| (key == "FLOWER_PROFILE").then_some(name));
             for mib in (least..4_096).step_by(3).chain([65_536]) {
-                let plan =
-                    Profile::named(Some(name)).split(mib * MIB, CachePolicy::default(), load);
+                let plan = Profile::named(Some(name)).split(
+                    mib * MIB,
+                    CachePolicy::default(),
+                    load,
+                    false,
+                );
                 let plan = plan.unwrap();
                 let actions = ActionPlan::of(&plan, load.workers, load.heap_bytes);
                 let bytes = actions.total_bytes + actions.threads as u64 * load.heap_bytes;

@@ -50,7 +50,6 @@ impl Profile {
                 ("limit-bundle", "1Mi"),
                 ("limit-bytes-read", "4Mi"),
                 ("limit-bytes-written", "2Mi"),
-                ("limit-build-bytes-written", "4Mi"),
                 ("limit-unread", "4Mi"),
                 ("limit-watch-step", "2Mi"),
                 ("limit-watches", "128"),
@@ -84,24 +83,11 @@ impl Profile {
         }
     }
 
-    /// Like [`super::split`], for this profile.
+    /// Splits `limit` bytes. With `files`, the fixed part includes [`super::files_bytes`].
     ///
     /// # Errors
-    /// If the limit is too small.
+    /// `CannotFit`, with the breakdown and the smallest sufficient limit.
     pub fn split(
-        self,
-        limit: u64,
-        policy: CachePolicy,
-        load: Workload,
-    ) -> Result<MemoryPlan, CannotFit> {
-        self.split_for(limit, policy, load, false)
-    }
-
-    /// Like [`Self::split`]. With `files`, the fixed part includes [`super::files_bytes`].
-    ///
-    /// # Errors
-    /// If the limit is too small.
-    pub fn split_for(
         self,
         limit: u64,
         policy: CachePolicy,
@@ -126,7 +112,7 @@ impl Profile {
         Ok(self.trimmed(plan, policy, pages))
     }
 
-    /// Like [`super::resplit`], for this profile.
+    /// Splits a new limit for a running node; `None` if too little is left for its caches.
     pub fn resplit(
         self,
         running: &MemoryPlan,
@@ -156,7 +142,7 @@ mod tests {
     #[test]
     fn the_default_settings_fit_250_mib() {
         let load = Workload::of_variables(|_| None::<&str>);
-        let split = |mib| Profile::Standard.split(mib * MIB, CachePolicy::default(), load);
+        let split = |mib| Profile::Standard.split(mib * MIB, CachePolicy::default(), load, false);
         let plan = split(250).unwrap();
         assert_eq!(plan.planned_bytes() + plan.headroom_bytes, 250 * MIB);
         assert_eq!(split(256).unwrap().page_cache_bytes, 16 * MIB);
@@ -166,12 +152,14 @@ mod tests {
     #[test]
     fn files_fit_the_smallest_limits_and_a_refusal_names_a_sufficient_one() {
         let (policy, load) = (CachePolicy::default(), Workload::default());
-        let split = |limit, load| Profile::Standard.split_for(limit, policy, load, true);
-        let without = Profile::Standard.split(250 * MIB, policy, load).unwrap();
+        let split = |limit, load| Profile::Standard.split(limit, policy, load, true);
+        let without = Profile::Standard
+            .split(250 * MIB, policy, load, false)
+            .unwrap();
         let fixed_bytes = split(250 * MIB, load).unwrap().fixed_bytes;
         assert_eq!(fixed_bytes, without.fixed_bytes + 6 * MIB);
         let small = Workload::of_variables(|name| (name == "FLOWER_PROFILE").then_some("small"));
-        let plan = Profile::Small.split_for(128 * MIB, policy, small, true);
+        let plan = Profile::Small.split(128 * MIB, policy, small, true);
         assert!(plan.is_ok());
         let many = Workload {
             workers: 30,
@@ -186,8 +174,8 @@ mod tests {
         let load = Workload::of_variables(|name| (name == "FLOWER_PROFILE").then_some("small"));
         assert_eq!((load.workers, load.heap_bytes), (2, 8 * MIB));
         let (limit, policy) = (128 * MIB, CachePolicy::default());
-        assert!(Profile::Standard.split(limit, policy, load).is_err());
-        let plan = Profile::Small.split(limit, policy, load).unwrap();
+        assert!(Profile::Standard.split(limit, policy, load, false).is_err());
+        let plan = Profile::Small.split(limit, policy, load, false).unwrap();
         assert_eq!(plan.planned_bytes() + plan.headroom_bytes, limit);
 
         assert_eq!(plan.page_cache_bytes + plan.value_cache_bytes, 10 * MIB);

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 /// How long a failure is reported before the same request starts another attempt.
 const FAILURE_TTL: Duration = Duration::from_secs(10);
 
+/// A shared handle on one job's progress.
 #[derive(Clone, Default)]
 pub struct Tracker(Arc<Mutex<Tracked>>);
 
@@ -20,18 +21,22 @@ struct Tracked {
 }
 
 impl Tracker {
+    /// The progress now.
     pub fn get(&self) -> Job {
         self.0.lock().job.clone()
     }
 
+    /// Whether the job has yet to end.
     pub fn is_running(&self) -> bool {
         self.0.lock().job.phase == Phase::Running
     }
 
+    /// Changes the progress.
     pub fn update(&self, change: impl FnOnce(&mut Job)) {
         change(&mut self.0.lock().job);
     }
 
+    /// Records the job's end.
     pub fn finish(&self, result: &anyhow::Result<()>) {
         self.update(|job| match result {
             Ok(()) => (job.phase, job.done_bytes) = (Phase::Completed, job.total_bytes),

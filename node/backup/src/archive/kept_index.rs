@@ -94,7 +94,7 @@ impl Entry {
         self.pins.iter().find(|pin| pin.name == name)
     }
 
-    pub fn set_pin(&mut self, pin: Pin) {
+    pub(crate) fn set_pin(&mut self, pin: Pin) {
         self.pins.retain(|other| other.name != pin.name);
         self.pins.push(pin);
     }
@@ -206,7 +206,7 @@ impl KeptFolder {
         self.data(id).child(&format!("g{group}"))
     }
 
-    pub fn data_path(&self, id: Pair) -> String {
+    pub(crate) fn data_path(&self, id: Pair) -> String {
         self.cluster
             .path(&format!("{KEPT_PREFIX}{}", stem(id)))
             .into()
@@ -216,7 +216,7 @@ impl KeptFolder {
         self.cluster.child(DUPLICATE_LISTS).child(&stem(id))
     }
 
-    pub fn duplicate_lists(&self, id: Pair, group: usize) -> Folder {
+    pub(crate) fn duplicate_lists(&self, id: Pair, group: usize) -> Folder {
         self.duplicates(id).child(&format!("g{group}"))
     }
 
@@ -310,7 +310,7 @@ impl KeptFolder {
         Ok(())
     }
 
-    pub async fn lost_objects(&self, entry: &Entry) -> Result<Option<String>> {
+    pub(crate) async fn lost_objects(&self, entry: &Entry) -> Result<Option<String>> {
         for (number, group) in entry.groups().iter().enumerate() {
             let folder = self.group(entry.id, number);
             let (parts, lists) = (folder.child(PARTS), folder.child(FILES));
@@ -333,11 +333,11 @@ impl KeptFolder {
         self.index.put(&document_name(id, suffix), bytes).await
     }
 
-    pub async fn put_record(&self, id: Pair, record: &Record) -> Result<()> {
+    pub(crate) async fn put_record(&self, id: Pair, record: &Record) -> Result<()> {
         self.put(id, RECORD, format::encode(record)?).await
     }
 
-    pub async fn put_pin(&self, id: Pair, pin: &Pin) -> Result<()> {
+    pub(crate) async fn put_pin(&self, id: Pair, pin: &Pin) -> Result<()> {
         let hash = hex::encode(&Sha256::digest(&pin.name)[..16]);
         let suffix = format!("{PIN}{hash}.json");
         self.put(id, &suffix, format::encode(pin)?).await
@@ -348,7 +348,7 @@ impl KeptFolder {
         self.put(id, marker, format::encode(&())?).await
     }
 
-    pub async fn delete_document(&self, id: Pair, suffix: &str) -> Result<()> {
+    pub(crate) async fn delete_document(&self, id: Pair, suffix: &str) -> Result<()> {
         let wanted = document_name(id, suffix);
         self.index.delete(move |name| name == wanted).await
     }

@@ -71,6 +71,7 @@ impl Backups {
         })
     }
 
+    /// The kept snapshots of the archive.
     pub async fn kept(&self) -> Result<Vec<KeptSnapshot>, Problem> {
         let index = KeptLedger::new(self.archive()?)
             .index()

@@ -44,7 +44,9 @@ const FILES_UNPROTECTED: &str = "the partition has files, and the sweep does not
 
 /// A partition, with the metadata of the group that held it. Drop it on the disk thread.
 pub struct Archived {
+    /// The state at that time.
     pub state: Readable,
+    /// Where in the archive it is from.
     pub restored: Restored,
     /// The partition's stored bytes.
     pub bytes: u64,

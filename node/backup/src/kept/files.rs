@@ -45,11 +45,8 @@ impl Lister {
     }
 
     /// The next list; `None` after the last. Blocks on the disk.
-    pub fn next_list(&mut self, group: &dyn View) -> Result<Option<FileList>> {
+    pub(crate) fn next_list(&mut self, group: &dyn View) -> Result<Option<FileList>> {
         let mut list = FileList::default();
-        if !files::are_enabled(group)? {
-            return Ok(None);
-        }
         while list.objects.len() + list.partitions.len() < LIST_ENTRIES
             && let Some(partition) = self.remaining.last()
         {

@@ -78,11 +78,11 @@ impl PromotionWatch {
                 None => warn!("the standby's promotion was cancelled; accepting writes"),
             }
         }
-        // An older release would ignore the record, so a planned promotion waits for this level.
-        let level = FeatureLevel::WORKFLOWS;
+        // A planned promotion waits for this level, below which a member may ignore the record.
+        let level = FeatureLevel::BASELINE;
         let reached = prepare::number(&*archive.consensus.view(), meta::FEATURE_LEVEL)?;
         if wanted.is_some() && reached < level.0.into() {
-            let raised = archive.consensus.raise_feature_level(level).await;
+            let raised = archive.consensus.members().raise_feature_level(level).await;
             raised
                 .map_err(|problem| anyhow!("the standby's promotion waits: {}", problem.detail))?;
             self.commit(Command::Mark(Mark::FeatureLevel(level)))

@@ -5,6 +5,7 @@ use object_store::path::Path;
 
 use super::{Client, Purpose};
 
+/// The result of a request to a store.
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// A failed request. Its text is for operators, not for end users.
@@ -15,6 +16,7 @@ pub struct Error {
     why: String,
 }
 
+/// The class of a failure, which decides whether a retry can help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {
     /// The failure may pass.
@@ -23,6 +25,7 @@ pub enum ErrorKind {
     Denied,
     /// The object is in an archive class, from which it cannot be read directly.
     Cold,
+    /// Any other failure.
     Other,
 }
 

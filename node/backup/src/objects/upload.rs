@@ -16,6 +16,7 @@ use super::{Client, Result};
 const BUFFERED_BYTES: usize = 16 << 10;
 
 impl Client {
+    /// Writes a whole object.
     pub async fn put(&self, path: &Path, bytes: Bytes) -> Result<()> {
         let mut writer = Writer::new(self, &bytes);
         while let Err(error) = writer.store.put(path, bytes.clone().into()).await {
@@ -94,6 +95,7 @@ pub struct Multipart {
 }
 
 impl Multipart {
+    /// Adds the next part.
     pub async fn put(&mut self, part: Bytes) -> Result<()> {
         let client = self.client.clone();
         let failed = client.failed("write", &self.path);
@@ -115,6 +117,7 @@ impl Multipart {
         upload.put_part(part.into()).await
     }
 
+    /// Makes the object visible.
     pub async fn complete(&mut self) -> Result<()> {
         let Some(upload) = &mut self.upload else {
             return self.client.put(&self.path, Bytes::new()).await;

@@ -106,7 +106,7 @@ impl Plan {
         let disk = env.disk.clone();
         let partition = self.partition.clone();
         let start = move || {
-            let mut receiving = Receiving::start(disk, PAGE_CACHE_BYTES)?.preferring_checksums();
+            let mut receiving = Receiving::start(disk, PAGE_CACHE_BYTES)?;
             if let Some(partition) = partition {
                 receiving = receiving.selecting(partition);
             }

@@ -26,7 +26,7 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(20);
 /// promotion does without it. Replicated buckets deliver objects out of order.
 const GRACE: Duration = Duration::from_secs(15);
 const SOURCE_IS_OPEN: &str = "waiting for the source to stop accepting writes and archive the last \
-    ones. Its backups must work, and all its members must run version 0.3.0 or later. Force the \
+    ones. Its backups must work. Force the \
     promotion only if it is lost";
 
 /// The timeline and log index of each other group.

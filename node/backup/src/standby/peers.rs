@@ -26,6 +26,7 @@ pub(super) const PAGE: usize = 256;
 const RESPONSE_BYTES: usize = 256 * PAGE;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Asks a follower for its partition records.
 #[derive(Serialize, Deserialize)]
 pub struct InspectionRequest {
     cluster: ClusterId,
@@ -34,6 +35,7 @@ pub struct InspectionRequest {
     partitions: Vec<String>,
 }
 
+/// A follower's partition records.
 #[derive(Serialize, Deserialize)]
 pub struct Inspection {
     position: (u32, u64),

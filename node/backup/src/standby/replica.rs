@@ -95,7 +95,7 @@ impl Replica {
         let successor = successor
             .map(|bytes| Successor::decode(&bytes))
             .transpose()?;
-        let is_binding = self.number(meta::FEATURE_LEVEL)? >= FeatureLevel::WORKFLOWS.0.into();
+        let is_binding = self.number(meta::FEATURE_LEVEL)? >= FeatureLevel::BASELINE.0.into();
         Ok(Progress {
             index: self.position().1,
             revision: self.revision(),

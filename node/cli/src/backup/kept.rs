@@ -2,7 +2,7 @@
 
 use clap::Args;
 use flower_api::{
-    admin::{AdminApi, AdminError, Endpoint},
+    admin::{AdminError, Endpoint},
     backup::kept::{KeptSnapshot, PinSnapshot, ReleaseSnapshot},
     request::Request,
     requests,
@@ -53,9 +53,11 @@ pub(super) async fn pin(args: PinArgs, output: Output) -> Result<(), Failure> {
         .await
         .is_ok_and(|all| all.iter().any(is_named));
     let begun_ms = RealClock::new().wall_ms();
-    let job = complete("Pinning", || client.pin_snapshot(&at, &call))
-        .await?
-        .job;
+    let job = complete("Pinning", || {
+        requests::PinSnapshot.send(&client, &at, &call)
+    })
+    .await?
+    .job;
     let at_ms = job.snapshot.as_ref().map_or(begun_ms, |state| state.at_ms);
     let existed = was_pinned || (call.time_ms.is_none() && at_ms + CLOCK_TOLERANCE_MS < begun_ms);
     if existed {

@@ -1,10 +1,9 @@
 //! `flower backup mark-moved`.
 
 use clap::Args;
-use flower_api::{
-    admin::AdminApi,
-    backup::moved::{MarkMoved, Moved},
-};
+use flower_api::backup::moved::{MarkMoved, Moved};
+use flower_api::request::Request;
+use flower_api::requests;
 
 use crate::{AdminTarget, Failure, Output, print};
 
@@ -23,7 +22,9 @@ pub(super) struct MovedArgs {
 pub(super) async fn mark(args: MovedArgs, output: Output) -> Result<(), Failure> {
     let (client, at) = args.at.client()?;
     let moved = (!args.clear).then_some(Moved { to: args.to });
-    let done = client.mark_moved(&at, &MarkMoved { moved }).await?;
+    let done = requests::MarkMoved
+        .send(&client, &at, &MarkMoved { moved })
+        .await?;
     if output == Output::Json {
         return print::json(&done);
     }

@@ -1,26 +1,30 @@
-//! Connections to `http://` and `https://` URLs for the command-line tools.
+//! How the command-line tools verify a node's certificate.
 
 use std::{
     path::PathBuf,
-    sync::{Arc, OnceLock},
-    task::{Context, Poll},
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
-use flower_runtime::{
-    env::{
-        Fut,
-        tls::{self, files},
+use flower_runtime::env::tls::{self, files};
+use reqwest::{Client, Url, redirect, retry};
+use rustls::{
+    DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    client::{
+        WebPkiServerVerifier,
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
-    net::dial::Dialed,
+    pki_types::{CertificateDer, ServerName, UnixTime},
 };
-use http::Uri;
-use hyper_util::{client::legacy::connect::HttpConnector, rt::TokioIo};
-use rustls::{ClientConfig, RootCertStore};
-use tower::BoxError;
 
-/// Applies to the TCP and the TLS handshake separately.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Includes the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+static SYSTEM_ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    roots.into()
+});
 
 /// Flags for verifying a node's certificate.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -55,7 +59,7 @@ impl TlsArgs {
     /// # Errors
     /// If it is unreadable or holds no certificate.
     pub fn connector(&self) -> Result<Connector, String> {
-        let mut config = OnceLock::new();
+        let mut trusted = None;
         let local = self
             .tls_dir
             .as_ref()
@@ -64,66 +68,95 @@ impl TlsArgs {
             let bytes = files::read(path).map_err(|error| format!("--ca-file: {error}"))?;
             let roots = files::certificates(&bytes).and_then(|all| files::roots(&all));
             let roots = roots.map_err(|why| format!("--ca-file {}: {why}", path.display()))?;
-            config = trusting(roots).into();
+            trusted = Some(Arc::new(roots));
         }
         Ok(Connector {
-            config: Arc::new(config),
+            roots: trusted,
             server_name: self.tls_server_name.clone(),
             local_name: self.advertise.as_deref().map(tls::host).map(Into::into),
         })
     }
 }
 
-/// Opens connections. The default trusts the system's CAs, which it loads on first use.
+/// What to trust. The default is the system's CAs.
 #[derive(Debug, Clone, Default)]
 pub struct Connector {
-    config: Arc<OnceLock<Arc<ClientConfig>>>,
+    roots: Option<Arc<RootCertStore>>,
     server_name: Option<String>,
     local_name: Option<String>,
 }
 
-fn trusting(roots: RootCertStore) -> Arc<ClientConfig> {
-    let builder = flower_runtime::env::tls::files::client_builder().with_root_certificates(roots);
-    builder.with_no_client_auth().into()
+impl Connector {
+    /// A client for `url` that connects directly, and neither retries nor follows redirects.
+    pub(super) fn client(&self, url: &Url) -> Result<Client, Box<dyn std::error::Error>> {
+        let client = Client::builder()
+            .no_proxy()
+            .no_decompression()
+            .http1_only()
+            .redirect(redirect::Policy::none())
+            .retry(retry::never())
+            .connect_timeout(CONNECT_TIMEOUT);
+        if url.scheme() == "http" {
+            return Ok(client.tls_certs_only([]).build()?);
+        }
+        let host = url.host_str().unwrap_or_default();
+        let local = self.local_name.as_deref().filter(|_| host == "127.0.0.1");
+        let name = tls::server_name(self.server_name.as_deref().or(local).unwrap_or(host))?;
+        let roots = self.roots.clone().unwrap_or_else(|| SYSTEM_ROOTS.clone());
+        let builder = files::client_builder();
+        let chain =
+            WebPkiServerVerifier::builder_with_provider(roots, builder.crypto_provider().clone())
+                .build()
+                .map_err(|_| "the system trusts no CA; name one with --ca-file")?;
+        let verifier = Arc::new(Named { name, chain });
+        let config = builder
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
+        Ok(client
+            .tls_backend_preconfigured(config.with_no_client_auth())
+            .build()?)
+    }
 }
 
-fn trusting_system() -> Arc<ClientConfig> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    trusting(roots)
+/// The usual verification, for a name that may differ from the URL's host.
+#[derive(Debug)]
+struct Named {
+    name: ServerName<'static>,
+    chain: Arc<WebPkiServerVerifier>,
 }
 
-impl tower_service::Service<Uri> for Connector {
-    type Response = TokioIo<Dialed>;
-    type Error = BoxError;
-    type Future = Fut<'static, Result<Self::Response, BoxError>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
-        Poll::Ready(Ok(()))
+impl ServerCertVerifier for Named {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+        _host: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        self.chain
+            .verify_server_cert(leaf, others, &self.name, ocsp, now)
     }
 
-    fn call(&mut self, to: Uri) -> Self::Future {
-        let this = self.clone();
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        Box::pin(async move {
-            let stream = tcp.call(to.clone()).await?.into_inner();
-            if to.scheme_str() != Some("https") {
-                return Ok(TokioIo::new(Dialed(Box::new(stream))));
-            }
-            let config = this.config.get_or_init(trusting_system).clone();
-            let local = this.local_name.filter(|_| to.host() == Some("127.0.0.1"));
-            let name = this
-                .server_name
-                .as_deref()
-                .or(local.as_deref())
-                .or(to.host());
-            let handshake = tls::connect(config, name.unwrap_or_default(), stream);
-            let stream = tokio::time::timeout(CONNECT_TIMEOUT, handshake).await;
-            let stream = stream.map_err(|_| "the TLS handshake timed out")??;
-            Ok(TokioIo::new(Dialed(stream)))
-        })
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chain.verify_tls12_signature(message, leaf, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chain.verify_tls13_signature(message, leaf, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.chain.supported_verify_schemes()
     }
 }

@@ -4,9 +4,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     ClusterId,
-    admin::{AdminApi, Endpoint},
+    admin::Endpoint,
     formation::{Addresses, Formation},
     ids::GroupId,
     partitions::{GroupAddresses, NodeAddress, SetGroups},
@@ -22,7 +24,7 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// Returns when every node is a ready voter of a registered group.
 pub(super) async fn cluster(nodes: &[Node]) -> Result<()> {
-    let client = &AdminClient::new(None);
+    let client = &AdminClient::default();
     let started = retry(async || reports(client, nodes).await).await?;
     for Report { identity, .. } in &started {
         if let Some(why) = &identity.broken {
@@ -93,7 +95,7 @@ async fn reports(client: &AdminClient, nodes: &[Node]) -> Result<Vec<Report>> {
     Ok(try_join_all(
         nodes
             .iter()
-            .map(async |node| client.report(&admin(node)).await),
+            .map(async |node| requests::GetReport.send(client, &admin(node), &()).await),
     )
     .await?)
 }
@@ -114,6 +116,6 @@ async fn register(client: &AdminClient, groups: &[&[Node]]) -> Result<()> {
     let reports = reports(client, groups[0]).await?;
     let leader = reports.iter().position(|one| one.role == Role::Leader);
     let at = admin(&groups[0][leader.context("group 0 has no leader")?]);
-    client.set_groups(&at, &call).await?;
+    requests::SetGroups.send(client, &at, &call).await?;
     Ok(())
 }

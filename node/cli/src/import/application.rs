@@ -58,7 +58,14 @@ pub(super) async fn after_root_import(
     at: &Endpoint,
     before: Option<String>,
 ) -> Option<String> {
-    let (before, now) = (before?, client.deployment(at).await.ok()??.hash);
+    let (before, now) = (
+        before?,
+        requests::GetDeployment
+            .send(client, at, &())
+            .await
+            .ok()??
+            .hash,
+    );
     let replaced = (before != now).then(|| {
         format!(
             "the cluster now runs the export's application ({now:.12}) instead of {before:.12}; \
@@ -87,7 +94,6 @@ pub(super) async fn unordered_migrations(client: &AdminClient, at: &Endpoint) ->
     Gaps::explain_unordered(&gaps(client, at).await?.unordered)
 }
 
-/// `None` from an older release.
 async fn gaps(client: &AdminClient, at: &Endpoint) -> Option<Gaps> {
     requests::GetMigrationGaps.send(client, at, &()).await.ok()
 }

@@ -6,6 +6,8 @@ use std::{
     path::Path,
 };
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     PartitionId,
     expiry::{Candidate, ExpiredRows},
@@ -36,7 +38,11 @@ pub(super) async fn warning(
     let mut rules = ExpiryRules::of(&bundle.manifest);
     let mut expired = ExpiredRows::default();
     if partition != PartitionId::ROOT {
-        match crate::poll::retrying(REACH, sender.retry_limit, || cluster.deployment(at)).await {
+        match crate::poll::retrying(REACH, sender.retry_limit, || {
+            requests::GetDeployment.send(&cluster, at, &())
+        })
+        .await
+        {
             Ok(Some(active)) => {
                 rules = ExpiryRules::after_catch_up(&bundle.manifest, &active.manifest)
             }

@@ -13,7 +13,7 @@ use std::{
 use flower_group::{metrics::Metrics, users::tokens::Tokens};
 use flower_raft::{ConsensusSettings, node::NodeSettings};
 use flower_runtime::{
-    config::{ServeSettings, Settings},
+    config::ServeSettings,
     env::{Env, Fatal, tls::Tls},
     info, warn,
 };
@@ -58,11 +58,7 @@ async fn open_disk(data: &Path, lock_timeout: Duration) -> io::Result<RealDisk> 
 ///
 /// # Errors
 /// When the directory cannot be used, or the system gives no randomness.
-pub(crate) async fn parts(
-    prepared: Prepared,
-    settings: &Settings,
-    lock_timeout: Duration,
-) -> Result<Parts, Fatal> {
+pub(crate) async fn parts(prepared: Prepared, lock_timeout: Duration) -> Result<Parts, Fatal> {
     let Prepared {
         config,
         plan,
@@ -70,16 +66,13 @@ pub(crate) async fn parts(
         tokens,
         ..
     } = prepared;
-    tokens.set_provider(settings.provider.clone());
     let disk = open_disk(&config.data, lock_timeout).await.map_err(|e| {
         Fatal::new(format!(
             "cannot use data directory {}: {e} [setting: FLOWER_DATA]",
             config.data.display()
         ))
     })?;
-    let disk = disk
-        .with_storage_format(settings.storage_format)
-        .with_storage_checksums(settings.storage_checksums);
+    let disk = disk.with_dense(config.wants_dense);
     let mut env = Env::real(Arc::new(disk)).map_err(|e| {
         Fatal::new(format!(
             "cannot read the system's random number generator: {e}"
@@ -131,6 +124,7 @@ pub(crate) async fn parts(
         metrics: Arc::new(Metrics::new()),
         meter,
         plan: Some(plan),
+        revocations_dir: Some(config.data.clone()),
     })
 }
 

@@ -1,11 +1,8 @@
 //! The other groups in `flower status`.
 
-use flower_api::{
-    GroupId,
-    admin::{AdminApi, Endpoint},
-    partitions::GroupAddresses,
-    report::Report,
-};
+use flower_api::request::Request;
+use flower_api::requests;
+use flower_api::{GroupId, admin::Endpoint, partitions::GroupAddresses, report::Report};
 use futures::{
     FutureExt,
     future::{join_all, select_ok},
@@ -46,7 +43,13 @@ pub(super) async fn others(
 async fn other(client: &AdminClient, scheme: &str, group: &GroupAddresses) -> OtherGroup {
     let reports = group.nodes.iter().map(|node| {
         let at = Endpoint(format!("{scheme}://{}", node.admin));
-        async move { client.report(&at).await.map(|report| (report, at)) }.boxed()
+        async move {
+            requests::GetReport
+                .send(client, &at, &())
+                .await
+                .map(|report| (report, at))
+        }
+        .boxed()
     });
     match select_ok(reports).await {
         Ok(((report, at), _)) => OtherGroup::Reached(Box::new(gather(client, report, &at).await)),

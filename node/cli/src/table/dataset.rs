@@ -148,13 +148,7 @@ impl Run<'_> {
     async fn copy_partition(&self, partition: &Partition) -> Result<(), Failure> {
         let attempt = async || self.attempt(partition).await;
         let copied = retrying(self.export.timeout, &self.bar, attempt).await;
-        copied.map_err(|failure| {
-            let advice = match failure.is(code::MALFORMED) {
-                true => "\n  --tables needs release 0.4.0 or later on every node",
-                false => "",
-            };
-            failure.reworded(|why| format!("partition {partition}: {why}{advice}"))
-        })
+        copied.map_err(|failure| failure.reworded(|why| format!("partition {partition}: {why}")))
     }
 
     /// Downloads a partition into a temporary file, and adds it to the export once it is complete.
@@ -162,7 +156,7 @@ impl Run<'_> {
         let Export { tables, read, .. } = self.export;
         let parameters = format!("tables={}", Vec::from_iter(tables.clone()).join(","));
         let client = self.client.clone().in_partition(Some(partition.clone()));
-        let mut chunks = client.export_with(&self.at, &parameters, *read).await?;
+        let mut chunks = client.export(&self.at, &parameters, *read).await?;
         let unwritten = |why| Setback::Permanent(self.folder.unwritten(&why));
         let mut spool = BufWriter::new(self.folder.spool().map_err(unwritten)?);
         let mut decoder = Decoder::new(partition.name(), tables);

@@ -166,7 +166,7 @@ impl<'a> Source<'a> {
     ) -> Result<(Self, Option<T>), Invalid> {
         columns::check_options(table, options)?;
         let mut notes = Vec::new();
-        let input = Input::open(file, options.encoding, bar, &mut notes)?;
+        let input = Input::open(file, options.encoding, bar)?;
         let layout = Layout::detect(&input, name, table, options, &mut notes)?;
         let mut source = Self {
             input,

@@ -5,21 +5,16 @@
 
 mod ledger;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use flower_api::{
-    GroupId, MemberId, admin, errors,
+    GroupId, MemberId, errors,
     limits::MIB,
     partitions::{SPACE_SETTING, Volume},
-    report::Report,
-    wire::code,
 };
 use flower_engine::partition::{Partition, catalog};
-use flower_group::write::route::Origin;
 use flower_runtime::env::Mono;
 use futures::future::join_all;
-use http::header::AUTHORIZATION;
-use http_body_util::Full;
 use parking_lot::Mutex;
 
 use super::rpc::MEMBER_WAIT;
@@ -39,10 +34,9 @@ const MEASUREMENT_TTL: Duration = Duration::from_secs(2);
 /// It admits one batch for each time that this much is free for copies. Most batches take 1 MiB.
 const BYTES_PER_BATCH: u64 = 8 * MIB;
 
-/// A node's records of copies, by their destination. That is its own group, unless the destination's
-/// leader runs a release without admission.
+/// A leader's records of the copies into its group.
 #[derive(Default)]
-pub(super) struct CopyAdmission(Mutex<BTreeMap<GroupId, Destination>>);
+pub(super) struct CopyAdmission(Mutex<Destination>);
 
 #[derive(Default)]
 struct Destination {
@@ -59,13 +53,7 @@ pub(crate) async fn request_admission(
     claim: Claim,
     deadline: Mono,
 ) -> Result<()> {
-    let request = ADMIT.of(claim.clone());
-    match cluster.ask(group, &request, deadline).await {
-        Err(problem) if problem.code == code::MALFORMED => {
-            check_space(cluster, group, &claim).await
-        }
-        result => result,
-    }
+    cluster.ask(group, &ADMIT.of(claim), deadline).await
 }
 
 /// Admits the next batch into the group that this node leads.
@@ -76,13 +64,13 @@ pub(crate) async fn admit(cluster: &Coordinator, claim: &Claim) -> Result<()> {
         .retention()
         .wait_for_archiver()
         .await;
-    check_space(cluster, cluster.group.id(), claim).await
+    check_space(cluster, claim).await
 }
 
-/// Admits a batch of a move whose source has not asked, as version 0.2.0 does not.
+/// Admits a batch of a move whose claim has expired, or was made to another leader.
 pub(crate) async fn admit_unclaimed(cluster: &Coordinator, partition: &Partition) -> Result<()> {
-    let is_claimed = (cluster.admission.0.lock().get(&cluster.group.id()))
-        .is_some_and(|own| own.ledger.is_claimed(partition, cluster.group.now()));
+    let now = cluster.group.now();
+    let is_claimed = cluster.admission.0.lock().ledger.is_claimed(partition, now);
     match is_claimed {
         true => Ok(()),
         false => admit(cluster, &Claim::unknown(partition)).await,
@@ -96,7 +84,7 @@ pub async fn admit_import(cluster: &Coordinator, partition: &Partition) -> Resul
         return Ok(());
     }
     let claim = Claim::unknown(partition);
-    let mut result = check_space(cluster, cluster.group.id(), &claim).await;
+    let mut result = check_space(cluster, &claim).await;
     if let Err(problem) = &mut result {
         problem.detail = format!(
             "the import was stopped because {}. Run it again to resume, or delete the \
@@ -107,9 +95,9 @@ pub async fn admit_import(cluster: &Coordinator, partition: &Partition) -> Resul
     result
 }
 
-async fn check_space(cluster: &Coordinator, group: GroupId, claim: &Claim) -> Result<()> {
-    if claim.is_first() || !use_measurement(cluster, group) {
-        let volumes = measure_volumes(cluster, group).await?;
+async fn check_space(cluster: &Coordinator, claim: &Claim) -> Result<()> {
+    if claim.is_first() || !use_measurement(cluster) {
+        let volumes = measure_volumes(cluster).await;
         let known = volumes
             .values()
             .filter(|volume| volume.disk.capacity_bytes > 0);
@@ -119,16 +107,15 @@ async fn check_space(cluster: &Coordinator, group: GroupId, claim: &Claim) -> Re
                 .free_bytes
                 .saturating_sub(volume.min_free_bytes())
         });
-        let mut all = cluster.admission.0.lock();
-        let destination = all.entry(group).or_default();
+        let mut destination = cluster.admission.0.lock();
         destination.batches_left = spare.min().unwrap_or(u64::MAX) / BYTES_PER_BATCH;
         destination.measured = cluster.group.now();
         destination.volumes = volumes;
     }
-    let mut all = cluster.admission.0.lock();
+    let group = cluster.group.id();
     let Destination {
         ledger, volumes, ..
-    } = all.entry(group).or_default();
+    } = &mut *cluster.admission.0.lock();
     ledger
         .admit(claim, volumes, cluster.group.now())
         .map_err(|why| {
@@ -138,10 +125,9 @@ async fn check_space(cluster: &Coordinator, group: GroupId, claim: &Claim) -> Re
         })
 }
 
-/// Whether the last measurement of a group is good for one more batch.
-fn use_measurement(cluster: &Coordinator, group: GroupId) -> bool {
-    let mut all = cluster.admission.0.lock();
-    let destination = all.entry(group).or_default();
+/// Whether the last measurement is good for one more batch.
+fn use_measurement(cluster: &Coordinator) -> bool {
+    let mut destination = cluster.admission.0.lock();
     let is_valid = destination.batches_left > 0
         && cluster.group.now() - destination.measured < MEASUREMENT_TTL;
     destination.batches_left = destination.batches_left.saturating_sub(1);
@@ -153,50 +139,15 @@ pub(crate) async fn own_volume(cluster: &Coordinator) -> (MemberId, Volume) {
     (consensus.me().member, consensus.volume().measure().await)
 }
 
-/// The volumes of those members of a group that respond.
-async fn measure_volumes(cluster: &Coordinator, group: GroupId) -> Result<Volumes> {
-    let mut volumes = Volumes::new();
-    let addresses = if group == cluster.group.id() {
-        volumes.extend([own_volume(cluster).await]);
-        cluster.other_members()
-    } else {
-        let all = cluster.groups.addresses()?;
-        let nodes = all.iter().filter(|addresses| addresses.group == group);
-        let nodes = nodes.flat_map(|addresses| &addresses.nodes);
-        nodes.map(|node| node.admin.clone()).collect()
-    };
+/// The volumes of those members of this group that respond.
+async fn measure_volumes(cluster: &Coordinator) -> Volumes {
+    let mut volumes = Volumes::from([own_volume(cluster).await]);
+    let (addresses, request) = (cluster.other_members(), OWN_VOLUME.of(()));
     let origin = cluster.origin(0, cluster.group.now() + MEMBER_WAIT);
     let mut requests = Vec::new();
     for address in &addresses {
-        requests.push(volume_at(cluster, group, address, &origin));
+        requests.push(cluster.ask_node(cluster.group.id(), address, &request, &origin));
     }
-    volumes.extend(join_all(requests).await.into_iter().flatten());
-    Ok(volumes)
-}
-
-async fn volume_at(
-    cluster: &Coordinator,
-    group: GroupId,
-    address: &str,
-    origin: &Origin,
-) -> Option<(MemberId, Volume)> {
-    let request = OWN_VOLUME.of(());
-    match cluster.ask_node(group, address, &request, origin).await? {
-        Ok(volume) => return Some(volume),
-        Err(problem) if problem.code == code::MALFORMED => {}
-        Err(_) => return None,
-    }
-    // An older release has only its report, which may be a second old.
-    let mut request = http::Request::get(format!("http://{address}{}", admin::path::REPORT));
-    if let Some(authorization) = &origin.authorization {
-        request = request.header(AUTHORIZATION, authorization);
-    }
-    let request = request.body(Full::default()).ok()?;
-    let response = cluster
-        .groups
-        .forwarder
-        .send(request, origin.deadline)
-        .await;
-    let report: Report = serde_json::from_slice(&response.ok()?.body).ok()?;
-    Some((report.identity.member?, Volume::of(&report)))
+    volumes.extend(join_all(requests).await.into_iter().flatten().flatten());
+    volumes
 }

@@ -127,6 +127,12 @@ impl Coordinator {
         self.ask(group, &RUN.of(Arc::new(command)), deadline).await
     }
 
+    /// Brings a group to this one's feature level, before it gets records that may need it.
+    pub(crate) async fn share_level(&self, group: GroupId, deadline: Mono) -> Result<()> {
+        self.run_in(group, Command::raising(self.group.level()?), deadline)
+            .await
+    }
+
     /// A page of the revocations in `_`, from the row with the id `first`.
     pub async fn revocations(&self, first: &str, deadline: Mono) -> Result<Vec<Revocation>> {
         self.group.takes_part()?;
@@ -273,9 +279,7 @@ impl Coordinator {
 pub(crate) async fn run(group: &Group, command: Arc<Command>, deadline: Mono) -> Result<()> {
     if let Command::Change(.., Change::Create { .. } | Change::Offer | Change::Receive(..))
     | Command::Restore(.., restore::Change::Begin(_) | restore::Change::Stage(..))
-    | Command::CreateMigrated(..)
     | Command::Provision(..)
-    | Command::Recreate(..)
     | Command::StartCanary(..) = *command
         && let Some(full) = group.storage_full()
     {

@@ -29,6 +29,7 @@ use crate::{
 const LIST_PAGE: usize = 500;
 
 impl Coordinator {
+    /// The group's part of the node's report.
     pub fn partitioning(&self, view: &dyn View) -> Result<Partitioning> {
         let count = |list: List| self.group.stored(list.count(view));
         let partitions = self.group.stored(catalog::count(view))?;

@@ -6,7 +6,7 @@ use flower_api::{
     PartitionId,
     admin::Done,
     partitions::{CanaryInfo, CanaryList, MAX_CANARIES, StartCanaries},
-    wire::{self, ReadClass},
+    wire::ReadClass,
 };
 use flower_engine::{
     deploy,
@@ -51,6 +51,7 @@ impl Deployer {
     }
 }
 
+/// Describes these partitions, in whichever groups hold them.
 pub async fn inspect_canaries(
     cluster: &Coordinator,
     names: &[String],
@@ -75,8 +76,7 @@ pub async fn stop_canaries(cluster: &Coordinator, deadline: Mono) -> Result<Done
         requests.push(cluster.run_in(group, Command::StopCanaries, deadline));
     }
     let mut failures = join_all(requests).await.into_iter().filter_map(Result::err);
-    // A release without canaries cannot decode the request.
-    match failures.find(|problem| problem.code != wire::code::MALFORMED) {
+    match failures.next() {
         Some(problem) => Err(problem),
         None => Ok(cluster.group.done()),
     }

@@ -10,7 +10,7 @@ const NO_MAIL: &str = "mail-not-configured";
 
 pub(crate) fn warnings(group: &Group, manifest: &Manifest) -> Vec<String> {
     let mut warnings = Vec::new();
-    if group.options.app.dev_secrets {
+    if group.settings.actions.dev_secrets {
         return warnings;
     }
     let mut warn = |text: &str| warnings.push(format!("{WARNING}{text}"));

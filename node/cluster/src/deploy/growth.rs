@@ -36,10 +36,10 @@ impl Deployer {
         self.admit_bundle_size(&call.source)?;
         let (source, limits) = (call.source.clone(), *self.group.workers.limits());
         let inspect = move |_: &mut Isolates, deadline: &_| {
-            js::inspect_with_warning(&source, &limits, deadline, true)
+            js::inspect(&source, &limits, deadline, js::Origin::Stored).map(|found| found.manifest)
         };
         let inspected = self.group.workers.load(deadline, inspect).await?;
-        let (manifest, _) = inspected.map_err(|why| bad_bundle(&why.problems.join("; ")))?;
+        let manifest = inspected.map_err(|why| bad_bundle(&why.problems.join("; ")))?;
         let manifest = serde_json::to_string(&manifest).unwrap_or_default();
         let request = &PREDICT_GROWTH.of((call.source, manifest));
         let ask = async |group| (group, self.cluster.ask(group, request, deadline).await);

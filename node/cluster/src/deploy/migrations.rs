@@ -1,7 +1,7 @@
 //! The cluster-wide side of migrations: the warnings of a deployment, and the history that group 0
 //! sends to the other groups.
 
-use flower_api::{GroupId, manifest::Manifest, wire};
+use flower_api::{GroupId, manifest::Manifest};
 use flower_engine::{
     View, ViewError,
     deploy::MigrationHistory,
@@ -63,7 +63,7 @@ pub(crate) async fn migration_warnings(
     Ok(survey.warnings(&silent))
 }
 
-/// Sends a group the history and its bundles, unless it has them or runs an older release.
+/// Sends a group the history and its bundles, unless it has them.
 pub(crate) async fn send_migration_history(
     cluster: &Coordinator,
     group: GroupId,
@@ -80,24 +80,18 @@ pub(crate) async fn send_migration_history(
     if history.is_empty() || is_reverted(Fix::MigrationsReplayInOrder) {
         return Ok(());
     }
-    let send = async {
-        let has = cluster
-            .ask(group, &MIGRATION_HISTORY.of(()), deadline)
-            .await?;
-        if has.version != version {
-            let command = Command::SetMigrationHistory(history.encode(version));
-            cluster.run_in(group, command, deadline).await?;
-        }
-        bundles.retain(|hash, _| !has.bundles.contains(hash));
-        for (hash, record) in bundles {
-            cluster
-                .run_in(group, Command::KeepBundle(hash, record), deadline)
-                .await?;
-        }
-        Result::Ok(())
-    };
-    match send.await {
-        Err(problem) if problem.code == wire::code::MALFORMED => Ok(()),
-        result => result,
+    let has = cluster
+        .ask(group, &MIGRATION_HISTORY.of(()), deadline)
+        .await?;
+    if has.version != version {
+        let command = Command::SetMigrationHistory(history.encode(version));
+        cluster.run_in(group, command, deadline).await?;
     }
+    bundles.retain(|hash, _| !has.bundles.contains(hash));
+    for (hash, record) in bundles {
+        cluster
+            .run_in(group, Command::KeepBundle(hash, record), deadline)
+            .await?;
+    }
+    Ok(())
 }

@@ -21,6 +21,7 @@ use super::DeployScope;
 use crate::{deploy::Deployer, protocol::Result};
 
 impl Deployer {
+    /// The active, staged and earlier bundles.
     pub async fn deployments(&self, deadline: Mono) -> Result<Deployments> {
         let view = self.group.reader.view(ReadClass::Fresh, deadline).await?;
         let (pending, failed) = self.group.stored(builds(&*view))?;
@@ -44,6 +45,7 @@ impl Deployer {
         Ok(deployments)
     }
 
+    /// Starts the backfills of a bundle without activating it.
     pub async fn stage(&self, call: Stage, deadline: Mono) -> Result<Deployed> {
         self.admit_bundle(&call.source)?;
         let source = call.source.into();
@@ -54,6 +56,7 @@ impl Deployer {
         Ok(deployed)
     }
 
+    /// Makes a stored bundle active.
     pub async fn activate(
         &self,
         reach: DeployScope,
@@ -75,6 +78,7 @@ impl Deployer {
         Ok(deployed)
     }
 
+    /// Counts the rows that a bundle would let expire at once.
     pub async fn count_expired(&self, call: CountExpired, deadline: Mono) -> Result<ExpiredRows> {
         match call.bundle {
             Candidate::Source(source) => {

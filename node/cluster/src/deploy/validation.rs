@@ -1,7 +1,7 @@
 //! Checks a bundle against the rows of all named partitions before any of them switches to it.
 //!
 //! The leader of group 0 polls one node of each group, which does a dry run of the deployment in
-//! each of its partitions. Nothing is written, so no feature level is involved. Progress is kept
+//! each of its partitions. Nothing is written. Progress is kept
 //! in memory, and a repeated request continues it.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -10,7 +10,7 @@ use flower_api::{
     GroupId, errors,
     manifest::Manifest,
     partitions::{WARNING, code},
-    wire::{self, Problem},
+    wire::Problem,
 };
 use flower_engine::{Deployment, deploy, partition::Partition};
 use flower_group::write::prepare::bad_bundle;
@@ -147,11 +147,7 @@ impl Deployer {
                     sum.rejected += report.rejected;
                     sum.reasons.extend(report.reasons);
                 }
-                // A release that predates validation cannot decode the request.
-                Err(problem)
-                    if [code::GROUP_UNAVAILABLE, wire::code::MALFORMED]
-                        .contains(&&*problem.code) =>
-                {
+                Err(problem) if problem.code == code::GROUP_UNAVAILABLE => {
                     skipped.insert(*group, problem.detail);
                 }
                 Err(problem) => {

@@ -50,8 +50,6 @@ fn of_command(command: &Command) -> Value {
         Command::Reserve(partition, _)
         | Command::SetQuota(partition, _)
         | Command::StartCanary(partition, _)
-        | Command::CreateMigrated(partition, ..)
-        | Command::Recreate(partition, _)
         | Command::SetFileQuota(partition, _)
         | Command::Provision(partition, _) => json!({ "partition": partition }),
         Command::Configure(config, _) => json!({ "bundle": config.bundle }),

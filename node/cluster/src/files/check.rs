@@ -20,7 +20,7 @@ use tokio::sync::OnceCell;
 use super::{
     Files, Gateway, Rows,
     damage::{Damage, Note, Notes},
-    maintenance::{CONCURRENCY, Failure, Result, list},
+    maintenance::{CONCURRENCY, Result, list},
     sources::{self, Sources},
     store::Store,
 };
@@ -82,7 +82,7 @@ impl<'a> Checker<'a> {
     }
 
     /// Visits the live rows of a partition, which then name their own copies, and its data for an undo.
-    pub async fn visit_partition(
+    pub(crate) async fn visit_partition(
         &self,
         gateway: &Gateway,
         group: GroupId,
@@ -98,10 +98,7 @@ impl<'a> Checker<'a> {
         while let Some(position) = next {
             let is_live = matches!(position, FilePosition::Live(_));
             let cluster = &self.files.cluster;
-            let (page, is_whole) = file_inventory(cluster, group, partition, position).await?;
-            if !is_whole {
-                self.note_older_release(group)?;
-            }
+            let page = file_inventory(cluster, group, partition, position).await?;
             let visit = |file| self.visit_row(partition, file, is_live);
             let visits = Vec::from_iter(page.files.into_iter().map(visit));
             let visits = stream::iter(visits).buffer_unordered(CONCURRENCY);
@@ -114,20 +111,6 @@ impl<'a> Checker<'a> {
                 self.outcome.lock().copied += moves.len() as u64;
             }
             next = page.next;
-        }
-        Ok(())
-    }
-
-    fn note_older_release(&self, group: GroupId) -> Result<()> {
-        let why = format!(
-            "group {group} runs a release before 0.4.0, which lists neither hashes nor the files of an undo"
-        );
-        if self.depth == Depth::Contents {
-            return Err(Failure::Error(why));
-        }
-        let warnings = &mut self.outcome.lock().warnings;
-        if !warnings.contains(&why) {
-            list(warnings, why);
         }
         Ok(())
     }
@@ -169,7 +152,7 @@ impl<'a> Checker<'a> {
 
     /// Ends a run over all partitions: visits the kept snapshots, and says what still needs the folders
     /// of other clusters. `is_complete` is whether every partition was visited.
-    pub async fn visit_backups(&self, is_complete: bool) -> Result<()> {
+    pub(crate) async fn visit_backups(&self, is_complete: bool) -> Result<()> {
         let sources = self.sources.read().await?;
         if self.depth == Depth::Shared && sources.is_empty() {
             return Ok(());

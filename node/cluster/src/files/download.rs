@@ -34,10 +34,14 @@ const SLOT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A file that its caller may read.
 #[derive(Debug, Clone, Deserialize)]
 pub struct File {
+    /// The name that it was uploaded with.
     pub name: String,
+    /// Its `Content-Type`.
     #[serde(rename = "type")]
     pub media_type: String,
+    /// In bytes.
     pub size: u64,
+    /// The hash of its bytes, in hexadecimal.
     pub sha256: String,
     object: String,
     /// Whether anyone may read it.

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ESCAPED, FileCaller, Files, Result};
 
+/// How long a link works unless its caller says otherwise.
 pub const DEFAULT_LIFETIME_MS: u64 = 3_600_000;
 const LIFETIME_MS: std::ops::RangeInclusive<u64> = 1_000..=7 * 86_400_000;
 
@@ -47,6 +48,7 @@ struct Contents(
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Link {
+    /// The URL without its origin.
     pub path: String,
     /// `None` for a file that needs no grant.
     pub expires_at: Option<u64>,
@@ -157,6 +159,7 @@ impl Files {
     }
 }
 
+/// The error for a link that is forged, altered or meant for another file.
 pub fn invalid() -> Box<Problem> {
     forbidden("this link is not valid for this file; ask for a new one").into()
 }

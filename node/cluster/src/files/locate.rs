@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use flower_api::{GroupId, wire::code};
+use flower_api::GroupId;
 use flower_engine::{
     Space, View, ViewError,
     admin::files::{
@@ -21,7 +21,7 @@ use crate::{
     coordinator::Coordinator,
     protocol::{
         Result, conflict,
-        requests::{FILE_INVENTORY, FILES, FOLDER_OWNER, INSPECT, TENANCIES, UNUSED_FILES},
+        requests::{FILE_INVENTORY, FOLDER_OWNER, INSPECT, TENANCIES, UNUSED_FILES},
     },
 };
 
@@ -73,24 +73,15 @@ pub(crate) async fn place_of(cluster: &Coordinator, partition: &Partition) -> Re
     }))
 }
 
-/// A page of a partition's files, and whether it is whole. Release 0.3.0 lists only the live rows,
-/// without their hashes.
+/// A page of a partition's files.
 pub(crate) async fn file_inventory(
     cluster: &Coordinator,
     group: GroupId,
     partition: &Partition,
     position: FilePosition,
-) -> Result<(FileInventory, bool)> {
-    let deadline = file_deadline(cluster);
-    let request = FILE_INVENTORY.of((partition.clone(), position.clone()));
-    match (cluster.ask(group, &request, deadline).await, position) {
-        (Err(problem), FilePosition::Live(after)) if problem.code == code::MALFORMED => {
-            let request = FILES.of((partition.clone(), after));
-            let page = cluster.ask(group, &request, deadline).await?;
-            Ok((page.into(), false))
-        }
-        (inventory, _) => Ok((inventory?, true)),
-    }
+) -> Result<FileInventory> {
+    let request = FILE_INVENTORY.of((partition.clone(), position));
+    cluster.ask(group, &request, file_deadline(cluster)).await
 }
 
 /// Those of `objects` that no row refers to. Fails with `conflict` if that cannot be told now.
@@ -120,16 +111,14 @@ pub(crate) async fn unused_files(
     }
 }
 
-/// What tells this cluster from others with the same id, which people choose and reuse. `None`
-/// while the group of `_` runs a release that does not say.
-pub(crate) async fn folder_owner(cluster: &Coordinator) -> Result<Option<String>> {
+/// What tells this cluster from others with the same id, which people choose and reuse.
+pub(crate) async fn folder_owner(cluster: &Coordinator) -> Result<String> {
     let root = cluster.root_group()?;
     let deadline = cluster.group.now() + OWNER_LIMIT;
     loop {
-        match cluster.ask(root, &FOLDER_OWNER.of(()), deadline).await {
-            Ok(None) => cluster.run_in(root, Command::Identify, deadline).await?,
-            Err(problem) if problem.code == code::MALFORMED => return Ok(None),
-            result => return result,
+        match cluster.ask(root, &FOLDER_OWNER.of(()), deadline).await? {
+            None => cluster.run_in(root, Command::Identify, deadline).await?,
+            Some(identity) => return Ok(identity),
         }
     }
 }

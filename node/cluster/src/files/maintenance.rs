@@ -12,7 +12,7 @@ use flower_api::{
     partitions::code,
     wire::Problem,
 };
-use flower_engine::{admin::files, deploy, partition::Partition};
+use flower_engine::{deploy, partition::Partition};
 use flower_runtime::{
     env::{Fatal, Mono},
     net::problem::malformed,
@@ -221,7 +221,7 @@ impl Files {
     fn may_sweep(&self) -> bool {
         self.group.router.leads()
             && self.cluster.serves(&Partition::ROOT).unwrap_or(false)
-            && files::are_enabled(&*self.group.consensus.view()).unwrap_or(false)
+            && self.group.is_formed()
             && !self.is_superseded()
     }
 

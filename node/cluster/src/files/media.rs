@@ -101,6 +101,7 @@ fn disposition(name: &str, is_inline: bool) -> String {
 }
 
 impl File {
+    /// The value of its `ETag` header.
     pub fn etag(&self) -> String {
         format!("\"{}\"", self.sha256)
     }

@@ -7,7 +7,6 @@
 use std::time::Duration;
 
 use flower_api::{errors, files::FileStoreStatus, wire::Problem};
-use flower_engine::admin::files::are_enabled;
 use flower_store::sabotage::{Bug, has_bug};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
@@ -82,7 +81,7 @@ impl Ownership {
         loop {
             group.env.tick(pause.min(files.sweep_interval())).await;
             pause = PAUSE;
-            if are_enabled(&*group.consensus.view()).unwrap_or(false) && !files.is_superseded() {
+            if group.is_formed() && !files.is_superseded() {
                 // The status has the failure.
                 let _ = self.verify(files).await;
             }
@@ -94,10 +93,7 @@ impl Ownership {
         let folder = files.own_folder().map_err(Refusal::Cluster)?;
         let notes = format!("{folder}/sweep");
         let identity = folder_owner(&files.cluster).await;
-        let Some(identity) = identity.map_err(Refusal::Cluster)? else {
-            // Uploads continue during a rolling upgrade.
-            return Ok(());
-        };
+        let identity = identity.map_err(Refusal::Cluster)?;
         let is_own = async {
             let store = files.store().await?;
             match store.get(&format!("{notes}/{OWNER}")).await? {

@@ -46,6 +46,7 @@ impl FileCaller {
     const SERVICE: &str = "service";
     const ANONYMOUS: &str = "anonymous";
 
+    /// The form in which rows and links name `caller`.
     pub fn of(caller: &Caller) -> Self {
         Self(match caller {
             Caller::Service | Caller::Admin | Caller::Action => Self::SERVICE.to_owned(),
@@ -54,10 +55,11 @@ impl FileCaller {
         })
     }
 
-    pub fn is_service(&self) -> bool {
+    pub(crate) fn is_service(&self) -> bool {
         self.0 == Self::SERVICE
     }
 
+    /// Whether the caller has no token.
     pub fn is_anonymous(&self) -> bool {
         self.0 == Self::ANONYMOUS
     }
@@ -86,9 +88,13 @@ impl Reply {
 
 /// The rows of one partition.
 pub struct Rows {
+    /// Sends the calls.
     pub gateway: Gateway,
+    /// The node's effects.
     pub env: Env,
+    /// The partition that has the rows.
     pub partition: Partition,
+    /// The id of the client's request, for the log.
     pub request_id: Option<Arc<str>>,
 }
 

@@ -8,10 +8,7 @@ use flower_api::{
     wire,
 };
 use flower_engine::partition::{
-    Change, Command, Partition, Provision,
-    catalog::Reservation,
-    removal,
-    restore::{self, Recreation},
+    Command, Partition, Provision, catalog::Reservation, removal, restore::Recreation,
 };
 use flower_runtime::{env::Mono, net::problem::malformed};
 
@@ -75,8 +72,10 @@ impl Placements<'_> {
                     .await?;
                 let provision = provision(&reserved, !call.for_import, quota, &survey);
                 warning = provision.predecessor_ms.map(|_| reuse_warning(&partition));
+                let creation = Command::Provision(partition.clone(), provision);
                 let created = self
-                    .create_reserved(&partition, reserved.group, provision, deadline)
+                    .cluster
+                    .run_in(reserved.group, creation, deadline)
                     .await;
                 if created
                     .as_ref()
@@ -99,60 +98,6 @@ impl Placements<'_> {
         }
         let placement = placement(partition, group, changed);
         Ok(PlacementReport { placement, warning })
-    }
-
-    async fn create_reserved(
-        &self,
-        partition: &Partition,
-        group: GroupId,
-        new: Provision,
-        deadline: Mono,
-    ) -> Result<()> {
-        let run = |command| self.cluster.run_in(group, command, deadline);
-        match run(Command::Provision(partition.clone(), new.clone())).await {
-            // The group runs a version before 0.4.0, which takes one step at a time.
-            Err(problem) if problem.code == wire::code::MALFORMED => {}
-            result => return result,
-        }
-        self.create_bare(partition, group, new.creation, deadline)
-            .await?;
-        if !Quota::from(new.quota).is_unlimited() {
-            run(Command::SetQuota(partition.clone(), new.quota)).await?;
-        }
-        if new.file_bytes.is_some() {
-            run(Command::SetFileQuota(partition.clone(), new.file_bytes)).await?;
-        }
-        Ok(())
-    }
-
-    /// Creates a partition that has only the restores of its deleted predecessors.
-    async fn create_bare(
-        &self,
-        partition: &Partition,
-        group: GroupId,
-        new: Recreation,
-        deadline: Mono,
-    ) -> Result<()> {
-        let run = |command| self.cluster.run_in(group, command, deadline);
-        if !new.history.is_empty() {
-            match run(Command::Recreate(partition.clone(), new.clone())).await {
-                // The group runs version 0.2.0, which can only record them as cancelled.
-                Err(problem) if problem.code == wire::code::MALFORMED => {}
-                result => return result,
-            }
-        }
-        let Recreation { epoch, above, .. } = new;
-        let deploy = new.migrated.is_some();
-        let creation = match new.migrated.filter(|retired| !retired.is_empty()) {
-            Some(retired) => Command::CreateMigrated(partition.clone(), epoch, above, retired),
-            None => Command::Change(partition.clone(), epoch, Change::Create { above, deploy }),
-        };
-        run(creation).await?;
-        for id in Vec::from_iter(new.history.ids().cloned()) {
-            let cancel = restore::Change::Cancel;
-            run(Command::Restore(partition.clone(), id, cancel)).await?;
-        }
-        Ok(())
     }
 
     /// Reserves a name, or returns the reservation of an interrupted or concurrent creation.

@@ -237,6 +237,7 @@ impl Move<'_> {
 
     /// Waits until the destination has removed any earlier copy and accepts a new one.
     async fn offer(&self) -> Result<()> {
+        self.cluster.share_level(self.to, self.deadline()).await?;
         self.at_destination(self.epoch - 1, Change::Discard).await?;
         loop {
             match self.at_destination(self.epoch, Change::Offer).await {
@@ -269,11 +270,6 @@ impl Move<'_> {
         }
         if let Some(claim) = &mut self.claim {
             claim.copied_bytes += batch.size();
-        }
-        if let Some(enable) = Command::enabling(batch.feature_level()) {
-            self.cluster
-                .run_in(self.to, enable, self.deadline())
-                .await?;
         }
         self.at_destination(self.epoch, Change::Receive(self.batches, batch))
             .await?;

@@ -26,8 +26,6 @@ pub(crate) struct Inspection {
     pub reservation: Option<Reservation>,
     /// The number of partitions in the group.
     pub partitions: u64,
-    /// Older releases omit it.
-    #[serde(default)]
     pub quota: Quota,
     /// Whether the group is being removed.
     #[serde(default)]
@@ -38,7 +36,7 @@ pub(crate) struct Inspection {
     /// For an inspection: the restores of deleted partitions with this name.
     #[serde(default, skip_serializing_if = "History::is_empty")]
     pub restores: History,
-    /// For an inspection. Older releases omit it.
+    /// For an inspection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<NameRecords>,
 }
@@ -64,7 +62,7 @@ pub(crate) struct GroupStatus {
     pub standalone: bool,
     /// For a restored group that is not registered yet, how many groups its source had.
     pub source_groups: usize,
-    /// The id of its history; empty if it has none yet. Older releases omit it.
+    /// The id of its history; empty if it has none yet.
     #[serde(default)]
     pub history: Option<String>,
     /// Whether it replaces a lost group and has yet to be registered again.
@@ -80,7 +78,7 @@ pub(crate) type Loads = BTreeMap<String, Load>;
 pub(crate) struct Load(pub f32, pub f32, pub u64);
 
 impl Load {
-    pub fn add_to(self, usage: &mut Usage) {
+    pub(crate) fn add_to(self, usage: &mut Usage) {
         let round = |value: f32, scale: f64| (f64::from(value) * scale).round() / scale;
         usage.calls_per_second = round(self.0, 1e3);
         usage.cpu_cores = round(self.1, 1e6);
@@ -109,10 +107,13 @@ pub(crate) struct Report {
 /// A request about one partition's restores. Only append variants.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Action {
+    /// Starts or polls a restore from the cluster's archive.
     Run(RestorePartition),
     /// The id defaults to the last restore's.
     Undo(Option<String>),
+    /// Deletes the data that is kept for an undo.
     Discard(Option<String>),
+    /// Stops the restore with this id.
     Cancel(String),
     /// With an [`ArchiveSearch`] as JSON, because postcard cannot omit fields.
     RunFrom(RestorePartition, String),

@@ -12,7 +12,7 @@ use flower_engine::{
     admin::{
         expired::{ExpiryPage, ExpiryPosition, ExpiryRules},
         files::{
-            Page, Unused,
+            Unused,
             inventory::{FileInventory, FilePosition},
         },
     },
@@ -96,8 +96,7 @@ pub(crate) static OWN_VOLUME: GroupRequest<(), (MemberId, Volume)> = GroupReques
 pub(crate) static HISTORIES: GroupRequest<String, Vec<(Partition, History)>> =
     GroupRequest::new(20);
 
-/// A page of a partition's files, after this position.
-pub(crate) static FILES: GroupRequest<(Partition, Vec<u8>), Page> = GroupRequest::new(21);
+// The number 21 is not to be used again.
 
 /// Those of these objects that no row of the partition refers to.
 pub(crate) static UNUSED_FILES: GroupRequest<(Partition, Vec<String>), Unused> =
@@ -113,10 +112,13 @@ pub(crate) static COUNT_EXPIRED: GroupRequest<(ExpiryRules, ExpiryPosition), Exp
 /// What tells the cluster from others with the same id, if the group has an id yet.
 pub(crate) static FOLDER_OWNER: GroupRequest<(), Option<String>> = GroupRequest::new(25);
 
-/// Like `FILES`, with hashes and the data for an undo.
+/// A page of a partition's files, with their hashes and the data for an undo.
 pub(crate) static FILE_INVENTORY: GroupRequest<(Partition, FilePosition), FileInventory> =
     GroupRequest::new(26);
 
 /// What a bundle, given as its source and the JSON of its manifest, would add to the group.
 pub(crate) static PREDICT_GROWTH: GroupRequest<(String, String), messages::Response> =
     GroupRequest::new(27);
+
+/// The highest feature level that all members support, unless one of them is silent.
+pub(crate) static SUPPORTED_LEVEL: GroupRequest<(), Option<u16>> = GroupRequest::new(28);

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use flower_api::{
     GroupId,
     partitions::{MAX_GROUPS, Shrink, Shrunk},
-    wire::code,
 };
 use flower_engine::partition::Command;
 use flower_runtime::{env::Mono, net::problem::malformed};
@@ -124,11 +123,7 @@ impl Registrar<'_> {
         let mut after = String::new();
         loop {
             let request = HISTORIES.of(after);
-            let page = match self.cluster.ask(group, &request, deadline).await {
-                // Version 0.2.0 keeps none.
-                Err(problem) if problem.code == code::MALFORMED => return Ok(()),
-                page => page?,
-            };
+            let page = self.cluster.ask(group, &request, deadline).await?;
             let Some((last, _)) = page.last() else {
                 return Ok(());
             };

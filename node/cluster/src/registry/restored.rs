@@ -28,7 +28,9 @@ pub(crate) const ACCEPT_LOSS_HINT: &str =
 /// Whether a registration may give up data that a replaced group lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
+    /// The registration fails instead.
     Refused,
+    /// An administrator has agreed to the loss.
     Accepted,
 }
 

@@ -4,7 +4,7 @@
 pub mod inventory;
 pub mod sweep;
 
-use flower_api::{features::FeatureLevel, files::OBJECT, plain};
+use flower_api::{files::OBJECT, plain};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -61,16 +61,6 @@ pub struct Unused {
 pub fn stored_bytes(view: &dyn View) -> Result<Option<u64>, ViewError> {
     let usage = FileUsage::decode(view.get(Space::Meta, meta::FILE_USAGE)?)?;
     Ok((usage.files > 0).then_some(usage.bytes))
-}
-
-/// Whether a group has reached the feature level of files, without which it never had any.
-///
-/// # Errors
-/// If the state cannot be read.
-pub fn are_enabled(group: &dyn View) -> Result<bool, ViewError> {
-    let level = group.get(Space::Meta, meta::FEATURE_LEVEL)?;
-    let level = level.and_then(|bytes| bytes[..].try_into().ok().map(u64::from_be_bytes));
-    Ok(level >= Some(FeatureLevel::WORKFLOWS.0.into()))
 }
 
 /// The next files of a partition. `after` is empty for the first page.

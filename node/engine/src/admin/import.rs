@@ -116,10 +116,6 @@ impl Mark {
             finished,
         }
     }
-
-    pub fn told(&self, finished: bool) -> Imported {
-        self.progress(finished)
-    }
 }
 
 /// Checksum of the export that was imported last.

@@ -339,7 +339,14 @@ mod tests {
             {body}"
         );
         let limits = Limits::default();
-        let manifest = js::inspect(&source, &limits, &js::Deadline::never()).unwrap();
+        let manifest = js::inspect(
+            &source,
+            &limits,
+            &js::Deadline::never(),
+            crate::js::Origin::New,
+        )
+        .unwrap()
+        .manifest;
         run(&source, &manifest, &limits).unwrap()
     }
 

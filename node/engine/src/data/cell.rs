@@ -125,7 +125,7 @@ impl CellId {
     }
 
     /// The cell for a row.
-    pub fn of_row(name: &str, id: &str) -> Self {
+    pub(crate) fn of_row(name: &str, id: &str) -> Self {
         let mut bytes = [name.as_bytes(), b"\0"].concat();
         // Encoding a string cannot fail.
         let _ = codec::push(&mut bytes, &Value::from(id));
@@ -163,7 +163,7 @@ impl CellId {
     }
 
     /// This cell of generation `of`, as the reader records of generation `shared` name it.
-    pub fn as_reader(&self, of: Generation, shared: Generation) -> Self {
+    pub(crate) fn as_reader(&self, of: Generation, shared: Generation) -> Self {
         match of == shared {
             true => self.clone(),
             false => self.renamed(&of.named(self.name())),
@@ -171,7 +171,7 @@ impl CellId {
     }
 
     /// The inverse of [`Self::as_reader`].
-    pub fn of_reader(self, shared: Generation) -> Option<(Self, Generation)> {
+    pub(crate) fn of_reader(self, shared: Generation) -> Option<(Self, Generation)> {
         if !self.name().contains('.') {
             return Some((self, shared));
         }
@@ -209,12 +209,12 @@ impl CellId {
     }
 
     /// Its key as an object.
-    pub fn key_object(&self, declared: &Derived) -> Map<String, Value> {
+    pub(crate) fn key_object(&self, declared: &Derived) -> Map<String, Value> {
         let fields = self.key_fields(declared);
         fields.map(|(field, value)| (field.into(), value)).collect()
     }
 
-    pub fn key_json(&self, declared: &Derived) -> String {
+    pub(crate) fn key_json(&self, declared: &Derived) -> String {
         record::object_json(self.key_fields(declared))
     }
 

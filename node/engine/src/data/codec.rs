@@ -27,7 +27,7 @@ pub fn push(out: &mut Vec<u8>, value: &Value) -> bool {
 }
 
 /// Appends a number.
-pub fn push_number(out: &mut Vec<u8>, number: f64) {
+pub(crate) fn push_number(out: &mut Vec<u8>, number: f64) {
     out.push(NUMBER);
     // -0 and 0 are equal in JavaScript, so they have the same encoding.
     let bits = if number == 0.0 { 0 } else { number.to_bits() };
@@ -37,13 +37,13 @@ pub fn push_number(out: &mut Vec<u8>, number: f64) {
 }
 
 /// Appends a string.
-pub fn push_text(out: &mut Vec<u8>, text: &str) {
+pub(crate) fn push_text(out: &mut Vec<u8>, text: &str) {
     out.push(TEXT);
     push_bytes(out, text.as_bytes());
 }
 
 /// Appends escaped and terminated bytes, whose order does not depend on the bytes that follow.
-pub fn push_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn push_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     // Reserve enough for a row id too.
     out.reserve(bytes.len() + 2 + ID_CHARS);
     for (at, run) in bytes.split(|byte| *byte == 0).enumerate() {
@@ -87,7 +87,7 @@ pub fn skip(bytes: &[u8]) -> Option<&[u8]> {
 }
 
 /// The same for [`pop_bytes`].
-pub fn skip_bytes(bytes: &[u8]) -> Option<&[u8]> {
+pub(crate) fn skip_bytes(bytes: &[u8]) -> Option<&[u8]> {
     let end = bytes.windows(2).position(|pair| pair == [0, 0])?;
     Some(&bytes[end + 2..])
 }
@@ -108,7 +108,7 @@ fn number(ordered: u64) -> Option<Value> {
 
 /// The inverse of [`push_bytes`]. Also returns the remaining bytes; `None` if the input is
 /// malformed.
-pub fn pop_bytes(mut bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
+pub(crate) fn pop_bytes(mut bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let mut text = Vec::new();
     loop {
         let nul = bytes.iter().position(|b| *b == 0)?;
@@ -124,7 +124,7 @@ pub fn pop_bytes(mut bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
 }
 
 /// The smallest key above all keys with `prefix`, if there is one.
-pub fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let cut = prefix.iter().rposition(|&b| b != 0xff)?;
     let mut out = prefix[..=cut].to_vec();
     out[cut] += 1;
@@ -157,12 +157,12 @@ pub fn mint_id(revision: Revision, counter: u32) -> Option<String> {
 }
 
 /// A valid id as a number of 80 bits.
-pub fn id_number(id: &str) -> u128 {
+pub(crate) fn id_number(id: &str) -> u128 {
     u128::from_str_radix(id, 32).unwrap_or(0)
 }
 
 /// The inverse of [`id_number`].
-pub fn number_id(number: u128) -> String {
+pub(crate) fn number_id(number: u128) -> String {
     let digit = |at: usize| ALPHABET[(number >> (5 * at) & 31) as usize] as char;
     (0..ID_CHARS).rev().map(digit).collect()
 }

@@ -1,6 +1,6 @@
 //! The stored names of jobs: hidden tables, counters and cron records.
 
-use flower_api::{Revision, export::Line, jobs::Kind, plain};
+use flower_api::{Revision, jobs::Kind};
 use serde_json::{Map, Value};
 
 use super::key::meta;
@@ -19,17 +19,6 @@ pub(crate) const STEPS: &str = "steps";
 pub(crate) fn has_steps(table: &str, row: &Map<String, Value>) -> bool {
     let steps = || row.get(STEPS).and_then(Value::as_object);
     is_hidden(table) && steps().is_some_and(|steps| steps.values().all(Value::is_string))
-}
-
-/// Whether these lines of an export contain a job with steps.
-pub(crate) fn export_has_steps(lines: &str) -> bool {
-    let mut candidates = lines.lines().filter(|line| line.contains("\"__queue_"));
-    candidates.any(|line| match serde_json::from_str(line) {
-        Ok(Line::Row(row)) => {
-            plain::object(row.value.get()).is_ok_and(|fields| has_steps(&row.table, &fields))
-        }
-        _ => false,
-    })
 }
 
 pub(crate) fn table_name(kind: Kind, name: &str) -> String {

@@ -79,7 +79,7 @@ pub mod meta {
     pub const FORMED: &[u8] = b"formed";
     /// Present in a group whose members use the dense format unless configured otherwise: one byte.
     pub const DENSE: &[u8] = b"dense";
-    /// The value of [`DENSE`] in a group whose members also use page checksums.
+    /// The value of [`DENSE`] that makes members of release 0.6.0 use page checksums too.
     pub const DENSE_WITH_CHECKSUMS: &[u8] = b"2";
     /// JSON of `flower_api::report::StoredOwner`.
     pub const OWNER: &[u8] = b"owner";

@@ -104,7 +104,10 @@ impl ReadSet {
     }
 
     /// Whether a write of one of these keys may change the result.
-    pub fn touched_by_keys<'k>(&self, keys: impl IntoIterator<Item = (Space, &'k [u8])>) -> bool {
+    pub(crate) fn touched_by_keys<'k>(
+        &self,
+        keys: impl IntoIterator<Item = (Space, &'k [u8])>,
+    ) -> bool {
         keys.into_iter()
             .any(|(space, key)| self.touched_by_key(space, key))
     }

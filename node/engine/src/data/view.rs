@@ -8,6 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use flower_api::features::FeatureLevel;
 use serde::{Deserialize, Serialize};
 
 use crate::error::ViewError;
@@ -119,7 +120,7 @@ impl Patch {
     }
 
     /// A patch of writes that are sorted by space and key, without duplicates.
-    pub fn from_sorted(writes: Vec<Write>) -> Self {
+    pub(crate) fn from_sorted(writes: Vec<Write>) -> Self {
         let patch = Self::measured(writes);
         debug_assert!(patch.is_well_formed());
         patch
@@ -354,7 +355,7 @@ pub fn within(key: &[u8], from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
 ///
 /// # Errors
 /// When the base cannot be read.
-pub fn scan_merged<'a>(
+pub(crate) fn scan_merged<'a>(
     base: &dyn View,
     mut written: impl Iterator<Item = (&'a [u8], Option<&'a Bytes>)>,
     space: Space,
@@ -456,12 +457,11 @@ impl View for MemoryView {
 }
 
 /// The feature level that the group has reached.
-pub(crate) fn feature_level(
-    view: &dyn View,
-) -> Result<flower_api::features::FeatureLevel, ViewError> {
-    let stored = view.get(Space::Meta, super::key::meta::FEATURE_LEVEL)?;
-    let level = stored.and_then(|bytes| bytes.last_chunk().copied());
-    Ok(flower_api::features::FeatureLevel(
-        level.map_or(0, u16::from_be_bytes),
-    ))
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn feature_level(view: &dyn View) -> Result<FeatureLevel, ViewError> {
+    let record = view.get(Space::Meta, super::key::meta::FEATURE_LEVEL)?;
+    FeatureLevel::decode(record.as_deref())
+        .ok_or_else(|| ViewError("the feature level's record is corrupt".into()))
 }

@@ -216,7 +216,14 @@ mod tests {
         let source = format!(
             "import {{ derived, mutation, query, t, table }} from '@flower/sdk';\n{source}"
         );
-        js::inspect(&source, &js::Limits::default(), &js::Deadline::never()).unwrap()
+        js::inspect(
+            &source,
+            &js::Limits::default(),
+            &js::Deadline::never(),
+            crate::js::Origin::New,
+        )
+        .unwrap()
+        .manifest
     }
 
     const BEFORE: &str = "

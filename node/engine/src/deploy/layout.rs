@@ -4,14 +4,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use flower_api::{Revision, features::FeatureLevel};
+use flower_api::Revision;
 use serde::{Deserialize, Serialize};
 
 use super::{Deployment, record};
-use crate::{
-    PatchBuilder, Space, View, ViewError,
-    data::{cell::Generation, text::V2_SUFFIX},
-};
+use crate::{PatchBuilder, Space, View, ViewError, data::cell::Generation};
 
 /// Prefix of the keys of shared bundles.
 pub(crate) const SHARED: &[u8] = b"=";
@@ -118,20 +115,6 @@ fn decode(value: &[u8]) -> Result<(Revision, Names), ViewError> {
     Ok((Revision(u64::from_be_bytes(*revision)), names))
 }
 
-/// The feature level that a partition's own indexes need. A corrupt record fails when it is loaded.
-pub(crate) fn feature_level(record: &[u8]) -> FeatureLevel {
-    let is_new = |names: Names| {
-        names
-            .index_names
-            .values()
-            .any(|name| name.ends_with(V2_SUFFIX))
-    };
-    match decode(record).is_ok_and(|(_, names)| is_new(names)) {
-        true => FeatureLevel::WORKFLOWS,
-        false => FeatureLevel::BASE,
-    }
-}
-
 pub(crate) fn shared_key(hash: &[u8]) -> Vec<u8> {
     [SHARED, hash].concat()
 }
@@ -164,18 +147,6 @@ fn missing(hash: &str) -> ViewError {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_index_with_the_new_tokenizer_needs_its_feature_level() {
-        for (stored, level) in [
-            ("v2.7", FeatureLevel::BASE),
-            ("v2.7.v2", FeatureLevel::WORKFLOWS),
-        ] {
-            let mut deployment = Deployment::fresh("", Default::default());
-            deployment.index_names.insert("t.v2".into(), stored.into());
-            assert_eq!(feature_level(&Layout::of(&deployment).0), level);
-        }
-    }
 
     #[test]
     fn a_deployment_switches_between_any_two_layouts() {

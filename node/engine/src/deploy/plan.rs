@@ -427,7 +427,7 @@ impl<'a> Planner<'a> {
 
     fn add_index(&mut self, table: String, index: &str, on: &[String]) -> Result<(), ViewError> {
         let before = self.before.as_deref();
-        let suffix = super::tokenizers::suffix(self.view, before, &self.manifest, (&table, index))?;
+        let suffix = super::tokenizers::suffix(before, &self.manifest, (&table, index));
         let physical = format!("{index}.{}{suffix}", self.revision);
         self.names
             .insert(format!("{table}.{index}"), physical.clone());

@@ -43,7 +43,14 @@ impl Site {
     fn plan(&mut self, tables: &str, by: Option<&str>) -> Result<PlannedDeployment, DeployError> {
         self.revision += 1;
         let source = bundle(tables);
-        let manifest = inspect(&source, &Limits::default(), &Deadline::never()).unwrap();
+        let manifest = inspect(
+            &source,
+            &Limits::default(),
+            &Deadline::never(),
+            crate::js::Origin::New,
+        )
+        .unwrap()
+        .manifest;
         plan_deployment(&self.view, &source, manifest, by, Revision(self.revision))
     }
 

@@ -1,16 +1,10 @@
 //! Chooses the tokenizer of each text index that a deployment builds. A new index gets the newest,
 //! and an existing one keeps its own until its declaration asks for another.
 
-use flower_api::{features::FeatureLevel, manifest::Manifest};
+use flower_api::manifest::Manifest;
 
 use super::Deployment;
-use crate::{
-    View, ViewError,
-    data::{
-        text::{Tokenizer, V2_SUFFIX},
-        view::feature_level,
-    },
-};
+use crate::data::text::{Tokenizer, V2_SUFFIX};
 
 impl Deployment {
     /// The version of a text index; `None` if there is no such text index.
@@ -38,42 +32,11 @@ impl Deployment {
 
 /// The end of the stored name of an index that is about to be built.
 pub(super) fn suffix(
-    view: &dyn View,
     before: Option<&Deployment>,
     after: &Manifest,
     (table, index): (&str, &str),
-) -> Result<&'static str, ViewError> {
+) -> &'static str {
     let is_text = after.tables[table].indexes[index].search.is_some();
     let is_old = before.and_then(|before| before.tokenizer(table, index)) == Some(Tokenizer::V1);
-    let is_new = is_text && !is_old && feature_level(view)? >= FeatureLevel::WORKFLOWS;
-    Ok(if is_new { V2_SUFFIX } else { "" })
-}
-
-/// The feature level that the new text indexes of a bundle need. `running` loads the bundle that it
-/// replaces.
-pub(crate) fn level_for_new_indexes(
-    after: &Manifest,
-    running: impl FnOnce() -> Result<Option<std::sync::Arc<Deployment>>, ViewError>,
-) -> Result<FeatureLevel, ViewError> {
-    let mut searches = Vec::new();
-    for (name, table) in &after.tables {
-        let indexes = table
-            .indexes
-            .iter()
-            .filter(|(_, index)| index.search.is_some());
-        searches.extend(indexes.map(|(index, _)| (name, index)));
-    }
-    if searches.is_empty() {
-        return Ok(FeatureLevel::BASE);
-    }
-    let running = running()?;
-    let exists = |(table, index): &(&String, &String)| {
-        running
-            .as_ref()
-            .is_some_and(|running| running.tokenizer(table, index).is_some())
-    };
-    Ok(match searches.iter().all(exists) {
-        true => FeatureLevel::BASE,
-        false => FeatureLevel::WORKFLOWS,
-    })
+    if is_text && !is_old { V2_SUFFIX } else { "" }
 }

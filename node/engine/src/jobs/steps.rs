@@ -17,12 +17,12 @@ use crate::{
 /// The JSON text of each step's result, by the step's name.
 type Steps = BTreeMap<String, String>;
 
-/// Whether the group may store steps. A node of release 0.2.0 would drop them from a job.
+/// Whether the group may store steps.
 ///
 /// # Errors
 /// If the state cannot be read.
 pub fn supports_steps(view: &dyn View) -> std::result::Result<bool, ViewError> {
-    Ok(feature_level(view)? >= FeatureLevel::WORKFLOWS)
+    Ok(feature_level(view)? >= FeatureLevel::BASELINE)
 }
 
 impl Store<'_> {
@@ -39,7 +39,7 @@ impl Store<'_> {
 
     pub(super) fn save_step(&mut self, job: &Job, name: &str, result: &str) -> Result<()> {
         if !supports_steps(&*self.tx.view)? {
-            let detail = format!("{} is not enabled in this group", FeatureLevel::WORKFLOWS);
+            let detail = format!("{} is not enabled in this group", FeatureLevel::BASELINE);
             let problem = errors::STEP_NEEDS_UPGRADE.problem(detail);
             return Err(CallError::Refused(problem).into());
         }

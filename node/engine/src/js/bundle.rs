@@ -45,15 +45,11 @@ struct BundleDescription {
 
 /// Where a bundle comes from, which decides how strictly it is checked.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Origin {
+pub enum Origin {
+    /// It is being deployed for the first time.
     New,
+    /// It was deployed before, so the ignored arguments and options of that time are tolerated.
     Stored,
-}
-
-impl Origin {
-    pub fn of(is_stored: bool) -> Self {
-        if is_stored { Self::Stored } else { Self::New }
-    }
 }
 
 /// Builds and validates the manifest from the output of `describe`.

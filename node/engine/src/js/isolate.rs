@@ -37,7 +37,7 @@ use crate::{
     },
 };
 
-pub(super) use inspection::Inspection;
+pub use inspection::{Inspection, inspect};
 pub(crate) use loading::Loaded;
 
 /// A QuickJS runtime for one deployment. It is not `Send`, and its thread needs a stack of at least

@@ -27,7 +27,7 @@ use crate::{
     data::view::MemoryView,
     deploy::Deployment,
     error::CallError,
-    js::{Deadline, Evaluated, Isolate, Limits, Stamp, inspect},
+    js::{Deadline, Evaluated, Isolate, Limits, Stamp},
 };
 
 /// An application with its data.
@@ -146,4 +146,13 @@ pub(super) fn problem(result: Result<Evaluated, CallError>) -> Problem {
         CallError::Refused(problem) | CallError::Fault(problem) => problem,
         CallError::Storage(error) => panic!("{error}"),
     }
+}
+
+/// The manifest of a new bundle.
+fn inspect(
+    source: &str,
+    limits: &Limits,
+    deadline: &Deadline,
+) -> Result<flower_api::manifest::Manifest, crate::BundleError> {
+    Ok(super::inspect(source, limits, deadline, super::Origin::New)?.manifest)
 }

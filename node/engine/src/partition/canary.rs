@@ -57,7 +57,7 @@ pub fn of(group: &dyn View, partition: &Partition) -> Result<Option<String>, Vie
 }
 
 impl Execution<'_> {
-    pub fn start_canary(
+    pub(crate) fn start_canary(
         &mut self,
         partition: &Partition,
         bundle: &Bundle,
@@ -101,7 +101,7 @@ impl Execution<'_> {
         }
     }
 
-    pub fn end_canary(&mut self, partition: &Partition) -> Result<(), ViewError> {
+    pub(crate) fn end_canary(&mut self, partition: &Partition) -> Result<(), ViewError> {
         match mark(self.view, partition)? {
             Some(_) => self.put_mark(partition, None),
             None => Ok(()),

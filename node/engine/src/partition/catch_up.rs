@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use flower_api::{
     Revision,
-    features::FeatureLevel,
     migrations::{Gaps, Migration, NOT_STARTED, Progress, Status},
 };
 
@@ -144,13 +143,9 @@ impl CatchUp<'_> {
 
     /// The kept bundle for the first pending migration that has one, unless it is active.
     fn intermediate(&self, backlog: &Backlog) -> Result<Option<Deployment>, ViewError> {
-        let level = self.group.get(Space::Meta, meta::FEATURE_LEVEL)?;
-        let level = level.and_then(|bytes| bytes.first_chunk().copied().map(u64::from_be_bytes));
-        let is_enabled = |FeatureLevel(needed)| level >= Some(needed.into());
         for (migration, past) in backlog.pending(&self.target.manifest) {
             if let Some(bundle) = past.bundle(self.group)?
                 && declares(&bundle.manifest, &migration.name)
-                && is_enabled(bundle.manifest.feature_level())
             {
                 return Ok((bundle.hash != self.active.hash).then_some(bundle));
             }

@@ -47,8 +47,7 @@ pub enum Command {
     ResetClock,
     /// Replace a partition's quota.
     SetQuota(Partition, quota::Record),
-    /// Reach [`FeatureLevel::TENANTS`], before a record that needs it arrives in a move. It writes
-    /// nothing itself.
+    /// Like [`Self::EnableWorkflows`]. Only release 0.6.0 sends it.
     EnableTenantOperations,
     /// Advance the partition's restore with this id.
     Restore(Partition, String, restore::Change),
@@ -67,17 +66,16 @@ pub enum Command {
     Succeed(String),
     /// Start the group's archive at this timeline.
     SetFirstTimeline(u32),
-    /// Like [`Change::Create`] with the application, at this epoch and above this revision. The
-    /// named migrations count as finished, because its rows start in their final form.
-    CreateMigrated(Partition, u64, Revision, Vec<String>),
-    /// Like [`Self::EnableTenantOperations`], for [`FeatureLevel::WORKFLOWS`].
+    /// Keeps the numbers of the variants below.
+    Unused(Never),
+    /// Reach [`FeatureLevel::BASELINE`].
     EnableWorkflows,
     /// Other groups: adopt group 0's encoded [`MigrationHistory`].
     SetMigrationHistory(Bytes),
     /// Other groups: store the record of a bundle that the history keeps, by its hash.
     KeepBundle(String, Bytes),
-    /// Create a partition that starts with the restores of deleted ones with its name.
-    Recreate(Partition, restore::Recreation),
+    /// Keeps the numbers of the variants below.
+    AlsoUnused(Never),
     /// Group 0: keep the restores of deleted partitions for a group that is being removed.
     InheritHistories(Vec<(Partition, restore::History)>),
     /// Replace the limit on the bytes of a partition's files.
@@ -88,6 +86,8 @@ pub enum Command {
     Provision(Partition, Provision),
     /// Group 0: replace the names that FlowerPartitions declare.
     SetDeclared(BTreeSet<Partition>),
+    /// Reach this feature level.
+    RaiseLevel(u16),
 }
 
 /// A step in the life of a partition; see [`State`](super::catalog::State).
@@ -146,70 +146,31 @@ pub struct Floor {
 }
 
 impl Command {
-    /// The command that prepares a group for records of this level, if any does. Every release with
-    /// several groups reads those below [`FeatureLevel::TENANTS`].
-    pub fn enabling(level: FeatureLevel) -> Option<Self> {
-        if level >= FeatureLevel::WORKFLOWS {
-            return Some(Self::EnableWorkflows);
+    /// The command that brings a group to `level`, in a form that the releases with that level read.
+    pub fn raising(level: FeatureLevel) -> Self {
+        match level > FeatureLevel::BASELINE {
+            true => Self::RaiseLevel(level.0),
+            false => Self::EnableWorkflows,
         }
-        (level >= FeatureLevel::TENANTS).then_some(Self::EnableTenantOperations)
+    }
+
+    /// Whether it does nothing but make the group reach its feature level.
+    pub fn only_raises(&self) -> bool {
+        matches!(
+            self,
+            Self::EnableTenantOperations | Self::EnableWorkflows | Self::RaiseLevel(_)
+        )
     }
 
     /// The feature level that the group must reach before this command commits.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
-            // A group must be able to yield while a member is down.
-            Self::Identify | Self::ResetClock | Self::SetSuccessor(_) => FeatureLevel::BASE,
-            Self::SetDeclared(_) => FeatureLevel::BASE,
-            Self::Provision(_, provision) => provision.feature_level(),
-            Self::SetGroups(..)
-            | Self::RollOut { .. }
-            | Self::Reserve(..)
-            | Self::Configure(..)
-            | Self::Maintain(_)
-            | Self::Change(..)
-            | Self::SetMigrationHistory(_)
-            | Self::KeepBundle(..)
-            | Self::Enroll(..) => FeatureLevel::PARTITIONS,
-            Self::StartCanary(_, bundle) => {
-                let level = bundle.manifest().map(|manifest| manifest.feature_level());
-                level.unwrap_or_default().max(FeatureLevel::TENANTS)
+            Self::Identify | Self::ResetClock | Self::SetSuccessor(_) | Self::SetDeclared(_) => {
+                FeatureLevel::BASE
             }
-            Self::Restore(.., restore::Change::Stage(_, batch)) => {
-                batch.feature_level().max(FeatureLevel::TENANTS)
-            }
-            Self::EnableWorkflows | Self::SetFileQuota(..) => FeatureLevel::WORKFLOWS,
-            Self::SetQuota(..)
-            | Self::EnableTenantOperations
-            | Self::Restore(..)
-            | Self::StopCanaries
-            | Self::SetClosed(_)
-            | Self::Inherit(_)
-            | Self::Shrink(_)
-            | Self::Succeed(_)
-            | Self::CreateMigrated(..)
-            | Self::Recreate(..)
-            | Self::InheritHistories(_)
-            | Self::SetFirstTimeline(_) => FeatureLevel::TENANTS,
+            Self::RaiseLevel(level) => FeatureLevel(*level),
+            _ => FeatureLevel::BASELINE,
         }
-    }
-
-    /// The feature level that a canary needs for the text indexes that the cluster's bundle lacks.
-    pub(crate) fn level_for_new_indexes(
-        &self,
-        group: &dyn View,
-    ) -> Result<FeatureLevel, ViewError> {
-        let Self::StartCanary(_, bundle) = self else {
-            return Ok(FeatureLevel::BASE);
-        };
-        crate::deploy::tokenizers::level_for_new_indexes(
-            &bundle.manifest().unwrap_or_default(),
-            || {
-                let hash = catalog::config(group)?.and_then(|config| config.bundle);
-                hash.map(|hash| crate::deploy::load_shared(group, &hash))
-                    .transpose()
-            },
-        )
     }
 
     /// The counters that the sequencer must reach before it runs this command.
@@ -219,13 +180,6 @@ impl Command {
             Self::Change(
                 ..,
                 Change::Create {
-                    above: revision, ..
-                },
-            )
-            | Self::CreateMigrated(.., revision, _)
-            | Self::Recreate(
-                _,
-                restore::Recreation {
                     above: revision, ..
                 },
             )
@@ -258,7 +212,7 @@ impl Execution<'_> {
         Ok(())
     }
 
-    pub fn create_migrated(
+    pub(crate) fn create_migrated(
         &mut self,
         partition: &Partition,
         epoch: u64,
@@ -284,7 +238,7 @@ impl Execution<'_> {
         Ok(())
     }
 
-    pub fn enroll(&mut self, group: GroupId, history: Option<&String>) {
+    pub(crate) fn enroll(&mut self, group: GroupId, history: Option<&String>) {
         let key = catalog::enrollment_key(group);
         match history {
             Some(history) => self.patch.put(Space::Meta, key, catalog::encode(history)),
@@ -311,7 +265,7 @@ pub fn execute(
     match command {
         Command::SetQuota(partition, record) => step.set_quota(partition, *record)?,
         Command::SetFileQuota(partition, bytes) => step.set_file_quota(partition, *bytes)?,
-        Command::EnableTenantOperations | Command::EnableWorkflows => {}
+        Command::EnableTenantOperations | Command::EnableWorkflows | Command::RaiseLevel(_) => {}
         Command::Restore(partition, id, change) => step.restore(partition, id, change)?,
         Command::StartCanary(partition, bundle) => step.start_canary(partition, bundle)?,
         Command::SetSuccessor(successor) => step.set_successor(successor.as_ref()),
@@ -342,10 +296,7 @@ pub fn execute(
             let now_ms = assigned.now_ms.to_be_bytes().to_vec();
             step.patch.put(Space::Meta, meta::STAMP, now_ms);
         }
-        Command::CreateMigrated(partition, epoch, above, names) => {
-            step.create_migrated(partition, *epoch, *above, names)?
-        }
-        Command::Recreate(partition, recreation) => step.recreate(partition, recreation)?,
+        Command::Unused(never) | Command::AlsoUnused(never) => match *never {},
         Command::Provision(partition, provision) => step.provision(partition, provision)?,
         Command::SetDeclared(names) => step.set_declared(names)?,
         Command::InheritHistories(histories) => {
@@ -359,14 +310,16 @@ pub fn execute(
     Ok(step.patch)
 }
 
+/// A type without values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Never {}
+
 /// Refuses a command that names `_` but applies only to named partitions.
 fn check_named(command: &Command) -> Result<(), CallError> {
     let (partition, why) = match command {
         Command::Reserve(partition, _)
         | Command::Change(partition, ..)
-        | Command::CreateMigrated(partition, ..)
-        | Command::Provision(partition, _)
-        | Command::Recreate(partition, _) => (
+        | Command::Provision(partition, _) => (
             partition,
             "partition '_' cannot be created, deleted or moved",
         ),

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use flower_api::{features::FeatureLevel, partitions::Quota};
+use flower_api::partitions::Quota;
 use serde::{Deserialize, Serialize};
 
 use super::{Partition, catalog, command::Execution, flag::Flag, quota, restore::Recreation};
@@ -51,18 +51,7 @@ pub struct Provision {
     pub predecessor_ms: Option<u64>,
 }
 
-impl Provision {
-    pub(super) fn feature_level(&self) -> FeatureLevel {
-        let is_plain = self.creation.history.is_empty()
-            && self.creation.migrated.as_ref().is_none_or(Vec::is_empty)
-            && Quota::from(self.quota).is_unlimited();
-        match self.file_bytes {
-            Some(_) => FeatureLevel::WORKFLOWS,
-            None if is_plain => FeatureLevel::PARTITIONS,
-            None => FeatureLevel::TENANTS,
-        }
-    }
-}
+impl Provision {}
 
 /// When the previous partition with this name was deleted, if there was one.
 ///
@@ -82,7 +71,7 @@ pub fn is_declared(group: &dyn View, partition: &Partition) -> Result<bool, View
 }
 
 impl Execution<'_> {
-    pub fn record_deletion(&mut self, partition: &Partition, epoch: u64) {
+    pub(crate) fn record_deletion(&mut self, partition: &Partition, epoch: u64) {
         let at_ms = self.assigned.now_ms;
         let record = catalog::encode(&Deletion { epoch, at_ms });
         self.patch

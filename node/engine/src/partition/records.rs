@@ -3,19 +3,11 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use flower_api::{features::FeatureLevel, plain};
 use serde::{Deserialize, Serialize};
 
-use super::{canary, catalog::List, command::Execution, owner_of, quota, restore};
+use super::{catalog::List, command::Execution, owner_of};
 use crate::{
-    Direction, Space, View, ViewError, Write,
-    data::{
-        jobs::{has_steps, is_hidden},
-        key::meta,
-        partition::Partition,
-        record,
-    },
-    deploy::{self, layout},
+    Direction, Space, View, ViewError, Write, data::partition::Partition, deploy::layout,
     txn::receipt,
 };
 
@@ -119,36 +111,6 @@ impl Records {
         sizes.sum::<usize>() as u64
     }
 
-    /// Whether the batch needs [`FeatureLevel::TENANTS`] or higher.
-    pub fn has_tenant_operations(&self) -> bool {
-        self.feature_level() >= FeatureLevel::TENANTS
-    }
-
-    /// The feature level that its bundles, its jobs with steps, and its records of quotas, restores,
-    /// canaries and migrations need. Older releases would ignore those.
-    pub fn feature_level(&self) -> FeatureLevel {
-        let keys = [quota::KEY, restore::KEY, canary::KEY];
-        let records = self
-            .writes
-            .iter()
-            .filter_map(|Write { space, key, value }| {
-                let value = value.as_ref()?;
-                Some(match space {
-                    Space::Meta if key == meta::FILE_QUOTA => FeatureLevel::WORKFLOWS,
-                    Space::Meta if keys.contains(&&key[..]) || key.starts_with(meta::MIGRATION) => {
-                        FeatureLevel::TENANTS
-                    }
-                    Space::Meta => restore::spare_feature_level(key, value),
-                    Space::Data => row_feature_level(key, value),
-                    Space::Deploy => layout::feature_level(value),
-                    _ => FeatureLevel::BASE,
-                })
-            });
-        let bundles = self.bundles.iter();
-        let bundles = bundles.map(|(_, bundle)| bundle_feature_level(bundle));
-        records.chain(bundles).max().unwrap_or_default()
-    }
-
     fn is_full(&self) -> bool {
         self.bytes >= BATCH_BYTES || self.writes.len() >= BATCH_KEYS
     }
@@ -174,25 +136,6 @@ impl Records {
         self.bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
         self.writes.push(Write { space, key, value });
         Ok(())
-    }
-}
-
-/// The feature level of a stored bundle. One that is corrupt fails when it is loaded.
-pub(super) fn bundle_feature_level(record: &[u8]) -> FeatureLevel {
-    deploy::feature_level(record).unwrap_or_default()
-}
-
-/// The feature level of a row, whose key lacks the partition's prefix.
-pub(super) fn row_feature_level(key: &[u8], value: &[u8]) -> FeatureLevel {
-    let table = key.split(|byte| *byte == 0).next();
-    let table = table.and_then(|name| str::from_utf8(name).ok());
-    let job = table.filter(|name| is_hidden(name)).and_then(|table| {
-        let row = plain::object(record::body(value)?).ok()?;
-        Some((table, row))
-    });
-    match job.is_some_and(|(table, row)| has_steps(table, &row)) {
-        true => FeatureLevel::WORKFLOWS,
-        false => FeatureLevel::BASE,
     }
 }
 

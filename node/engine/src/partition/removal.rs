@@ -77,7 +77,7 @@ impl Execution<'_> {
         self.set_closed(false)
     }
 
-    pub fn set_first_timeline(&mut self, number: u32) {
+    pub(crate) fn set_first_timeline(&mut self, number: u32) {
         self.patch
             .put(Space::Meta, FIRST_TIMELINE, catalog::encode(&number));
     }

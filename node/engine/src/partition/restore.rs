@@ -26,7 +26,6 @@ pub use history::{History, Recreation};
 pub use overdue::{OverdueJob, overdue_jobs};
 pub use rollbacks::Rollbacks;
 pub use swap::Batch;
-pub(super) use swap::spare_feature_level;
 
 /// The key of the [`Record`] in a partition's metadata.
 pub(super) const KEY: &[u8] = crate::data::key::meta::RESTORE;
@@ -276,7 +275,7 @@ impl Execution<'_> {
     }
 
     /// Does one batch of a partition's exchange, or else of the removal of dropped data.
-    pub fn continue_restore(&mut self, partition: &Partition) -> Result<(), ViewError> {
+    pub(crate) fn continue_restore(&mut self, partition: &Partition) -> Result<(), ViewError> {
         let mut record = Record::of(self.view, partition)?;
         let tenancy = partition.tenancy(self.view)?;
         let Some(tenancy) = tenancy.as_ref().filter(|one| one.state == State::Swapping) else {

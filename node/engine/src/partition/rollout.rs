@@ -218,7 +218,7 @@ impl Execution<'_> {
             .transpose()
     }
 
-    pub fn deploy_first(&mut self, partition: &Partition) -> Result<(), ViewError> {
+    pub(crate) fn deploy_first(&mut self, partition: &Partition) -> Result<(), ViewError> {
         if let Some(target) = self.target()? {
             self.deploy(partition, &target, None)?;
             List::Unswept.set(&mut self.patch, partition, false);
@@ -277,7 +277,7 @@ impl Execution<'_> {
     }
 
     /// Like [`Self::update`], for a partition whose data has just been replaced.
-    pub fn update_restored(&mut self, partition: &Partition) -> Result<(), ViewError> {
+    pub(crate) fn update_restored(&mut self, partition: &Partition) -> Result<(), ViewError> {
         match self.target()? {
             Some(target) if !self.catch_up(partition, &target)? => {
                 self.update(std::slice::from_ref(partition), Some(&target))

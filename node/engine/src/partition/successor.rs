@@ -51,7 +51,7 @@ impl Successor {
 }
 
 impl Execution<'_> {
-    pub fn set_successor(&mut self, successor: Option<&Successor>) {
+    pub(crate) fn set_successor(&mut self, successor: Option<&Successor>) {
         match successor {
             Some(one) => self
                 .patch

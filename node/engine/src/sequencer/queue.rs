@@ -88,7 +88,9 @@ mod tests {
 
     #[test]
     fn busy_partitions_neither_block_nor_delay_a_quiet_one() {
-        let command = |name| Command::Mark(Mark::Formed).within(&Partition::new(name).unwrap());
+        let command = |name| {
+            Command::Mark(Mark::Formed(Default::default())).within(&Partition::new(name).unwrap())
+        };
         let mut queue = Queue::default();
         for (name, share) in [("_", 16), ("a", 8), ("b", 4)] {
             while queue.exhausted(&command(name), 16).is_none() {

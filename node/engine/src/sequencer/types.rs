@@ -71,8 +71,9 @@ pub struct Mutation {
 /// A change to the group's metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mark {
-    /// The group has reached its size: mutations are accepted from now on.
-    Formed,
+    /// The group has reached its size: mutations are accepted from now on. All members have durably
+    /// enabled this feature level.
+    Formed(FeatureLevel),
     /// A FlowerCluster claims ownership of the group.
     Owner {
         /// Its uid.
@@ -191,45 +192,11 @@ impl Command {
     /// The feature level that the group must reach before this command commits.
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
-            Self::Deploy { manifest, .. }
-            | Self::Import(Import {
-                manifest: Some(manifest),
-                ..
-            }) => manifest.feature_level(),
-            Self::Import(import) if crate::data::jobs::export_has_steps(&import.lines) => {
-                FeatureLevel::WORKFLOWS
-            }
+            Self::Deploy { .. } | Self::Stage(..) | Self::Import(_) => FeatureLevel::BASELINE,
             Self::In(_, inner) => inner.feature_level(),
-            Self::Stage(_, manifest) => manifest.feature_level().max(FeatureLevel::APPLICATIONS),
             Self::Partitions(command) => command.feature_level(),
             _ => FeatureLevel::BASE,
         }
-    }
-
-    /// Like [`Self::feature_level`], including what depends on the state that the command meets.
-    ///
-    /// # Errors
-    /// If the state cannot be read.
-    pub fn feature_level_in(
-        &self,
-        view: &dyn crate::View,
-    ) -> Result<FeatureLevel, crate::ViewError> {
-        use crate::deploy::{self, tokenizers::level_for_new_indexes};
-        let for_indexes = match self {
-            Self::Deploy { manifest, .. } | Self::Stage(_, manifest) => {
-                level_for_new_indexes(manifest, || deploy::current(view))?
-            }
-            Self::Partitions(command) => command.level_for_new_indexes(view)?,
-            // An import keeps the tokenizers of the export.
-            Self::Import(import) if import.manifest.is_some() => {
-                match serde_json::from_str(&import.lines) {
-                    Ok(flower_api::export::Line::Bundle(bundle)) => bundle.manifest.feature_level(),
-                    _ => FeatureLevel::BASE,
-                }
-            }
-            _ => FeatureLevel::BASE,
-        };
-        Ok(self.feature_level().max(for_indexes))
     }
 
     /// Whether its timestamp is the wall clock, even if that is below the previous one.

@@ -418,20 +418,12 @@ pub struct Trim {
 }
 
 /// Deletes up to `limit` receipts that expired by `cutoff_ms`, oldest first, and advances the
-/// watermark past their key times.
+/// watermark past their key times. Receipts that were kept for less than `retention_ms` advance only
+/// the watermark of their own mutation.
 ///
 /// # Errors
 /// When the state cannot be read.
-pub fn trim(view: &dyn View, cutoff_ms: u64, limit: usize) -> Result<Trim, ViewError> {
-    trim_within(view, cutoff_ms, limit, 0)
-}
-
-/// Like [`trim`]. Receipts that were kept for less than `retention_ms` advance only the watermark
-/// of their own mutation.
-///
-/// # Errors
-/// When the state cannot be read.
-pub fn trim_within(
+pub fn trim(
     view: &dyn View,
     cutoff_ms: u64,
     limit: usize,

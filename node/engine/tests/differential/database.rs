@@ -183,7 +183,14 @@ fn stamp(revision: u64) -> Stamp {
 }
 
 fn manifest(bundle: &str) -> Result<Manifest, String> {
-    inspect(bundle, &Limits::default(), &Deadline::never()).map_err(|e| e.to_string())
+    inspect(
+        bundle,
+        &Limits::default(),
+        &Deadline::never(),
+        flower_engine::js::Origin::New,
+    )
+    .map(|found| found.manifest)
+    .map_err(|e| e.to_string())
 }
 
 fn isolate(deployment: &Arc<Deployment>) -> Result<Isolate, String> {

@@ -99,8 +99,7 @@ impl Adviser {
     /// The limit that autoscaling applies. It is never below the present one, because the estimate
     /// misses its target for one load of the `sizing` benchmark.
     ///
-    /// Older operators copy this to the status as it is. A restarted node therefore says nothing
-    /// until it has seen some load, which leaves them the earlier value.
+    /// A restarted node says nothing until it has seen some load, so the status keeps its value.
     pub fn autoscaling_bytes(&self, lookups: u64) -> Option<u64> {
         let advice = self.advice?;
         let bytes = advice.recommended_bytes().max(advice.recent.limit_bytes);

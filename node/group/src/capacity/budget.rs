@@ -44,7 +44,7 @@ mod tests {
             let load = Workload::of_variables(|key| (key == "FLOWER_PROFILE").then_some(name));
             let cache = CachePolicy::default();
             let plan = Profile::named(Some(name))
-                .split(mib * MIB, cache, load)
+                .split(mib * MIB, cache, load, false)
                 .unwrap();
             assert_eq!(
                 limits(&plan, cache, plan.heaps_bytes).budget / MIB,

@@ -75,18 +75,12 @@ impl Policy {
             auto_workers: config.auto_workers,
             memory_limit_bytes: config.memory_limit_bytes,
             watches: None,
-            files: false,
+            files: config.files.is_some(),
         }
     }
 
-    /// Says whether the plan has a share for files.
-    #[must_use]
-    pub fn with_files(self, files: bool) -> Self {
-        Self { files, ..self }
-    }
-
     fn split(&self, limit: u64, load: Workload) -> Result<MemoryPlan, sizing::CannotFit> {
-        self.profile.split_for(limit, self.cache, load, self.files)
+        self.profile.split(limit, self.cache, load, self.files)
     }
 
     /// Lets the watch limit follow the memory plan, unless it is set. `spare_files` is the number
@@ -111,6 +105,7 @@ impl Policy {
         }
     }
 
+    /// Whether the connections of watches count toward the watch limit alone.
     pub fn exempts_watch_connections(&self) -> bool {
         self.watches.is_some_and(|watches| watches.own_connections)
     }
@@ -348,7 +343,9 @@ mod tests {
     #[test]
     fn a_new_limit_is_met_in_place_unless_the_page_cache_must_shrink() {
         let policy = policy();
-        let running = sizing::split(1_024 * MIB, policy.cache, policy.load).unwrap();
+        let running = sizing::Profile::Standard
+            .split(1_024 * MIB, policy.cache, policy.load, false)
+            .unwrap();
         let resize = |mib| policy.resize(&running, mib * MIB, None);
         for mib in [256, 700, 2_048, 16_384] {
             let Resize::InPlace(plan) = resize(mib) else {
@@ -388,7 +385,9 @@ mod tests {
             let given = RawSettings::of(flags.map(|(flag, value)| (flag, value.to_owned())));
             let config = Config::from_given(&given, "node").unwrap();
             let policy = Policy::of(&config).with_watches(&config, &given, files);
-            let plan = sizing::split(mib * MIB, policy.cache, policy.load).unwrap();
+            let plan = sizing::Profile::Standard
+                .split(mib * MIB, policy.cache, policy.load, false)
+                .unwrap();
             let limits = policy.watch_limits(&plan);
             assert_eq!(
                 limits.map(|limits| limits.watches),

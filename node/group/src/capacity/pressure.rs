@@ -65,13 +65,20 @@ impl Pressure {
 
 #[cfg(test)]
 mod tests {
-    use flower_api::sizing::{CachePolicy, Workload, split};
+    use flower_api::sizing::{CachePolicy, Profile, Workload};
 
     use super::*;
 
     #[test]
     fn caches_shrink_at_once_and_grow_slowly() {
-        let plan = split(512 * MIB, CachePolicy::default(), Workload::default()).unwrap();
+        let plan = Profile::Standard
+            .split(
+                512 * MIB,
+                CachePolicy::default(),
+                Workload::default(),
+                false,
+            )
+            .unwrap();
         let mut pressure = Pressure::default();
         for (second, used_mib, left_mib) in [
             (0, 430, 128),

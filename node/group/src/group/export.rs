@@ -62,25 +62,6 @@ impl Tenant<'_> {
     /// disk space runs low or the client stalls.
     pub async fn export(
         &self,
-        cells: bool,
-        class: ReadClass,
-        deadline: Mono,
-    ) -> Result<Pages, Box<Problem>> {
-        self.export_with(
-            Contents {
-                cells,
-                salvage: false,
-                tables: None,
-            },
-            class,
-            deadline,
-        )
-        .await
-    }
-
-    /// Like [`Self::export`], with further choices.
-    pub async fn export_with(
-        &self,
         Contents {
             cells,
             salvage,

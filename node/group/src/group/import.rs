@@ -108,7 +108,7 @@ impl Tenant<'_> {
             Err(why) => return Err(refused(&format!("invalid bundle: {why}"))),
         };
         let inspect =
-            move |isolates: &mut Isolates, deadline: &_| isolates.inspect_stored(&bundle, deadline);
+            move |isolates: &mut Isolates, deadline: &_| isolates.inspect(&bundle, deadline);
         let inspected = self.group.workers.load(deadline, inspect).await?;
         inspected
             .map(Some)

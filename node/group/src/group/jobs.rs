@@ -27,11 +27,13 @@ pub fn summaries(group: &Group, view: &dyn View) -> Result<Vec<Summary>, Box<Pro
 }
 
 impl Tenant<'_> {
+    /// Counts the jobs of each timer, schedule and queue.
     pub async fn job_summaries(&self, deadline: Mono) -> Result<Vec<Summary>, Box<Problem>> {
         let (view, _) = self.view(ReadClass::Fresh, deadline).await?;
         summaries(self.group, &*view)
     }
 
+    /// A page of the selected jobs.
     pub async fn list_jobs(
         &self,
         selection: Selection,
@@ -48,6 +50,7 @@ impl Tenant<'_> {
         })
     }
 
+    /// Cancels or retries jobs.
     pub async fn change_jobs(
         &self,
         command: Command,

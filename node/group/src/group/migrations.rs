@@ -17,6 +17,7 @@ use crate::{
 };
 
 impl Tenant<'_> {
+    /// The progress of each migration.
     pub async fn migrations(&self, deadline: Mono) -> Result<Vec<Status>, Box<Problem>> {
         let reader = &self.group.reader;
         let group = reader
@@ -30,6 +31,7 @@ impl Tenant<'_> {
         Ok(statuses)
     }
 
+    /// The migrations that the partition has missed and cannot run.
     pub async fn migration_gaps(&self, deadline: Mono) -> Result<Gaps, Box<Problem>> {
         let reader = &self.group.reader;
         let group = reader
@@ -43,6 +45,7 @@ impl Tenant<'_> {
         })
     }
 
+    /// Runs a bundle's migrations on a page of rows, and writes nothing.
     pub async fn dry_run(&self, call: DryRun, deadline: Mono) -> Result<DryRunPage, Box<Problem>> {
         let (view, revision) = self.view(ReadClass::Fresh, deadline).await?;
         let (env, limits) = (&self.group.env, *self.group.workers.limits());
@@ -51,7 +54,7 @@ impl Tenant<'_> {
             ..read_stamp(env, "dry run", revision)
         };
         let work = move |isolates: &mut Isolates, deadline: &Deadline| {
-            let manifest = isolates.inspect_stored(&call.source, deadline);
+            let manifest = isolates.inspect(&call.source, deadline);
             let manifest =
                 manifest.map_err(|why| CallError::Refused(bad_bundle(&why.problems.join("; "))))?;
             let (source, limits, entropy) = (&call.source, &limits, isolates.entropy());

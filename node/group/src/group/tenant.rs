@@ -28,6 +28,7 @@ pub struct Tenant<'a> {
 }
 
 impl<'a> Tenant<'a> {
+    /// The handle for a partition of `group`.
     pub fn new(group: &'a Group, partition: Partition) -> Self {
         Self { group, partition }
     }

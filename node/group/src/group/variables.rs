@@ -18,6 +18,7 @@ const EXCEPTION: &str = "MissingVariableError";
 /// Names of variables, each with whether it is optional.
 pub type Declarations = Vec<(String, bool)>;
 
+/// The variables and secrets that a bundle declares.
 pub fn declarations(manifest: &Manifest) -> Declarations {
     let declared = manifest.variables.iter();
     declared
@@ -104,7 +105,7 @@ impl Group {
                 }
                 // An empty value is a placeholder, and would make a dangerous key.
                 Ok(value) if value.trim().is_empty() => {
-                    match dev::default_secret(name).filter(|_| self.options.app.dev_secrets) {
+                    match dev::default_secret(name).filter(|_| self.settings.actions.dev_secrets) {
                         Some(value) => drop(variables.values.insert(name.clone(), value)),
                         None => variables.missing.extend((!optional).then(|| name.clone())),
                     }
@@ -120,7 +121,7 @@ impl Group {
     }
 
     async fn remedy(&self) -> String {
-        if let Some(path) = self.options.app.variables.clone() {
+        if let Some(path) = self.settings.actions.variables.clone() {
             let file = move || Some(path).filter(|path| !Host::default().is_dir(path));
             let file = self.env.run_on(ThreadId::Files, file);
             if let Some(Ok(Some(file))) = self.env.within(READ_LIMIT, file).await {

@@ -60,7 +60,7 @@ impl MemoryMetrics {
         }
     }
 
-    pub fn count_postponed_write(&self) {
+    pub(crate) fn count_postponed_write(&self) {
         self.postponed_writes.inc();
     }
 

@@ -4,9 +4,12 @@ use prometheus::{IntCounter, IntGauge, Registry};
 
 use super::{counter, opts, registered};
 
+/// How current and complete the copy is.
 #[derive(Debug, Clone)]
 pub struct RevocationMetrics {
+    /// How far the copy is behind.
     pub lag: IntGauge,
+    /// The revocations that found no room.
     pub dropped: IntCounter,
 }
 

@@ -435,8 +435,6 @@ fn stored(scrape: &mut Scrape, report: &Report, observed: &Observed) {
                 resident as f64 / stored,
             );
         }
-        let file = footprint.state_file_bytes as f64;
-        scrape.set("flower_file_per_stored_ratio", &[], file / stored);
     }
     scrape.number("flower_receipts", footprint.receipts);
     scrape.known("flower_receipt_bytes", observed.receipt_bytes);

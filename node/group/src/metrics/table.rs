@@ -147,16 +147,6 @@ pub const METRICS: &[Metric] = &[
         "Time for which the leader held writes back, because a majority of the voters was behind in applying.",
     ),
     counter(
-        "flower_calls_total",
-        &["kind", "outcome"],
-        "Completed client API calls. A forwarded mutation counts on the follower and on the leader.",
-    ),
-    histogram(
-        "flower_call_duration_seconds",
-        &["kind"],
-        "Latency of client API calls.",
-    ),
-    counter(
         "flower_client_address_fallbacks_total",
         &[],
         "Anonymous and endpoint requests without a usable client address header, which shared the proxy's rate limits.",
@@ -430,11 +420,6 @@ pub const METRICS: &[Metric] = &[
         "flower_resident_per_stored_ratio",
         &[],
         "Resident set divided by stored bytes.",
-    ),
-    gauge(
-        "flower_file_per_stored_ratio",
-        &[],
-        "Length of the state file, with its holes, divided by stored bytes.",
     ),
     gauge("flower_receipts", &[], "Stored receipts."),
     gauge(

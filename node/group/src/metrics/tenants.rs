@@ -10,16 +10,22 @@ pub const TOP_TENANTS: usize = 10;
 /// The limits of a [`Quota`].
 #[derive(Debug, Clone, Copy)]
 pub enum QuotaKind {
+    /// Stored bytes.
     Storage,
+    /// Calls per second.
     Calls,
+    /// Open watches.
     Watches,
 }
 
 /// A partition's load on this node. Rates are averages over the last minute.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Activity {
+    /// Queries, mutations and actions.
     pub calls_per_second: f64,
+    /// The time of workers, per second.
     pub cpu_cores: f64,
+    /// Those that are open now.
     pub watches: u64,
     /// By [`QuotaKind`].
     pub refusals_per_second: [f64; 3],
@@ -28,15 +34,20 @@ pub struct Activity {
 /// A partition that this node serves.
 #[derive(Debug, Clone, Default)]
 pub struct TenantSample {
+    /// The partition's name.
     pub name: String,
+    /// Its limits.
     pub quota: Quota,
+    /// `None` while it is being measured.
     pub stored_bytes: Option<u64>,
+    /// Its load.
     pub activity: Activity,
 }
 
 /// The values of one scrape.
 #[derive(Debug, Clone, Default)]
 pub struct Tenants {
+    /// One for each partition.
     pub samples: Vec<TenantSample>,
     /// Refusals since startup, by [`QuotaKind`].
     pub refusals: [u64; 3],

@@ -49,7 +49,8 @@ const FOLLOWER: FollowerLag = FollowerLag {
 };
 
 fn report() -> Report {
-    let plan = sizing::split(1 << 30, Default::default(), Default::default());
+    let plan =
+        sizing::Profile::Standard.split(1 << 30, Default::default(), Default::default(), false);
     Report {
         identity: Identity {
             cluster: None,
@@ -268,7 +269,7 @@ fn full() -> String {
         }],
         refusals: [0; 3],
     };
-    metrics.exposition_with(&report(), &observed(), clocks, &tenants)
+    metrics.exposition(&report(), &observed(), clocks, &tenants)
 }
 
 #[test]
@@ -324,7 +325,12 @@ fn unknown_values_are_omitted_and_counters_start_at_0() {
         disk: Disk::default(),
         ..report()
     };
-    let text = Metrics::new().exposition(&bare, &Observed::default());
+    let text = Metrics::new().exposition(
+        &bare,
+        &Observed::default(),
+        Clocks::default(),
+        &Tenants::default(),
+    );
     for absent in [
         "flower_resident_bytes",
         "flower_cgroup_limit_bytes",
@@ -340,8 +346,8 @@ fn unknown_values_are_omitted_and_counters_start_at_0() {
         assert!(!text.contains(absent), "{absent} in:\n{text}");
     }
     for line in [
-        "flower_calls_total{kind=\"mutation\",outcome=\"unknown\"} 0",
-        "flower_call_duration_seconds_count{kind=\"query\"} 0",
+        "flower_client_calls_total{kind=\"mutation\",outcome=\"unknown\"} 0",
+        "flower_client_call_duration_seconds_count{kind=\"query\"} 0",
         "flower_images_received_total 0",
         "flower_leader_changes_total 0",
         "flower_role{role=\"leader\"} 1",
@@ -358,7 +364,12 @@ fn a_leader_that_lost_its_quorum_does_not_count_as_one() {
             quorum_lease,
             ..report()
         };
-        let text = Metrics::new().exposition(&report, &Observed::default());
+        let text = Metrics::new().exposition(
+            &report,
+            &Observed::default(),
+            Clocks::default(),
+            &Tenants::default(),
+        );
         assert!(text.lines().any(|l| l == line), "{line} in:\n{text}");
     }
 }
@@ -373,7 +384,6 @@ fn values_match_the_report() {
         "flower_disk_growth_bytes_per_second 0.5",
         "flower_disk_until_full_seconds 8",
         "flower_resident_per_stored_ratio 2",
-        "flower_file_per_stored_ratio 1.5",
         "flower_page_cache_evictions_total{file=\"raft\"} 4",
         "flower_image_bytes{direction=\"sent\"} 5",
     ] {

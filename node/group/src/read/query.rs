@@ -98,10 +98,6 @@ impl Queries {
         self.0.registry.lock()
     }
 
-    pub fn board(&self) -> MutexGuard<'_, QueryRegistry> {
-        self.registry()
-    }
-
     /// Evaluations since startup.
     pub fn evaluations(&self) -> u64 {
         self.0.evaluations.load(Ordering::Relaxed)
@@ -150,16 +146,6 @@ impl Queries {
         }
         self.exact_outcome(key, account, permit, view, deadline)
             .await
-    }
-
-    pub async fn answer(
-        &self,
-        key: &Key,
-        permit: &MemoryPermit,
-        view: Arc<StateView>,
-        deadline: Mono,
-    ) -> Result<VersionedOutcome, Box<Problem>> {
-        self.outcome(key, permit, view, deadline).await
     }
 
     /// The key that all end users share, unless the function is expected to read its caller.
@@ -249,7 +235,7 @@ impl Queries {
     ///
     /// # Errors
     /// If no worker was available. A retry may succeed.
-    pub async fn outcome_at(
+    pub(crate) async fn outcome_at(
         &self,
         key: &Key,
         deployment: &Arc<str>,
@@ -331,7 +317,7 @@ impl Queries {
     /// A view for several watches to share, with at least `from` applied; `None` if that is not
     /// applied in time. While watch evaluations are backlogged, all watches reuse one view for a
     /// while, so that each query is evaluated once for all of them.
-    pub async fn shared_view(&self, from: u64, deadline: Mono) -> Option<Arc<StateView>> {
+    pub(crate) async fn shared_view(&self, from: u64, deadline: Mono) -> Option<Arc<StateView>> {
         if from > 0 && !self.0.consensus.wait_applied(from, deadline).await {
             return None;
         }

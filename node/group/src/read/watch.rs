@@ -270,6 +270,7 @@ impl Watches {
         self.0.queries.registry().hub.coarsen_large()
     }
 
+    /// The memory that the read sets of watched queries take.
     pub fn read_set_stats(&self) -> ReadSetStats {
         self.0.queries.registry().hub.read_set_stats()
     }

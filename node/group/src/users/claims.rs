@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use flower_api::PartitionId;
-use flower_runtime::config::ProviderOptions;
+use flower_runtime::config::UserSettings;
 use serde_json::{Map, Value};
 
 type Claims = Map<String, Value>;
@@ -11,14 +11,13 @@ type Claims = Map<String, Value>;
 /// Where to find the audience and the partitions.
 #[derive(Clone)]
 pub struct ClaimRules {
-    partition_claim: String,
-    options: ProviderOptions,
+    options: UserSettings,
 }
 
 impl ClaimRules {
-    pub fn new(partition_claim: &str, options: &ProviderOptions) -> Self {
+    /// The rules that these settings name.
+    pub fn new(options: &UserSettings) -> Self {
         Self {
-            partition_claim: partition_claim.to_owned(),
             options: options.clone(),
         }
     }
@@ -46,8 +45,9 @@ impl ClaimRules {
         }
     }
 
+    /// The partitions that a token opens.
     pub fn partitions(&self, claims: &Claims) -> Result<Vec<String>, String> {
-        let name = &self.partition_claim;
+        let name = &self.options.partition_claim;
         let Some(value) = find(claims, name) else {
             return Ok(vec![PartitionId::ROOT.to_owned()]);
         };

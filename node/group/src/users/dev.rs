@@ -35,7 +35,7 @@ pub fn issue(mut claims: Map<String, Value>, now_ms: u64) -> Result<String, Stri
         message.as_bytes(),
     );
     let token = format!("{message}.{}", BASE64.encode(signature));
-    verifier(ClaimRules::new("partition", &Default::default()))
+    verifier(ClaimRules::new(&Default::default()))
         .verify(token.as_bytes())
         .map_err(|why| Box::<Problem>::from(why).detail)?;
     Ok(token)
@@ -54,6 +54,7 @@ fn jwk() -> String {
     json!({ "kty": "oct", "kid": NAME, "k": BASE64.encode(SECRET) }).to_string()
 }
 
+/// Whether a token has the header of test tokens. It verifies nothing.
 pub fn is_test_token(token: &[u8]) -> bool {
     token.starts_with(BASE64.encode(HEADER).as_bytes())
 }

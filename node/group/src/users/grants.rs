@@ -25,14 +25,19 @@ const MAX_ERRORS: usize = 20;
 type Hash = [u8; 32];
 type ByHash = BTreeMap<Hash, Arc<Grant>>;
 
+/// What a token may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
+    /// Use the admin API.
     Admin,
+    /// Read the status and the data.
     Reader,
+    /// Call functions.
     Client,
 }
 
 impl Role {
+    /// Its name in the file and in the audit log.
     pub fn name(self) -> &'static str {
         match self {
             Self::Admin => "admin",
@@ -45,7 +50,9 @@ impl Role {
 /// The name and the rights of a token.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Grant {
+    /// Who holds it, for the audit log.
     pub name: String,
+    /// What it may do.
     pub role: Role,
     /// `None` stands for all partitions.
     partitions: Option<Vec<String>>,
@@ -90,6 +97,7 @@ impl Grant {
         })
     }
 
+    /// Whether it is one of the cluster's unnamed tokens.
     pub fn is_shared(&self) -> bool {
         self.name == SHARED
     }

@@ -62,7 +62,7 @@ impl Key {
 
 /// Skips keys of other types and uses. A `published` document cannot hold HMAC secrets.
 pub(super) fn parse(text: &str, published: bool) -> Result<Vec<Key>, String> {
-    let text = text.trim_start_matches('\u{feff}').trim();
+    let text = text.trim();
     let mut keys: Vec<Key> = if text.starts_with('{') {
         let json: Value =
             serde_json::from_str(text).map_err(|why| format!("invalid JSON: {why}"))?;
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn pem_files_may_have_comments_and_windows_line_endings() {
-        let text = format!("\u{feff}# old\n{PEM}\n# new\n{PEM}").replace('\n', "\r\n");
+        let text = format!("# old\n{PEM}\n# new\n{PEM}").replace('\n', "\r\n");
         assert_eq!(parse(&text, false).unwrap().len(), 2);
     }
 
@@ -148,7 +148,7 @@ mod tests {
             let token = dev::issue([("sub".into(), "a".into())].into_iter().collect(), 0).unwrap();
             let (mut changed, at) = (token.clone(), at.index(token.len()));
             changed.replace_range(at..=at, &junk);
-            let verifier = dev::verifier(ClaimRules::new("partition", &Default::default()));
+            let verifier = dev::verifier(ClaimRules::new(&Default::default()));
             prop_assert_eq!(verifier.verify(changed.as_bytes()).is_ok(), changed == token);
         }
     }

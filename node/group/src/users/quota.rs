@@ -16,6 +16,7 @@ struct Quota {
     watches: Arc<Semaphore>,
 }
 
+/// The recent requests and the open watches of each caller.
 pub struct CallerLimits {
     rate: u64,
     watches: u64,
@@ -23,6 +24,7 @@ pub struct CallerLimits {
 }
 
 impl CallerLimits {
+    /// The limits that these settings name.
     pub fn new(&UserSettings { rate, watches, .. }: &UserSettings) -> Self {
         Self {
             rate,
@@ -31,6 +33,7 @@ impl CallerLimits {
         }
     }
 
+    /// Counts a request, or refuses it if the caller is beyond its rate.
     pub fn request(&self, caller: &str, now_ms: u64) -> Result<(), Box<Problem>> {
         self.of(caller).requests.lock().admit(now_ms).map_err(|_| {
             limited(

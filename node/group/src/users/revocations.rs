@@ -9,9 +9,11 @@ use flower_engine::{View, ViewError, partition::rows_from};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+/// The table's name.
 pub const TABLE: &str = "authRevocation";
 /// The claim with the id of that last row, or "" if there was none. Only tokens that have it are checked.
 pub(super) const CLAIM: &str = "flower_revocation";
+/// The most rows that one read returns.
 pub const PAGE_ROWS: usize = 1_000;
 /// The most entries in a copy. Each takes about 50 bytes.
 const CAPACITY: usize = 50_000;
@@ -33,6 +35,7 @@ impl Position {
 /// A row of the table.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Revocation {
+    /// The row's id, which orders revocations.
     pub id: String,
     user: String,
     kind: Kind,
@@ -46,7 +49,9 @@ pub struct Revocation {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
+    /// A user's tokens.
     Tokens,
+    /// A user's links to files.
     Links,
 }
 
@@ -90,10 +95,12 @@ pub struct Revocations {
 }
 
 impl Revocations {
+    /// The id of the last row that was copied.
     pub fn last(&self) -> &str {
         &self.last
     }
 
+    /// The contents of the file that keeps the copy across restarts.
     pub fn encode(&self) -> Vec<u8> {
         let contents = postcard::to_vec(self).expect("maps and numbers can be encoded");
         [FORMAT, &Sha256::digest(&contents)[..], &contents[..]].concat()

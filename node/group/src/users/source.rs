@@ -30,6 +30,7 @@ struct State {
     current: bool,
 }
 
+/// An issuer of tokens, with its current keys.
 #[derive(Default)]
 pub struct Issuer {
     state: watch::Sender<State>,
@@ -161,7 +162,7 @@ async fn read(source: &KeySource, client: &mut Option<reqwest::Client>) -> Resul
             "the response exceeds {MAX_BYTES} bytes"
         );
     }
-    Ok(String::from_utf8(body)?)
+    Ok(flower_runtime::host::text::decode(&body)?)
 }
 
 fn http_client(url: &reqwest::Url) -> reqwest::Result<reqwest::Client> {

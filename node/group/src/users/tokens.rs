@@ -5,7 +5,6 @@
 use std::{path::PathBuf, sync::Arc};
 
 use arc_swap::ArcSwap;
-use flower_runtime::config::ProviderOptions;
 use flower_runtime::host::Host;
 use sha2::{Digest, Sha256};
 use subtle::{Choice, ConstantTimeEq};
@@ -83,7 +82,6 @@ pub struct Tokens {
     dir: Option<PathBuf>,
     sets: ArcSwap<Sets>,
     grants: Grants,
-    provider: ArcSwap<ProviderOptions>,
 }
 
 impl Tokens {
@@ -99,7 +97,6 @@ impl Tokens {
             dir: None,
             grants: Grants::default(),
             sets,
-            provider: ArcSwap::default(),
         }
     }
 
@@ -117,17 +114,7 @@ impl Tokens {
             dir: Some(dir),
             grants,
             sets,
-            provider: ArcSwap::default(),
         })
-    }
-
-    /// Sets how end users are identified. Call it before the node starts.
-    pub fn set_provider(&self, options: ProviderOptions) {
-        self.provider.store(Arc::new(options));
-    }
-
-    pub fn provider(&self) -> Arc<ProviderOptions> {
-        self.provider.load_full()
     }
 
     /// Whether authentication is disabled.

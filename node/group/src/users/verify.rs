@@ -31,8 +31,11 @@ const SUBJECT_PREFIX: &str = "user:";
 pub struct User {
     /// The scope of the user's receipts and quota.
     pub subject: String,
+    /// All claims, as JSON.
     pub claims: Arc<str>,
+    /// The partitions that it opens.
     pub partitions: Vec<String>,
+    /// Its `iat` claim.
     pub issued_ms: Option<u64>,
     /// The last revocation that the token reflects, if it can be revoked.
     pub seen: Option<Position>,

@@ -59,6 +59,7 @@ struct Inner {
 
 /// Scheduling parameters of a step.
 pub struct StepRequest {
+    /// Decides its turn.
     pub ticket: Ticket,
     /// The number of threads that the memory plan allows.
     pub threads: usize,
@@ -66,12 +67,14 @@ pub struct StepRequest {
     pub heaps_bytes: u64,
     /// The latest start time.
     pub deadline: Mono,
+    /// The request's id and trace, for its log lines.
     pub scope: LogScope,
 }
 
 /// The thread that runs a step.
 #[derive(Clone, Copy)]
 pub struct Assignment {
+    /// Its index.
     pub thread: usize,
     /// The memory for the heaps that it keeps.
     pub heaps_bytes: u64,
@@ -133,12 +136,12 @@ impl ActionWorkers {
     }
 
     /// Unloads the bundles that no partition runs and no action waits in.
-    pub fn unload_replaced(&self) {
+    pub(crate) fn unload_replaced(&self) {
         self.0.threads.iter().for_each(Workers::unload_replaced);
     }
 
     /// Like [`Workers::unload_idle`]. The first thread keeps its heaps.
-    pub fn unload_idle(&self, idle: Duration) -> bool {
+    pub(crate) fn unload_idle(&self, idle: Duration) -> bool {
         let mut found = false;
         for (number, thread) in self.0.threads.iter().enumerate().skip(1) {
             if thread.unload_idle_from(0, idle) {

@@ -23,7 +23,7 @@ pub struct Bundles {
 
 impl Bundles {
     /// Until this is called, no bundle counts as replaced.
-    pub fn set_replacement_test(&self, test: ReplacementTest) {
+    pub(crate) fn set_replacement_test(&self, test: ReplacementTest) {
         let _ = self.is_replaced.set(test);
     }
 

@@ -259,7 +259,7 @@ impl Isolates {
     }
 
     /// Takes the cost of the last evaluation, if it succeeded.
-    pub fn take_cost(&mut self) -> Option<Cost> {
+    pub(crate) fn take_cost(&mut self) -> Option<Cost> {
         self.cost.take()
     }
 
@@ -390,7 +390,7 @@ impl Isolates {
     }
 
     /// The exception of the last call, if it failed with `internal`. Clients see it only if
-    /// [`super::Workers::tell_errors`] is enabled.
+    /// [`super::Workers::set_error_details`] is enabled.
     pub fn thrown(&self) -> Option<&str> {
         self.kept.as_ref()?.thrown()
     }
@@ -400,25 +400,13 @@ impl Isolates {
         self.kept.as_ref()?.failed_cost()
     }
 
-    /// Reads a bundle's declarations in a throwaway isolate.
-    ///
-    /// # Errors
-    /// The reason why the bundle is invalid.
-    pub fn inspect(
+    /// Reads the declarations of a bundle that was deployed before.
+    pub(crate) fn inspect(
         &self,
         source: &str,
         deadline: &Deadline,
     ) -> Result<flower_api::manifest::Manifest, BundleError> {
-        js::inspect(source, &self.limits, deadline)
-    }
-
-    /// Like [`Self::inspect`], without the checks that apply only to new deployments.
-    pub(crate) fn inspect_stored(
-        &self,
-        source: &str,
-        deadline: &Deadline,
-    ) -> Result<flower_api::manifest::Manifest, BundleError> {
-        js::inspect_stored(source, &self.limits, deadline)
+        Ok(js::inspect(source, &self.limits, deadline, js::Origin::Stored)?.manifest)
     }
 
     fn isolate(&mut self, view: &dyn View, hash: &str) -> Result<&mut Isolate, CallError> {

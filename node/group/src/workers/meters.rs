@@ -66,9 +66,13 @@ struct Counts {
 #[derive(Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 #[serde(default)]
 pub struct Outcomes {
+    /// Queries, mutations and actions.
     pub calls: f64,
+    /// Those of them that failed.
     pub errors: f64,
+    /// The calls that ran an action or an endpoint.
     pub actions: f64,
+    /// Those of the actions that failed.
     pub action_errors: f64,
 }
 
@@ -174,6 +178,7 @@ impl Meter {
 }
 
 impl Meters {
+    /// Has measured nothing yet.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         let table = Mutex::default();
         Self(Arc::new(Inner { clock, table }))
@@ -264,6 +269,7 @@ impl Meters {
         });
     }
 
+    /// The recent calls and errors of a partition.
     pub fn outcomes(&self, partition: &str) -> Outcomes {
         let of = |meter: &Meter, now_ms| Outcomes {
             calls: meter.recent(now_ms, &|counts| counts.calls + counts.runs),
@@ -281,7 +287,7 @@ impl Meters {
     }
 
     /// Counts a write that exceeded the storage quota.
-    pub fn write_refused(&self, partition: &str) {
+    pub(crate) fn write_refused(&self, partition: &str) {
         self.with(|table, _| table.refuse(partition, QuotaKind::Storage));
     }
 
@@ -303,6 +309,7 @@ impl Meters {
         });
     }
 
+    /// The load of a partition.
     pub fn activity_of(&self, partition: &str) -> Activity {
         let activity =
             |table: &mut Table, now_ms| Some(table.meters.get(partition)?.activity(now_ms));

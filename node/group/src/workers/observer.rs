@@ -44,19 +44,29 @@ fn shortened(error: &str) -> String {
 pub struct Report {
     /// Whether the application declares the function. Callers can name any other.
     pub declared: bool,
+    /// Rows and index entries.
     pub rows_read: u64,
+    /// The exception that ended it.
     pub thrown: Option<String>,
+    /// What it wrote to `console`.
     pub console: Vec<Line>,
 }
 
 /// A call that has ended.
 pub struct FinishedCall<'a> {
+    /// The kind of the function.
     pub kind: Kind,
+    /// The partition that it ran in.
     pub partition: &'a str,
+    /// The function's name.
     pub function: &'a str,
+    /// The request's id and trace.
     pub scope: &'a LogScope,
+    /// How long it took.
     pub duration: Duration,
+    /// Its error, if it failed.
     pub problem: Option<&'a Problem>,
+    /// Whether its result came from the cache.
     pub cached: bool,
 }
 
@@ -66,6 +76,7 @@ struct Outputs {
     tracer: Option<Arc<Tracer>>,
 }
 
+/// Receives every call that ends.
 pub struct Observer {
     clock: Arc<dyn Clock>,
     outputs: OnceLock<Outputs>,
@@ -84,6 +95,7 @@ impl Observer {
         }
     }
 
+    /// Names the outputs. Calls that end before this are not reported.
     pub fn start(&self, node: &str, metrics: &Arc<Metrics>, tracer: Option<Arc<Tracer>>) {
         let (node, metrics) = (node.to_owned(), metrics.clone());
         self.outputs.get_or_init(|| Outputs {
@@ -93,6 +105,7 @@ impl Observer {
         });
     }
 
+    /// `None` if nothing is traced.
     pub fn tracer(&self) -> Option<&Arc<Tracer>> {
         self.outputs.get()?.tracer.as_ref()
     }

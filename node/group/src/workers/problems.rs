@@ -20,7 +20,7 @@ pub(super) fn page_too_slow(wall_ms: u64) -> Problem {
             "a batch over stored data exceeded the time limit of {wall_ms} ms; nothing was \
              written"
         ))
-        .setting("FLOWER_LIMIT_BUILD_WALL_MS")
+        .setting("FLOWER_LIMIT_WALL_MS")
 }
 
 pub(super) fn load_too_slow(wall_ms: u64) -> Problem {

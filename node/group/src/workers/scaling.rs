@@ -12,6 +12,7 @@ impl Workers {
         self.0.count.load(Ordering::Relaxed)
     }
 
+    /// The number of extra workers.
     pub fn extra(&self) -> usize {
         self.count() - self.0.initial
     }

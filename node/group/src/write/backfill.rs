@@ -315,7 +315,7 @@ mod tests {
     #[test]
     fn batches_adapt_to_the_largest_workable_size() {
         let over = Problem::new(422, code::BUDGET, "Too much", "it read too much")
-            .setting("FLOWER_LIMIT_BUILD_ROWS_READ");
+            .setting("FLOWER_LIMIT_ROWS_READ");
         let mut pace = Pace::of(Revision(7));
         for rows in [FIRST_ROWS, 31, 3, 1] {
             assert_eq!((pace.rows, &pace.abort_reason), (rows, &None));
@@ -325,7 +325,7 @@ mod tests {
         assert_eq!((pace.rows, pace.stuck), (2, 0));
         (0..4).for_each(|_| pace.too_large(&over));
         let why = pace.abort_reason.clone().unwrap();
-        let expected = "it read too much; raise FLOWER_LIMIT_BUILD_ROWS_READ";
+        let expected = "it read too much; raise FLOWER_LIMIT_ROWS_READ";
         assert!(why.ends_with(expected), "{why}");
         (0..40).for_each(|_| pace.record_batch(TARGET_DURATION / 4, true));
         assert_eq!(pace.rows, PAGE_ROWS);

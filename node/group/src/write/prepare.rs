@@ -33,7 +33,7 @@ mod partitions;
 pub use import::{LAST_REVISION, not_empty};
 
 pub use marks::not_to_deploy;
-pub use marks::{owner, owner_after};
+pub use marks::owner;
 
 /// A command's outcome, and its read set if known.
 pub type Outcome = (Prepared, Option<Arc<ReadSet>>);
@@ -145,7 +145,7 @@ fn trim(
     limit: usize,
     now_ms: u64,
 ) -> Result<Prepared, ViewError> {
-    let mut trim = receipt::trim_within(view, cutoff_ms, limit, retention_ms)?;
+    let mut trim = receipt::trim(view, cutoff_ms, limit, retention_ms)?;
     if let Some(leftovers) = deploy::sweep(view, limit)? {
         trim.patch.add(PatchBuilder::from(&leftovers));
         // More may remain, so run again soon.
@@ -315,12 +315,14 @@ mod tests {
     #[test]
     fn the_group_is_formed_once() {
         let mut view = MemoryView::default();
-        let Prepared::Commit { patch, .. } = mark(&view, &Mark::Formed).unwrap() else {
+        let Prepared::Commit { patch, .. } =
+            mark(&view, &Mark::Formed(Default::default())).unwrap()
+        else {
             panic!("a patch")
         };
         view.apply(&patch);
         assert!(view.get(Space::Meta, meta::FORMED).unwrap().is_some());
-        let again = mark(&view, &Mark::Formed).unwrap();
+        let again = mark(&view, &Mark::Formed(Default::default())).unwrap();
         assert_eq!(again, Prepared::Answer(Reply::Marked));
     }
 }

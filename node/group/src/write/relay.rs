@@ -8,7 +8,7 @@ use flower_api::{access::Caller, wire::Problem};
 use flower_engine::{
     LogScope,
     sequencer::{Mutation, Reply},
-    txn::receipt::{Ended, Fingerprint, Receipt, Scope},
+    txn::receipt::{Fingerprint, Receipt, Scope},
 };
 use flower_raft::{Consensus, LeaderInfo, Relay, RelayHandler, Relayed};
 use flower_runtime::{
@@ -18,7 +18,6 @@ use flower_runtime::{
 use serde::{Deserialize, Serialize};
 
 use super::route::{Origin, Routed, Router};
-use crate::metrics::{CallKind, CallOutcome, Metrics};
 
 /// Larger arguments go over HTTP, where the leader budgets their memory.
 const ARGS_BYTES: usize = 4 << 10;
@@ -117,18 +116,11 @@ fn decode(bytes: &[u8]) -> Option<RelayResult> {
 }
 
 /// Accepts relayed mutations until the node stops.
-pub(crate) fn serve(
-    env: &Env,
-    consensus: &Consensus,
-    router: &Router,
-    metrics: &Arc<Metrics>,
-    unsent_limit: u64,
-) {
+pub(crate) fn serve(env: &Env, consensus: &Consensus, router: &Router, unsent_limit: u64) {
     let leader = Arc::new(Leader {
         env: env.clone(),
         consensus: consensus.clone(),
         router: router.clone(),
-        metrics: metrics.clone(),
     });
     let handler = Arc::new(RelayHandler {
         unsent_limit,
@@ -149,7 +141,6 @@ struct Leader {
     env: Env,
     consensus: Consensus,
     router: Router,
-    metrics: Arc<Metrics>,
 }
 
 impl Leader {
@@ -192,20 +183,17 @@ impl Leader {
         );
         let permit = MemoryPermit::default();
         let routed = pin!(self.router.mutate(call, &permit, &origin));
-        let (response, outcome) = response(scoped(scope, routed).await)?;
-        let seconds = (self.env.clock.mono() - begun).as_secs_f64();
-        self.metrics.call(CallKind::Mutation, outcome, seconds);
-        encode(&response)
+        encode(&response(scoped(scope, routed).await)?)
     }
 }
 
-fn response(routed: Result<Routed, Box<Problem>>) -> Option<(Response, CallOutcome)> {
+fn response(routed: Result<Routed, Box<Problem>>) -> Option<Response> {
     let reply = match routed {
         Ok(Routed::Here(reply)) => *reply,
         Ok(Routed::There(_)) => return None,
         Err(problem) => {
             let json = serde_json::to_string(&problem).ok()?;
-            return Some((Response::Failed(json), CallOutcome::of_problem(&problem)));
+            return Some(Response::Failed(json));
         }
     };
     let Reply::Mutated {
@@ -217,18 +205,13 @@ fn response(routed: Result<Routed, Box<Problem>>) -> Option<(Response, CallOutco
     else {
         return None;
     };
-    let outcome = match receipt.ended {
-        _ if replayed => CallOutcome::Replayed,
-        Ended::Fault(_) => CallOutcome::Fault,
-        Ended::Result(_) | Ended::ResultNotKept => CallOutcome::Ok,
-    };
     let response = Response::Mutated {
         receipt: receipt.encode().into(),
         unkept,
         replayed,
         deployment,
     };
-    Some((response, outcome))
+    Some(response)
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use super::Writer;
 const MAX_BYTES: usize = 16 << 20;
 const KEY_OVERHEAD: usize = 64;
 
+/// Written keys, with their key spaces.
 pub type Keys = Vec<(Space, Bytes)>;
 
 #[derive(Default)]
@@ -56,6 +57,7 @@ impl Writer {
 }
 
 impl Tracking {
+    /// The number of keys that have yet to be copied again.
     pub fn backlog(&self) -> usize {
         self.0.lock().keys.len()
     }

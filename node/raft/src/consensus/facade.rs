@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use flower_api::{
     MemberId,
-    admin::{AddLearner, Bootstrap, Done, OfMember, Recover, Survey},
-    features::FeatureLevel,
+    admin::{AddLearner, Done, OfMember, Recover, Survey},
     report::{Disk, Identity, Lifecycle},
     wire::Problem,
 };
@@ -21,11 +20,6 @@ use crate::{
 };
 
 impl Consensus {
-    /// Makes this member the first of a new group.
-    pub async fn bootstrap(&self, call: &Bootstrap) -> Result<Done, Problem> {
-        self.0.members.bootstrap(call).await
-    }
-
     /// Adds a learner; returns when that is committed, not when the learner has caught up.
     pub async fn add_learner(&self, call: &AddLearner) -> Result<Done, Problem> {
         self.0.members.add_learner(call).await
@@ -49,11 +43,6 @@ impl Consensus {
     /// Transfers leadership to the most up-to-date voter before shutdown.
     pub async fn hand_over(&self) -> Result<Option<MemberId>, Problem> {
         self.0.members.hand_over().await
-    }
-
-    /// Durably raises all members, including learners, to `level`.
-    pub async fn raise_feature_level(&self, level: FeatureLevel) -> Result<(), Problem> {
-        self.0.members.raise_feature_level(level).await
     }
 
     /// Appends an entry under `lead`, and returns once it has a position.

@@ -16,7 +16,7 @@ pub(super) enum Mode {
     Withdrawn,
     /// It takes calls, but runs no writes.
     ReadOnly,
-    /// It also runs writes, which may store wrong values if its file has no page checksums.
+    /// It also runs writes.
     ReadWrite,
 }
 
@@ -92,7 +92,6 @@ mod tests {
         let cases = [
             (OnlyVoter, None, Withdrawn, ReadWrite),
             (leader(&[a], 3, false), sound, ReadWrite, Withdrawn),
-            // An older release cannot tell.
             (leader(&[a], 3, false), None, ReadWrite, Withdrawn),
             (
                 leader(&[a, b], 3, false),

@@ -1,5 +1,4 @@
-//! What members tell each other about their health. Older releases tell nothing, and count as
-//! healthy while they run.
+//! What members tell each other about their health.
 
 use std::time::Duration;
 
@@ -76,15 +75,13 @@ pub(super) async fn ask_voters(local: &LocalRaft) -> Vec<(MemberId, Trouble)> {
     answers.into_iter().flatten().collect()
 }
 
-/// It takes a connection of its own, because an older release closes that.
+/// It takes a new connection, since old ones may outlive a fault.
 async fn ask(local: &LocalRaft, member: MemberId, address: &str) -> Option<Trouble> {
     let connected = local.links.handshake(member, address, Purpose::Control);
     let (mut stream, _) = connected.await?.ok()?;
     let question = encode(&PeerRequest::Trouble);
     write_frame(&mut stream, 0, &question).await.ok()?;
-    let Ok(Some((_, body))) = read_frame(&mut stream, SMALL_FRAME).await else {
-        return Some(Trouble::default());
-    };
+    let (_, body) = read_frame(&mut stream, SMALL_FRAME).await.ok()??;
     match decode(&body).ok()? {
         PeerResponse::Trouble(trouble) => trouble,
         _ => None,

@@ -55,6 +55,7 @@ pub struct RelayHandler {
 
 /// The result of relaying a request.
 pub enum Relayed<T> {
+    /// The peer's response.
     Response(T),
     /// The request had no effect; send it over HTTP.
     Declined,
@@ -83,6 +84,7 @@ impl Relay {
         }
     }
 
+    /// Sends a request to the leader, and waits for its response until `deadline`.
     pub async fn call(&self, to: &LeaderInfo, request: Bytes, deadline: Mono) -> Relayed<Bytes> {
         let Some(response) = self.enqueue(to, request) else {
             return Relayed::Declined;

@@ -8,6 +8,7 @@ use flower_api::{
     MemberId,
     admin::{AddLearner, Bootstrap, Done, OfMember},
     errors,
+    features::FeatureLevel,
     report::ConfigVersion,
     wire::Problem,
 };
@@ -38,7 +39,7 @@ const COMMIT_LIMIT: Duration = Duration::from_secs(8);
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Changes the group's members, its leader and its feature level.
-pub(crate) struct Members {
+pub struct Members {
     pub(super) local: Arc<LocalRaft>,
     changing: Mutex<()>,
 }
@@ -56,12 +57,12 @@ impl Members {
         self.changing.lock().await
     }
 
-    /// Makes this member the first of a new group. Fails if the node already belongs to a cluster,
+    /// Makes this member the first of a new group, at `level` or above. Fails if the node already belongs to a cluster,
     /// and can be retried after an interruption.
     ///
     /// # Errors
     /// `already-initialized`, `wrong-member`; or when the identity cannot be written.
-    pub(crate) async fn bootstrap(&self, call: &Bootstrap) -> Result<Done, Problem> {
+    pub async fn bootstrap(&self, call: &Bootstrap, level: FeatureLevel) -> Result<Done, Problem> {
         let me = &self.local.me;
         if call.member != me.member || call.group != me.group {
             return Err(errors::WRONG_MEMBER.problem(format!(
@@ -76,6 +77,11 @@ impl Members {
                 me.member
             )));
         }
+        self.local
+            .links
+            .raise_feature_level(level)
+            .await
+            .map_err(internal)?;
         let peer = Peer {
             address: call.address.clone(),
         };

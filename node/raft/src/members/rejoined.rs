@@ -10,10 +10,12 @@ use crate::local::LocalRaft;
 #[derive(Serialize, Deserialize)]
 pub struct Rejoined {
     pub(crate) timeline: u32,
+    /// The archive that it was restored from.
     pub source: Source,
 }
 
 impl Rejoined {
+    /// `None` if the group was not restored so.
     pub fn read(view: &dyn View) -> Option<Self> {
         serde_json::from_slice(&view.get(Space::Meta, meta::REJOINED).ok()??).ok()
     }

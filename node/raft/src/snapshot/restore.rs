@@ -59,8 +59,8 @@ impl Detached {
         founder: &Founder,
         now_ms: u64,
     ) -> Result<Self> {
-        let level = state.meta(meta::FEATURE_LEVEL)?.unwrap_or(vec![0; 8]);
-        let level = FeatureLevel(u64::from_be_bytes(level[..].try_into()?).try_into()?);
+        let level = FeatureLevel::decode(state.meta(meta::FEATURE_LEVEL)?.as_deref())
+            .context("the feature level's record is corrupt")?;
         ensure!(
             level <= FeatureLevel::SUPPORTED,
             "the backup uses {level}; restore it with a newer release"

@@ -113,13 +113,9 @@ impl FlushedLog {
             .ok_or_else(|| io::Error::other("the log flush returned no position"))
     }
 
-    /// Starts the journal. A log from the first release stays without one, in its own format, until
-    /// `upgraded` says that the group has left that release behind.
-    pub(crate) fn start_journal(&self, upgraded: bool) {
+    pub(crate) fn start_journal(&self) {
         let salt = self.0.env.seeds.child("journal").rng().next_u64();
-        if (upgraded || !self.0.log.predates_journal())
-            && let Err(error) = self.0.log.start_journal(&*self.0.env.disk, salt)
-        {
+        if let Err(error) = self.0.log.start_journal(&*self.0.env.disk, salt) {
             warn!(%error, "cannot create raft.journal; writes are slower until a restart");
         }
     }

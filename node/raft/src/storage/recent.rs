@@ -65,7 +65,7 @@ impl Written {
     }
 
     /// Whether the entry may have changed anything in `reads`.
-    pub fn touches(&self, reads: &ReadSet) -> bool {
+    pub(crate) fn touches(&self, reads: &ReadSet) -> bool {
         reads.touched_by_sorted(&self.keys)
     }
 }

@@ -154,7 +154,11 @@ impl Running {
             address: self.address.clone(),
             size: 1,
         };
-        self.consensus().bootstrap(&call).await.unwrap();
+        self.consensus()
+            .members()
+            .bootstrap(&call, Default::default())
+            .await
+            .unwrap();
         until("it leads", || self.leads()).await;
     }
 
@@ -338,7 +342,12 @@ async fn one_node_bootstraps_proposes_and_restarts() {
         address: node.address.clone(),
         size: 1,
     };
-    let refused = node.consensus().bootstrap(&again).await.unwrap_err();
+    let refused = node
+        .consensus()
+        .members()
+        .bootstrap(&again, Default::default())
+        .await
+        .unwrap_err();
     assert_eq!(refused.code, flower_api::admin::code::ALREADY_INITIALIZED);
 }
 

@@ -62,7 +62,7 @@ impl Unarchived {
 
     /// Whether the next purge must keep the unarchived entries. It always does while they take less
     /// than the log's usual size.
-    pub async fn must_keep(
+    pub(crate) async fn must_keep(
         &self,
         env: &Env,
         log: &LogReader,
@@ -149,6 +149,7 @@ impl ArchiveAttempt<'_> {
         self.update(|progress| progress.archived_bytes = self.applied_bytes);
     }
 
+    /// Records how the attempt has ended.
     pub fn finish(self, succeeded: bool) {
         let fails_at = match succeeded {
             true => Mono(Duration::MAX),
@@ -177,6 +178,7 @@ impl LogRetention {
         progress.send_modify(|progress| progress.first = index);
     }
 
+    /// Notes that an upload has begun.
     pub fn begin_archive_attempt(&self) -> ArchiveAttempt<'_> {
         let attempt = ArchiveAttempt {
             retention: self,
@@ -216,6 +218,7 @@ impl LogRetention {
         self.local.log.reader().stats().log_bytes >= self.usual_bytes
     }
 
+    /// Reads the entries to archive.
     pub fn log(&self) -> LogReader {
         self.local.log.reader().clone()
     }

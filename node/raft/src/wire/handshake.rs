@@ -51,10 +51,8 @@ pub(crate) const fn level_of(protocol: u16) -> FeatureLevel {
     FeatureLevel(protocol.saturating_sub(BASE_PROTOCOL))
 }
 
-/// The frame number of a hello that includes a protocol version. Earlier builds sent 0, and count
-/// as the first protocol.
-const NAMES_PROTOCOL: u64 = 1;
-const FIRST_PROTOCOL: u16 = 1;
+/// The frame number of a hello.
+const HELLO_FRAME: u64 = 1;
 
 /// The maximum number of tokens checked in one proof.
 const MAX_TOKENS: usize = 16;
@@ -153,21 +151,15 @@ fn named(member: Option<MemberId>) -> String {
 }
 
 /// Decodes a peer's handshake if this build supports its protocol.
-fn read_request(number: u64, request: &[u8]) -> io::Result<Result<Hello, Refusal>> {
-    let other = |sender, dialler| {
-        Ok(Err(Refusal::Protocol {
-            sender,
+fn read_request(request: &[u8]) -> io::Result<Result<Hello, Refusal>> {
+    Ok(match decode_first::<(u16, MemberId)>(request)? {
+        (BASE_PROTOCOL..=PROTOCOL, _) => Ok(decode::<HandshakeRequest>(request)?.hello),
+        (dialler, sender) => Err(Refusal::Protocol {
+            sender: Some(sender),
             dialler,
             acceptor: PROTOCOL,
-        }))
-    };
-    if number != NAMES_PROTOCOL {
-        return other(None, FIRST_PROTOCOL);
-    }
-    match decode_first::<(u16, MemberId)>(request)? {
-        (BASE_PROTOCOL..=PROTOCOL, _) => Ok(Ok(decode::<HandshakeRequest>(request)?.hello)),
-        (protocol, sender) => other(Some(sender), protocol),
-    }
+        }),
+    })
 }
 
 /// The handshake bytes that both sides authenticate.
@@ -226,20 +218,9 @@ pub(crate) async fn dial(
 ) -> Result<Welcome, HandshakeError> {
     let mut nonce = Code::default();
     rng.fill_bytes(&mut nonce);
-    let protocol = hello.protocol;
     let request = encode(&HandshakeRequest { hello, nonce });
-    write_frame(stream, NAMES_PROTOCOL, &request).await?;
-    let challenge: Challenge = match next(stream).await {
-        // Builds without protocol versions close the connection when they read a hello.
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            let why = format!(
-                "{error} during the handshake for peer protocol {protocol}; check that all \
-                 nodes of the group run compatible versions"
-            );
-            return Err(bad_data(why).into());
-        }
-        challenge => challenge?,
-    };
+    write_frame(stream, HELLO_FRAME, &request).await?;
+    let challenge: Challenge = next(stream).await?;
     let transcript = Transcript {
         request,
         nonce: challenge.nonce,
@@ -274,11 +255,11 @@ pub(crate) async fn accept<F>(
 where
     F: Future<Output = Result<Welcome, Refusal>>,
 {
-    let (number, request) = read_frame(stream, MAX_FRAME)
+    let (_, request) = read_frame(stream, MAX_FRAME)
         .await?
         .ok_or(io::ErrorKind::UnexpectedEof)
         .map_err(io::Error::from)?;
-    let hello = read_request(number, &request)?;
+    let hello = read_request(&request)?;
     let mut nonce = Code::default();
     nonce_from(&mut nonce);
     write_frame(stream, 0, &encode(&Challenge { nonce })).await?;
@@ -374,20 +355,12 @@ mod tests {
         // Anything may follow the first two fields.
         let future = PROTOCOL + 1;
         let newer = encode(&((future, MemberId(1)), "another greeting"));
-        let older = encode(&("a cluster", 0_u32, MemberId(1)));
-        for (number, request, who, speaks) in [
-            (NAMES_PROTOCOL, newer, "member 0000000000000001", future),
-            (0, older, "the peer", FIRST_PROTOCOL),
-        ] {
-            let (dialled, accepted) = meet_another(number, request).await;
-            for why in [dialled.unwrap_err(), accepted] {
-                assert!(
-                    why.contains(&format!("{who} speaks peer protocol {speaks},")),
-                    "{why}"
-                );
-                assert!(why.contains(&format!("speaks {PROTOCOL};")), "{why}");
-                assert!(why.contains("all nodes of the group"), "{why}");
-            }
+        let (dialled, accepted) = meet_another(HELLO_FRAME, newer).await;
+        for why in [dialled.unwrap_err(), accepted] {
+            let theirs = format!("member 0000000000000001 speaks peer protocol {future},");
+            assert!(why.contains(&theirs), "{why}");
+            assert!(why.contains(&format!("speaks {PROTOCOL};")), "{why}");
+            assert!(why.contains("all nodes of the group"), "{why}");
         }
     }
 

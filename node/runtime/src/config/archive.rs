@@ -7,6 +7,7 @@ use super::{backup, value::Reader};
 /// The settings for an archive beyond the recovery window.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ArchiveOptions {
+    /// Which snapshots are kept.
     pub keep: KeepPolicy,
     /// The second store.
     pub copy: Option<Store>,

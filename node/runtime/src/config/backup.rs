@@ -41,7 +41,7 @@ pub(super) fn store(read: &mut Reader<'_>) -> Store {
         endpoint: read.text("backup-endpoint"),
         region: read.text("backup-region"),
         credentials_dir: read.text("backup-credentials-dir"),
-        workload_identity: read.one_of("backup-workload-identity", &["false", "true"]) == "true",
+        workload_identity: read.switch("backup-workload-identity"),
         keys_file: read.text("backup-keys-file"),
     }
 }

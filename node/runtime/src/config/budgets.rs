@@ -10,20 +10,32 @@ use super::value;
 
 /// Limits on calls and bundles, in bytes unless the name says otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct CallLimits {
+    /// A worker's JavaScript heap.
     pub heap: u64,
+    /// The wall time of one evaluation.
     pub wall_ms: u64,
+    /// Its interrupts, each after about 10,000 operations.
     pub gas: u64,
+    /// A call's arguments as JSON.
     pub args: u64,
+    /// Its result as JSON.
     pub result: u64,
+    /// One row as JSON.
     pub record: u64,
+    /// A bundle's source.
     pub bundle: u64,
+    /// The number of rows that a call reads.
     pub rows_read: u64,
+    /// Their size.
     pub bytes_read: u64,
+    /// The number of rows that a mutation writes.
     pub rows_written: u64,
+    /// The size of its patch.
     pub bytes_written: u64,
+    /// The number of ranges that a call opens.
     pub ranges: u64,
+    /// The number of derived values that it evaluates.
     pub cells: u64,
     /// Mutations that may wait at the sequencer.
     pub queue: u64,
@@ -31,11 +43,26 @@ pub struct CallLimits {
     pub connections: u64,
     /// Memory for responses that clients have not read yet.
     pub unread: u64,
-    /// Limits on one backfill batch.
-    pub build: BuildLimits,
 }
 
 impl CallLimits {
+    /// The limits of one backfill batch, which grow in proportion to those of a call.
+    fn batch(&self) -> BuildLimits {
+        let (call, batch) = (Self::default(), BuildLimits::default());
+        let scaled = |batch: u64, own: u64, usual: u64| batch * own.max(usual) / usual;
+        BuildLimits {
+            // A batch has two minutes, including its time in the queue.
+            wall_ms: scaled(batch.wall_ms, self.wall_ms, call.wall_ms).min(60_000),
+            gas: scaled(batch.gas, self.gas, call.gas),
+            rows_read: scaled(batch.rows_read, self.rows_read, call.rows_read),
+            bytes_read: scaled(batch.bytes_read, self.bytes_read, call.bytes_read),
+            // This one also shrinks, because the patch is held in memory.
+            patch_bytes: (2 * self.bytes_written).clamp(4 * MIB, limits::PEER_MESSAGE_BYTES / 2),
+            ranges: scaled(batch.ranges, self.ranges, call.ranges),
+            cells: scaled(batch.cells, self.cells, call.cells),
+        }
+    }
+
     /// Converts to the engine's limits.
     pub fn engine(&self) -> flower_engine::js::Limits {
         flower_engine::js::Limits {
@@ -52,7 +79,7 @@ impl CallLimits {
             patch_bytes: self.bytes_written,
             ranges: self.ranges,
             cells: self.cells,
-            build: self.build,
+            build: self.batch(),
             call_gas: None,
         }
     }
@@ -77,20 +104,22 @@ impl Default for CallLimits {
             queue: limits::QUEUE as u64,
             connections: limits::CONNECTIONS as u64,
             unread: limits::UNREAD_BYTES,
-            build: BuildLimits::default(),
         }
     }
 }
 
 /// Limits on watches, in bytes unless the name says otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct WatchLimits {
+    /// The number of watches on a node.
     pub watches: u64,
+    /// The number of queries in one watch.
     pub queries: u64,
+    /// The results in one update.
     pub step: u64,
     /// New watches per second.
     pub opens: u64,
+    /// The pause between heartbeats on an idle watch.
     pub heartbeat_ms: u64,
     /// A client that reads nothing for this long is disconnected.
     pub stall_ms: u64,
@@ -140,22 +169,5 @@ pub(super) fn call_limits(read: &mut value::Reader<'_>) -> CallLimits {
         queue: read.number("limit-queue", 1..=1_000_000),
         connections: read.number("limit-connections", 1..=1_000_000),
         unread: read.bytes("limit-unread", MIB..=16 * GIB),
-        build: build_limits(read),
-    }
-}
-
-fn build_limits(read: &mut value::Reader<'_>) -> BuildLimits {
-    BuildLimits {
-        // A batch has two minutes, including its time in the queue.
-        wall_ms: read.number("limit-build-wall-ms", 10..=60_000),
-        gas: read.number("limit-build-gas", 100..=100_000_000),
-        rows_read: read.number("limit-build-rows-read", 1..=100_000_000),
-        bytes_read: read.bytes("limit-build-bytes-read", KIB..=16 * GIB),
-        patch_bytes: read.bytes(
-            "limit-build-bytes-written",
-            KIB..=limits::PEER_MESSAGE_BYTES / 2,
-        ),
-        ranges: read.number("limit-build-ranges", 1..=10_000_000),
-        cells: read.number("limit-build-cells", 1..=10_000_000),
     }
 }

@@ -32,6 +32,12 @@ pub fn unknown_variables(environment: &[(String, String)]) -> Vec<String> {
         if !ours || known().any(|k| k == name) || is_service_link(name, value) {
             continue;
         }
+        if flower_api::settings::REMOVED.contains(&name.as_str()) {
+            lines.push(format!(
+                "{name} is no longer a setting; remove it. The limits of a backfill batch follow those of a call, and a batch of mutations waits for at most 10 ms"
+            ));
+            continue;
+        }
         let nearest = known()
             .min_by_key(|k| distance(k, name))
             .unwrap_or_default();

@@ -11,6 +11,7 @@ const MAX_GRACE_MS: u64 = 100 * 365 * 86_400_000;
 /// Where the bytes of files are kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileSettings {
+    /// The bucket or folder.
     pub store: Store,
     /// How long an object outlasts the last state that refers to it.
     pub grace: Duration,
@@ -22,7 +23,7 @@ pub(super) fn read(read: &mut Reader<'_>) -> Option<FileSettings> {
         endpoint: read.text("files-endpoint"),
         region: read.text("files-region"),
         credentials_dir: read.text("files-credentials-dir"),
-        workload_identity: read.one_of("files-workload-identity", &["false", "true"]) == "true",
+        workload_identity: read.switch("files-workload-identity"),
         keys_file: None,
     };
     let grace = Duration::from_millis(read.number("files-grace-ms", 1_000..=MAX_GRACE_MS));

@@ -5,7 +5,10 @@ use std::time::Duration;
 use flower_api::limits;
 use flower_engine::Limits;
 
-use super::{BackupSettings, Config, CorsOrigins, UserSettings, WatchLimits};
+use super::{
+    ActionSettings, ArchiveOptions, BackupSettings, Config, CorsOrigins, FileSettings,
+    TraceOptions, UserSettings, WatchLimits,
+};
 
 /// Settings for serving clients.
 #[derive(Debug, Clone)]
@@ -48,6 +51,22 @@ pub struct ServeSettings {
     pub cors: CorsOrigins,
     /// End users and anonymous callers.
     pub users: UserSettings,
+    /// What actions can reach, and their limits.
+    pub actions: ActionSettings,
+    /// Where traces go, and which calls have one.
+    pub traces: TraceOptions,
+    /// The file store; `None` turns uploads off.
+    pub files: Option<FileSettings>,
+    /// Kept snapshots, and the second store for backups.
+    pub archive: ArchiveOptions,
+    /// Whether timers and queues are held.
+    pub hold_jobs: bool,
+    /// The most log to retain for lagging voters; `None` follows the size of the data.
+    pub log_retention_bytes: Option<u64>,
+    /// The age by which clients are asked to reconnect, if any.
+    pub connection_age: Option<Duration>,
+    /// Whether HTTP/2 clients are asked too.
+    pub rebalances_http2: bool,
 }
 
 impl ServeSettings {
@@ -60,25 +79,8 @@ impl ServeSettings {
 impl Default for ServeSettings {
     fn default() -> Self {
         Self {
-            limits: Limits::default(),
-            bundle_bytes: limits::BUNDLE_BYTES,
-            queue: limits::QUEUE,
-            connections: limits::CONNECTIONS,
-            unread_bytes: limits::UNREAD_BYTES,
             workers: 2,
-            retention_ms: limits::RECEIPT_RETENTION_MS,
-            deadline: Duration::from_secs(10),
-            admin_above_peer: 1,
-            error_details: false,
-            dev: false,
-            backup: None,
-            join_cluster: false,
-            stop_grace: Duration::from_secs(5),
-            http_idle_timeout: Duration::from_secs(75),
-            query_cache_bytes: limits::QUERY_CACHE_BYTES,
-            watches: WatchLimits::default(),
-            cors: CorsOrigins::default(),
-            users: Default::default(),
+            ..Self::from(&Config::default())
         }
     }
 }
@@ -104,7 +106,16 @@ impl From<&Config> for ServeSettings {
             watches: config.watches,
             cors: config.cors.clone(),
             users: config.users.clone(),
-            ..Self::default()
+            actions: config.actions.clone(),
+            traces: config.traces.clone(),
+            files: config.files.clone(),
+            archive: config.archive.clone(),
+            hold_jobs: config.hold_jobs,
+            log_retention_bytes: config.log_retention_bytes,
+            connection_age: config.connection_age,
+            rebalances_http2: config.rebalances_http2,
+            deadline: Duration::from_secs(10),
+            query_cache_bytes: limits::QUERY_CACHE_BYTES,
         }
     }
 }

@@ -320,13 +320,6 @@ pub const SETTINGS: &[Setting] = &[
         "How long a mutation's outcome is retained for retries with the same idempotency key",
     ),
     setting(
-        "batch-wait-ms",
-        "NUMBER",
-        "10",
-        "Longest time that a batch of mutations waits for the previous batch to commit and for \
-         other mutations to finish, from 0 to 1000",
-    ),
-    setting(
         "workers",
         "NUMBER",
         "",
@@ -496,15 +489,13 @@ pub const SETTINGS: &[Setting] = &[
         "storage-format",
         "auto|plain|dense",
         "auto",
-        "Format of the state file, which is converted at startup if it differs; auto keeps the \
-         format of an existing group and makes a new one dense",
+        "dense converts a plain state file at startup; the other values leave a file as it is",
     ),
     setting(
         "storage-checksums",
         "auto|on|off",
         "auto",
-        "Page checksums of the state file, which is converted at startup if it differs; auto \
-         leaves an existing group as it is, and gives a new one checksums unless its format is plain",
+        "Has no effect: every state file has page checksums",
     ),
     setting(
         "error-details",
@@ -586,49 +577,6 @@ pub const SETTINGS: &[Setting] = &[
         "NUMBER",
         "10000",
         "Maximum derived values evaluated per call",
-    ),
-    setting(
-        "limit-build-wall-ms",
-        "MILLISECONDS",
-        "10000",
-        "Maximum duration of one batch of a build (backfill); mutations wait while a batch runs",
-    ),
-    setting(
-        "limit-build-gas",
-        "NUMBER",
-        "200000",
-        "Maximum gas per build batch; each derived value is limited to a tenth of \
-         FLOWER_LIMIT_GAS",
-    ),
-    setting(
-        "limit-build-rows-read",
-        "NUMBER",
-        "1000000",
-        "Maximum rows read per build batch",
-    ),
-    setting(
-        "limit-build-bytes-read",
-        "BYTES",
-        "256Mi",
-        "Maximum bytes read per build batch",
-    ),
-    setting(
-        "limit-build-bytes-written",
-        "BYTES",
-        "32Mi",
-        "Maximum bytes written per build batch",
-    ),
-    setting(
-        "limit-build-ranges",
-        "NUMBER",
-        "100000",
-        "Maximum ranges opened per build batch",
-    ),
-    setting(
-        "limit-build-cells",
-        "NUMBER",
-        "100000",
-        "Maximum derived values evaluated per build batch",
     ),
     setting(
         "limit-queue",

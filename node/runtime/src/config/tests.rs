@@ -92,8 +92,7 @@ fn the_operator_reads_the_workload_as_the_node_does() {
 fn limits_reach_the_components_that_enforce_them() {
     let config = config(&[
         ("limit-cells", "7"),
-        ("limit-build-cells", "8"),
-        ("limit-build-wall-ms", "90"),
+        ("limit-wall-ms", "1500"),
         ("limit-connections", "10"),
         ("limit-unread", "11Mi"),
     ])
@@ -103,7 +102,7 @@ fn limits_reach_the_components_that_enforce_them() {
     let build = served.limits.build;
     assert_eq!(
         (served.limits.cells, build.cells, build.wall_ms),
-        (7, 8, 90)
+        (7, 100_000, 15_000)
     );
     assert_eq!((served.connections, served.unread_bytes), (10, 11 * MIB));
 }
@@ -192,6 +191,17 @@ fn rejects_unknown_variables_with_a_suggestion_but_ignores_service_links() {
             "unknown setting FLOWER_CLENT_PORT; did you mean FLOWER_CLIENT_PORT?",
         ]
     );
+}
+
+#[test]
+fn a_removed_setting_is_named_as_such() {
+    for name in flower_api::settings::REMOVED {
+        let said = unknown_variables(&[(name.to_owned(), "1".to_owned())]);
+        assert!(
+            said[0].starts_with(&format!("{name} is no longer a setting")),
+            "{said:?}"
+        );
+    }
 }
 
 #[test]

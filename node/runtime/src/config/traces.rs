@@ -43,14 +43,18 @@ impl Sampler {
 
 /// Where spans go, and which.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct TraceOptions {
+pub struct TraceOptions {
     /// Absent if nothing is traced.
     pub url: Option<Url>,
+    /// Sent with every export.
     pub headers: HeaderMap,
+    /// The limit on one attempt to export.
     pub timeout: Duration,
     /// Attributes that add to or replace the node's own.
     pub resource: BTreeMap<String, String>,
-    pub sampler: Sampler,
+    /// Which traces are recorded.
+    pub(crate) sampler: Sampler,
+    /// The standard variables that are ignored, and why.
     pub warnings: Vec<String>,
 }
 

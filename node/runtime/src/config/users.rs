@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{RawSettings, value::Reader};
+use super::value::Reader;
 
 /// Settings for callers that hold neither the client token nor the admin token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,11 +19,6 @@ pub struct UserSettings {
     pub rate: u64,
     /// Open watch streams for each caller.
     pub watches: u64,
-}
-
-/// Adaptations to an identity provider's tokens and to the proxies in front of the node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProviderOptions {
     /// The claim that must hold the audience.
     pub audience_claim: String,
     /// Audiences that are accepted besides [`JwtSettings::audience`].
@@ -34,15 +29,9 @@ pub struct ProviderOptions {
     pub address_hops: usize,
 }
 
-impl Default for ProviderOptions {
-    fn default() -> Self {
-        Self::of(&RawSettings::default())
-    }
-}
-
 impl Default for UserSettings {
     fn default() -> Self {
-        super::Settings::of(&RawSettings::default()).config.users
+        super::Config::default().users
     }
 }
 
@@ -77,27 +66,6 @@ pub(super) fn read(read: &mut Reader<'_>) -> UserSettings {
         );
         name.parse().map_err(|_| read.wrong(why)).ok()
     });
-    UserSettings {
-        anonymous: match read.one_of("anonymous", &["auto", "true", "false"]) {
-            "auto" => jwt.is_some(),
-            choice => choice == "true",
-        },
-        jwt,
-        address_header,
-        partition_claim: read.text("jwt-partition-claim").unwrap_or_default(),
-        rate: read.number("limit-caller-rate", 1..=1_000_000),
-        watches: read.number("limit-caller-watches", 1..=1_000_000),
-    }
-}
-
-impl ProviderOptions {
-    /// The options in settings that [`super::Config::from_given`] has accepted.
-    pub fn of(given: &RawSettings) -> Self {
-        super::Settings::of(given).provider
-    }
-}
-
-pub(super) fn provider(read: &mut Reader<'_>) -> ProviderOptions {
     let audience_claim = read.text("jwt-audience-claim").unwrap_or_default();
     // Every token of an issuer has the same `iss`, whichever application it is for.
     if audience_claim == "iss" {
@@ -109,11 +77,20 @@ pub(super) fn provider(read: &mut Reader<'_>) -> ProviderOptions {
     }
     let extra = read.text("jwt-extra-audiences").unwrap_or_default();
     let extra = extra.split(',').map(str::trim).filter(|a| !a.is_empty());
-    ProviderOptions {
+    UserSettings {
+        anonymous: match read.one_of("anonymous", &["auto", "true", "false"]) {
+            "auto" => jwt.is_some(),
+            choice => choice == "true",
+        },
+        jwt,
         audience_claim,
         extra_audiences: extra.map(str::to_owned).collect(),
-        escape_partitions: read.one_of("jwt-escape-partitions", &["false", "true"]) == "true",
+        escape_partitions: read.switch("jwt-escape-partitions"),
         address_hops: read.number("client-address-hops", 1..=16) as usize,
+        address_header,
+        partition_claim: read.text("jwt-partition-claim").unwrap_or_default(),
+        rate: read.number("limit-caller-rate", 1..=1_000_000),
+        watches: read.number("limit-caller-watches", 1..=1_000_000),
     }
 }
 

@@ -85,6 +85,14 @@ impl<'a> Reader<'a> {
         found.unwrap_or(&allowed[0])
     }
 
+    /// A setting that is `true` or `false`, also written `on` or `off`.
+    pub(super) fn switch(&mut self, flag: &'static str) -> bool {
+        matches!(
+            self.one_of(flag, &["false", "true", "off", "on"]),
+            "true" | "on"
+        )
+    }
+
     pub(super) fn log_format(&mut self) -> LogFormat {
         match self.one_of("log-format", &["json", "text"]) {
             "text" => LogFormat::Text,

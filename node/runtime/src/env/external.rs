@@ -3,14 +3,15 @@
 mod http_client;
 mod variable_files;
 
+pub use variable_files::parse_dotenv;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use parking_lot::Mutex;
 
 use super::{Env, Fut, ThreadId};
-use crate::config::AppOptions;
+use crate::config::ActionSettings;
 use http_client::HttpClient;
 
 /// A response body, in chunks as they arrive. An error says why it ended early.
@@ -42,13 +43,12 @@ pub trait External: Send + Sync {
 
 impl Env {
     /// The network's own [`External`], or else the host's network and files.
-    pub fn external(&self, options: &AppOptions) -> Arc<dyn External> {
+    pub fn external(&self, options: &ActionSettings) -> Arc<dyn External> {
         self.net.external().unwrap_or_else(|| {
             Arc::new(RealExternal {
                 env: self.clone(),
                 client: HttpClient::new(self, options),
                 variables: options.variables.as_deref().map(Arc::from),
-                warnings: Arc::default(),
             })
         })
     }
@@ -58,8 +58,6 @@ struct RealExternal {
     env: Env,
     client: HttpClient,
     variables: Option<Arc<std::path::Path>>,
-    /// The warnings about the `.env` file that have been logged.
-    warnings: Arc<Mutex<Vec<String>>>,
 }
 
 impl External for RealExternal {
@@ -76,8 +74,7 @@ impl External for RealExternal {
                 return VariableValues::new();
             };
             let wanted = names.clone();
-            let logged = self.warnings.clone();
-            let read = move || variable_files::read(&path, &wanted, &mut logged.lock());
+            let read = move || variable_files::read(&path, &wanted);
             let values = self.env.run_on(ThreadId::Files, read).await;
             values.unwrap_or_else(|gone| variable_files::unreadable(&names, &gone.to_string()))
         })

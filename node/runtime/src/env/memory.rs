@@ -15,6 +15,7 @@ const ROOM_WAIT: Duration = Duration::from_secs(2);
 const ROOM_POLL: Duration = Duration::from_millis(50);
 
 impl Env {
+    /// The node's memory account.
     pub fn memory(&self) -> &Account {
         &self.tasks.memory
     }

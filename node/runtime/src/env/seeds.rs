@@ -23,7 +23,7 @@ impl SeedTree {
     ///
     /// # Errors
     /// When the operating system provides no randomness.
-    pub fn from_os() -> io::Result<Self> {
+    pub(crate) fn from_os() -> io::Result<Self> {
         let mut seed = [0; 32];
         rand::rngs::SysRng.try_fill_bytes(&mut seed).map_err(|e| {
             io::Error::other(format!("cannot get random bytes from the system: {e}"))

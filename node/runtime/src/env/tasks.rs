@@ -168,10 +168,12 @@ impl Tasks {
         });
     }
 
+    /// Records whether the state file is known to be damaged.
     pub fn set_damaged(&self, damaged: bool) {
         self.damaged.store(damaged, Ordering::Relaxed);
     }
 
+    /// Records whether a damaged member serves, because no other can.
     pub fn set_last_resort(&self, is_last_resort: bool) {
         self.last_resort.store(is_last_resort, Ordering::Relaxed);
     }

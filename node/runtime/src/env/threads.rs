@@ -68,6 +68,7 @@ impl ThreadLocal {
             .expect("just checked or made")
     }
 
+    /// The thread's value, if it has one of this type.
     pub fn get_mut<T: 'static>(&mut self) -> Option<&mut T> {
         self.0.as_mut()?.downcast_mut()
     }

@@ -35,7 +35,9 @@ type Stream = Box<dyn ByteStream>;
 
 /// An accepted connection.
 pub enum Accepted {
+    /// Its handshake has ended.
     Encrypted(Stream),
+    /// The client did not start TLS.
     Plaintext(Stream),
 }
 
@@ -101,6 +103,7 @@ impl Tls {
         Ok(())
     }
 
+    /// The certificate and the mode in use, for the node's report.
     pub fn status(&self) -> TlsStatus {
         TlsStatus {
             error: self.0.error.lock().clone(),
@@ -109,6 +112,7 @@ impl Tls {
         }
     }
 
+    /// Which connections must be encrypted.
     pub fn mode(&self) -> Mode {
         self.0.loaded.borrow().status.mode
     }
@@ -206,10 +210,23 @@ pub fn host(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
-fn server_name(host: &str) -> Result<ServerName<'static>, String> {
+/// A host as a certificate names it.
+pub fn server_name(host: &str) -> Result<ServerName<'static>, String> {
     let bare = host.trim_matches(['[', ']']).trim_end_matches('.');
     ServerName::try_from(bare.to_owned())
         .map_err(|_| format!("'{host}' is not a valid DNS name or IP address"))
+}
+
+/// Explains an error that rustls caused, and returns any other unchanged.
+pub fn explained(error: &io::Error) -> String {
+    let inner = error.get_ref();
+    match inner.and_then(|inner| inner.downcast_ref::<io::Error>()) {
+        Some(wrapped) => explained(wrapped),
+        None => match inner.and_then(|inner| inner.downcast_ref()) {
+            Some(cause) => format!("TLS handshake failed: {}", reason(cause)),
+            None => error.to_string(),
+        },
+    }
 }
 
 fn handshake_error(error: io::Error) -> io::Error {

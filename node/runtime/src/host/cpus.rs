@@ -23,6 +23,7 @@ pub struct CpuTimes {
 }
 
 impl CpuTimes {
+    /// `None` if the host does not report them.
     pub fn read(host: &Host) -> Option<Self> {
         Self::parse(&host.read("/proc/stat").ok()?)
     }

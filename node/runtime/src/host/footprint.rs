@@ -18,11 +18,13 @@ const MAX_LISTED_BYTES: u64 = GIB;
 /// The resident memory that the kernel cannot reclaim, and its parts.
 #[derive(Debug, Clone, Copy)]
 pub struct OwnMemory {
+    /// All of it.
     pub total_bytes: u64,
     /// The allocator's pages.
     pub arena_bytes: u64,
     /// The live allocations in them, if the allocator counts those.
     pub allocated_bytes: Option<u64>,
+    /// The part that is the stacks of threads.
     pub stack_bytes: u64,
 }
 
@@ -85,6 +87,7 @@ impl Meter {
         self.mapped_shared_bytes().min(shared_heap_bytes())
     }
 
+    /// The memory that the kernel cannot reclaim.
     pub fn own_memory(&self) -> Option<OwnMemory> {
         let anonymous = self.anonymous_bytes()?;
         let (arena_bytes, stack_bytes) = match anonymous <= MAX_LISTED_BYTES {
@@ -116,6 +119,7 @@ impl Meter {
         self.host.field("/proc/self/io", "read_bytes:")
     }
 
+    /// How long the kernel has kept the container waiting.
     pub fn stalls(&self) -> Stalls {
         self.stall_files.read(&self.host)
     }
@@ -130,6 +134,7 @@ impl Meter {
         self.cgroup.as_ref()?.usage_bytes(&self.host)
     }
 
+    /// The container's memory without its inactive file cache.
     pub fn working_set_bytes(&self) -> Option<u64> {
         self.cgroup.as_ref()?.working_set_bytes(&self.host)
     }

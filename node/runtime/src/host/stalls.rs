@@ -8,23 +8,32 @@ use super::{Host, cgroup};
 /// The resources that the kernel reports pressure for.
 pub const RESOURCES: [&str; 3] = ["cpu", "memory", "io"];
 
+/// The waits since the container's start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Stalls {
+    /// `None` without a CPU limit.
     pub throttling: Option<Throttling>,
+    /// `None` if the kernel does not report it.
     pub pressure: Option<Pressure>,
 }
 
+/// What the CPU limit has cost.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Throttling {
+    /// The scheduler's periods in which the container ran.
     pub periods: u64,
+    /// Those in which it reached its limit.
     pub throttled_periods: u64,
+    /// The time for which it was stopped.
     pub throttled: Duration,
 }
 
+/// The time in which threads waited for CPU, memory or I/O.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Pressure {
     /// The time in which some thread waited for each of [`RESOURCES`].
     pub waited: [Duration; 3],
+    /// Whether the figures are the host's, because the container has none.
     pub is_host_wide: bool,
 }
 

@@ -13,14 +13,19 @@ const SHARE_BYTES: usize = 1 << 20;
 /// The queue of this process.
 pub static QUEUE: LineQueue = LineQueue::new();
 
+/// The origin of a line, which decides how much room it gets.
 #[derive(Clone, Copy)]
 pub enum Source {
+    /// The audit log.
     Audit,
+    /// The application's `console`.
     Application,
+    /// Anything else.
     Node,
 }
 
 impl Source {
+    /// That of a line with this log target.
     pub fn of(target: &str) -> Self {
         match target {
             AUDIT => Self::Audit,
@@ -33,7 +38,9 @@ impl Source {
 /// The numbers of lines that found no room, or could not be written.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Dropped {
+    /// Lines of the audit log.
     pub audit: u64,
+    /// All other lines.
     pub other: u64,
 }
 
@@ -46,6 +53,7 @@ impl Dropped {
     }
 }
 
+/// A bounded queue of formatted lines.
 pub struct LineQueue {
     state: Mutex<State>,
     pushed: Condvar,
@@ -78,6 +86,7 @@ impl LineQueue {
         }
     }
 
+    /// Adds a line, or counts it as dropped. It never waits for the reader.
     pub fn push(&self, source: Source, line: &[u8]) {
         let mut state = self.state.lock();
         if state.bytes[source as usize] >= SHARE_BYTES {
@@ -119,6 +128,7 @@ impl LineQueue {
         state.is_empty()
     }
 
+    /// The lines lost since the start.
     pub fn dropped(&self) -> Dropped {
         self.state.lock().dropped
     }

@@ -15,6 +15,7 @@ const PARTITION_RATIO: u64 = 7;
 /// Numbers waiting requests in the order of their arrival.
 pub(super) type Ticket = u64;
 
+/// The sizes at which reservations are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// The usage up to which any work is admitted.
@@ -39,13 +40,16 @@ impl Default for Limits {
 /// The account's figures at one moment.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Balance {
+    /// The limits in force.
     pub limits: Limits,
+    /// The bytes that each kind of work holds.
     pub reserved: ByOwner,
     /// The caches, and whatever else the last measurement found beside the reservations.
     pub unreserved: u64,
 }
 
 impl Balance {
+    /// The reserved bytes, and those in use without a reservation.
     pub fn used(&self) -> u64 {
         self.reserved.total() + self.unreserved
     }
@@ -230,7 +234,7 @@ impl Ledger {
     }
 
     /// Grants the oldest request that is next for its owner, and fits.
-    pub fn grant_next(&mut self) -> Option<Ticket> {
+    pub(crate) fn grant_next(&mut self) -> Option<Ticket> {
         self.queues.first_key_value()?;
         let next = Owner::ALL.into_iter().filter_map(|owner| {
             let heads = self.heads(owner);
@@ -244,12 +248,12 @@ impl Ledger {
         Some(ticket)
     }
 
-    pub fn has_waiters(&self, owner: Owner) -> bool {
+    pub(crate) fn has_waiters(&self, owner: Owner) -> bool {
         self.heads(owner).next().is_some()
     }
 
     /// Whether a request waits that smaller caches would help.
-    pub fn is_starved(&self) -> bool {
+    pub(crate) fn is_starved(&self) -> bool {
         let mut heads = Owner::ALL.into_iter().flat_map(|owner| self.heads(owner));
         heads.any(|(.., decision)| matches!(decision, Err(Denial::Share | Denial::Shortage)))
     }

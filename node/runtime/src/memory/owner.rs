@@ -2,6 +2,7 @@
 
 use std::ops::{Index, IndexMut};
 
+/// What a reservation is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Owner {
     /// Loaded bundles, and the states of waiting actions.
@@ -10,31 +11,42 @@ pub enum Owner {
     OwnHeaps,
     /// Connections, with their small calls.
     Connections,
+    /// Open watches.
     Watches,
+    /// Small request bodies.
     SmallRequests,
+    /// Large request bodies.
     LargeRequests,
     /// The socket buffers of requests that wait for memory.
     QueuedRequests,
     /// Large log entries, until they are applied.
     LargeWrites,
+    /// Responses that clients have yet to read.
     Responses,
+    /// Running and waiting actions.
     Actions,
     /// The inputs and responses of running actions.
     ActionData,
+    /// The hashing of passwords.
     Passwords,
     /// The parts of files that are being exchanged with the store.
     Transfers,
     /// The buffers of open uploads and downloads.
     TransferBuffers,
+    /// Batches of imports.
     Imports,
+    /// Pages of exports.
     Exports,
     /// Large admin requests: deployments, and the pages of a partition's move.
     Administration,
+    /// Snapshots for other members.
     Snapshots,
+    /// Uploads and restores of backups.
     Backups,
 }
 
 impl Owner {
+    /// Every kind, in order.
     pub const ALL: [Self; 19] = [
         Self::Heaps,
         Self::OwnHeaps,
@@ -97,6 +109,7 @@ impl Owner {
 pub struct ByOwner([u64; Owner::ALL.len()]);
 
 impl ByOwner {
+    /// The sum over all kinds.
     pub fn total(&self) -> u64 {
         self.0.iter().sum()
     }

@@ -11,12 +11,14 @@ use rand::{RngExt, rngs::StdRng};
 use serde_json::Value;
 
 use crate::{
-    config::{AppOptions, traces::Sampler},
+    config::{TraceOptions, traces::Sampler},
     env::{Env, Mono},
 };
-use export::Exporter;
+pub use opentelemetry::trace::SpanKind;
 
+/// The header that names a request's trace and parent span.
 pub const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
+/// The header with what vendors add to a trace.
 pub const TRACESTATE: HeaderName = HeaderName::from_static("tracestate");
 /// The entries of a `tracestate` beyond this size are dropped.
 const STATE_BYTES: usize = 512;
@@ -81,22 +83,20 @@ pub fn state(headers: &HeaderMap) -> Option<Arc<str>> {
     state.strip_suffix(',').map(Arc::from)
 }
 
-/// The role of a span, with its number in OTLP.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum SpanKind {
-    Internal = 1,
-    Server = 2,
-    Client = 3,
-}
-
 /// A span that has started.
 pub struct Span {
+    /// Its ids.
     pub context: TraceContext,
+    /// The request's `tracestate`.
     pub state: Option<Arc<str>>,
     parent: Option<[u8; 8]>,
+    /// What it measures.
     pub name: String,
+    /// Its role in a request.
     pub kind: SpanKind,
+    /// When it began.
     pub start: Mono,
+    /// Each value is a string or an integer.
     pub attributes: Vec<(&'static str, Value)>,
     /// The error code, if the work failed.
     pub error: Option<String>,
@@ -129,6 +129,7 @@ impl Span {
     }
 }
 
+/// Samples traces, and collects their spans for export.
 pub struct Tracer {
     env: Env,
     sampler: Sampler,
@@ -138,12 +139,13 @@ pub struct Tracer {
 
 impl Tracer {
     /// Starts exporting; `None` if no receiver is configured. `node` is the node's name.
-    pub fn start(env: &Env, options: &AppOptions, node: &str) -> Option<Arc<Self>> {
-        let options = &options.traces;
+    pub fn start(env: &Env, options: &TraceOptions, node: &str) -> Option<Arc<Self>> {
         for warning in &options.warnings {
             warn!("{warning}");
         }
-        let mut exporter = Exporter::new(env, options, node)?;
+        let exporter = export::exporter(options.url.as_ref()?, options, node)
+            .inspect_err(|why| warn!(%why, "cannot export traces"))
+            .ok()?;
         let tracer = Arc::new(Self {
             env: env.clone(),
             sampler: options.sampler,
@@ -154,7 +156,7 @@ impl Tracer {
         env.tasks.spawn_brief("traces", async move {
             tokio::select! {
                 () = source.env.tasks.stopping() => {}
-                () = exporter.run(&source.finished) => {}
+                () = export::run(&source.env, exporter, &source.finished) => {}
             }
         });
         Some(tracer)
@@ -216,6 +218,7 @@ impl Tracer {
         }
     }
 
+    /// Queues a span for export, unless too many wait.
     pub fn finish(&self, span: Span, end: Mono) {
         let mut finished = self.finished.lock();
         if finished.len() < MAX_SPANS {

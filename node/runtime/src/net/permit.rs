@@ -13,6 +13,7 @@ use crate::memory::Reservation;
 pub struct MemoryPermit(#[allow(dead_code)] Option<Arc<dyn Debug + Send + Sync>>);
 
 impl MemoryPermit {
+    /// A permit that holds `reservation` until its last clone is dropped.
     pub fn of(reservation: Reservation) -> Self {
         Self(Some(Arc::new(reservation)))
     }

@@ -4,6 +4,7 @@ use flower_api::{errors, wire::Problem};
 
 use crate::env::Tasks;
 
+/// The error for a request that cannot be understood.
 pub fn malformed(detail: impl Into<String>) -> Box<Problem> {
     Box::new(errors::MALFORMED.problem(detail))
 }

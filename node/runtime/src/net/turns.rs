@@ -35,6 +35,7 @@ pub struct Turn {
 }
 
 impl Turns {
+    /// Allows `places` calls at once to each destination.
     pub fn new(clock: Arc<dyn Clock>, places: usize) -> Self {
         Self(Arc::new(Shared {
             clock,

@@ -35,7 +35,7 @@ impl Access {
         let env = &context.env;
         Self {
             context: context.clone(),
-            callers: Callers::start(env, &context.settings.users, &context.tokens),
+            callers: Callers::start(env, &context.settings.users),
             policy,
             audit_throttle: Mutex::new(Throttle::new()),
             revocations: RevocationFeed::new(env, &context.metrics.revocations),

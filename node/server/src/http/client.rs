@@ -46,11 +46,11 @@ impl ClientPort {
 
     /// Starts the work that makes calls of its own: actions, and the sweeps of files.
     pub fn start(self: &Arc<Self>, service: &Service) {
-        if let Some(tracer) = service.workers.observer().tracer() {
+        if let Some(tracer) = service.group.workers.observer().tracer() {
             self.tracer.get_or_init(|| tracer.clone());
         }
-        actions::start(self, &service.components);
-        if let Some(files) = service.components.files.clone() {
+        actions::start(self, service);
+        if let Some(files) = service.files.clone() {
             let sweeps = files.keep_sweeping(files::gateway(self));
             self.context.env.tasks.spawn("file sweep", sweeps);
         }

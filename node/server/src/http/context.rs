@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use rand::{Rng, rngs::StdRng};
 
 use super::wire::{names, problem};
-use crate::service::{Components, Service};
+use crate::service::Service;
 
 /// The node's startup stage, which determines the requests that it can serve.
 pub enum Stage {
@@ -23,7 +23,7 @@ pub enum Stage {
     /// The data is unreadable. The node reports only its former identity and the reason.
     Broken(Box<Identity>),
     /// The node is serving.
-    Running(Box<Service>),
+    Running(Arc<Service>),
 }
 
 pub(crate) struct Context {
@@ -52,17 +52,17 @@ impl Context {
         }
     }
 
-    pub fn running(&self) -> Option<Arc<Components>> {
+    pub fn running(&self) -> Option<Arc<Service>> {
         match &**self.stage.load() {
-            Stage::Running(service) => Some(service.components.clone()),
+            Stage::Running(service) => Some(service.clone()),
             _ => None,
         }
     }
 
     /// The running node's components, or why there are none.
-    pub fn node(&self) -> Result<Arc<Components>, Box<Problem>> {
+    pub fn node(&self) -> Result<Arc<Service>, Box<Problem>> {
         match &**self.stage.load() {
-            Stage::Running(service) => Ok(service.components.clone()),
+            Stage::Running(service) => Ok(service.clone()),
             Stage::Opening => Err(problem::not_ready(
                 "this node is opening its data; retry shortly or use another node",
             )),

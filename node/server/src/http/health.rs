@@ -19,7 +19,7 @@ use super::{
     connection::server::Release,
     context::{Context, Stage},
 };
-use crate::service::Components;
+use crate::service::Service;
 
 /// How often readiness is checked while the node is not ready, and while it is.
 const EVERY: Duration = Duration::from_millis(200);
@@ -103,7 +103,7 @@ impl Health {
                 Some("its data is a copy from another address".into())
             }
             Stage::Broken(_) => Some("data is unreadable".into()),
-            Stage::Running(running) => self.follow_health(&running.components),
+            Stage::Running(running) => self.follow_health(running),
         };
         let next = why.map_or(Readiness::Ready, Readiness::NotReady);
         if differ(&next, &last) {
@@ -115,7 +115,7 @@ impl Health {
     }
 
     /// Releases or keeps the clients, and returns why the node is not ready.
-    fn follow_health(&self, node: &Components) -> Option<String> {
+    fn follow_health(&self, node: &Service) -> Option<String> {
         let consensus = &node.group.consensus;
         let verdict = consensus.health().check();
         if self.release.set(verdict.releases_clients) {

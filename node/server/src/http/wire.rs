@@ -5,3 +5,4 @@ pub(super) mod envelope;
 pub(super) mod names;
 pub(super) mod path;
 pub(super) mod problem;
+pub(super) mod query;

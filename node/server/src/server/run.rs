@@ -13,15 +13,12 @@ use flower_group::{
 };
 use flower_raft::node::{Node, NodeSettings};
 use flower_runtime::{
-    config::{Options, ServeSettings},
+    config::ServeSettings,
     env::{Env, Fatal, Fut},
     host::{Host, footprint::Meter},
 };
 
-use crate::{
-    http::Frontend,
-    service::{Components, Service},
-};
+use crate::{http::Frontend, service::Service};
 
 /// How long calls may still run once the ports are closing.
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
@@ -51,6 +48,9 @@ pub struct Parts {
     pub meter: Meter,
     /// How the memory limit was split, if there is one.
     pub plan: Option<MemoryPlan>,
+    /// The directory that keeps the revocations of logins across restarts; `None` for a disk that is
+    /// not a real one.
+    pub revocations_dir: Option<PathBuf>,
 }
 
 /// A running node.
@@ -58,7 +58,7 @@ pub struct Running {
     env: Env,
     frontend: Frontend,
     node: Node,
-    service: Option<Service>,
+    service: Option<Arc<Service>>,
     client: SocketAddr,
     admin: SocketAddr,
 }
@@ -69,36 +69,14 @@ impl Running {
     ///
     /// # Errors
     /// When a port is taken, the disk fails, or the directory is of another group or version.
-    pub async fn start(parts: Parts) -> Result<Self, Fatal> {
-        Self::start_with(parts, Options::default()).await
-    }
-
-    /// Like [`Self::start`], with further options.
-    pub async fn start_with(parts: Parts, options: Options) -> Result<Self, Fatal> {
-        Self::open_boxed(parts, options, None).await
-    }
-
-    /// Like [`Self::start_with`], and keeps the revocations of logins in the directory `data`.
-    pub async fn start_in(parts: Parts, options: Options, data: PathBuf) -> Result<Self, Fatal> {
-        Self::open_boxed(parts, options, Some(data)).await
-    }
-
-    /// An async function is compiled in each crate that awaits it. The box keeps this one, and with
-    /// it all of Raft, in this crate and at its optimization level.
+    // An async function is compiled in each crate that awaits it. The box keeps this one, and with
+    // it all of Raft, in this crate and at its optimization level.
     #[inline(never)]
-    fn open_boxed(
-        parts: Parts,
-        options: Options,
-        data: Option<PathBuf>,
-    ) -> Fut<'static, Result<Self, Fatal>> {
-        Box::pin(Self::open(parts, options, data))
+    pub fn start(parts: Parts) -> Fut<'static, Result<Self, Fatal>> {
+        Box::pin(Self::open(parts))
     }
 
-    async fn open(
-        mut parts: Parts,
-        options: Options,
-        data: Option<PathBuf>,
-    ) -> Result<Self, Fatal> {
+    async fn open(mut parts: Parts) -> Result<Self, Fatal> {
         parts.env.probe = parts.metrics.clone();
         let env = &parts.env.clone();
         let frontend = Frontend::new(
@@ -107,8 +85,8 @@ impl Running {
             parts.metrics.clone(),
             parts.serve.clone(),
         );
-        if let Some(age) = options.connection_age {
-            frontend.limit_connection_age(age, options.rebalances_http2);
+        if let Some(age) = parts.serve.connection_age {
+            frontend.limit_connection_age(age, parts.serve.rebalances_http2);
         }
         let admin = frontend.listen(Api::Admin, parts.admin).await?;
         let client = frontend.listen(Api::Client, parts.client).await?;
@@ -116,16 +94,16 @@ impl Running {
         if parts.node.client_address.is_empty() {
             parts.node.client_address = client.to_string();
         }
-        if let Some(data) = data {
+        if let Some(data) = parts.revocations_dir {
             frontend.open_revocations(data).await;
         }
         let node = Node::open(env, parts.node).await?;
         let service = node.consensus().map(|consensus| {
             consensus
                 .retained_log()
-                .set_limit(options.log_retention_bytes);
-            let group = Group::start(env, consensus, parts.serve, options, &name, &parts.metrics);
-            Service::new(Components::start(group, parts.meter, parts.plan))
+                .set_limit(parts.serve.log_retention_bytes);
+            let group = Group::start(env, consensus, parts.serve, &name, &parts.metrics);
+            Arc::new(Service::start(group, parts.meter, parts.plan))
         });
         if let Some(copied) = node.copied() {
             frontend.allow_fork(copied.clone());
@@ -158,17 +136,13 @@ impl Running {
         &self.frontend
     }
 
-    pub fn front(&self) -> &Frontend {
-        self.frontend()
-    }
-
     /// The node.
     pub fn node(&self) -> &Node {
         &self.node
     }
 
     /// The client services; `None` if the data directory is broken.
-    pub fn service(&self) -> Option<&Service> {
+    pub fn service(&self) -> Option<&Arc<Service>> {
         self.service.as_ref()
     }
 
@@ -188,7 +162,7 @@ impl Running {
             self.frontend.exempt_watch_connections();
         }
         match &self.service {
-            Some(service) => limits::follow(&service.components.capacity, host, policy).await,
+            Some(service) => limits::follow(&service.capacity, host, policy).await,
             None => std::future::pending().await,
         }
     }
@@ -210,7 +184,7 @@ impl Running {
         );
         frontend.save_revocations().await;
         if let Some(service) = &self.service {
-            service.components.backups.flush().await;
+            service.backups.flush().await;
         }
         match self.node.consensus() {
             Some(consensus) => consensus.shutdown().await?,

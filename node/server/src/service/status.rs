@@ -34,7 +34,7 @@ use futures::future::join;
 use super::{last_read::LastRead, outline::OutlineCache, variables::VariableSurvey};
 
 /// The sources of the node's report.
-pub(crate) struct Status {
+pub struct Status {
     pub(super) group: Arc<Group>,
     pub(super) cluster: Arc<Coordinator>,
     pub(super) capacity: Arc<Monitor>,
@@ -87,7 +87,10 @@ impl Status {
     }
 
     /// Like [`Self::report`], with the metrics that the report lacks.
-    pub async fn scrape(self: &Arc<Self>, verdict: Option<String>) -> Result<Scraped, Fatal> {
+    pub(crate) async fn scrape(
+        self: &Arc<Self>,
+        verdict: Option<String>,
+    ) -> Result<Scraped, Fatal> {
         let view = self.group.consensus.counted_view().await;
         let read = {
             let (status, view) = (self.clone(), view.clone());
@@ -111,13 +114,6 @@ impl Status {
         let view = self.group.consensus.view();
         view.totals();
         Ok(self.assemble(&view, self.read_report(&view)?, verdict))
-    }
-
-    /// The metrics that the report lacks. It reads the disk on the caller's thread.
-    pub fn blocking_observed(&self) -> Observed {
-        let view = self.group.consensus.view();
-        view.totals();
-        self.observed(&view, self.read_metrics(&view).jobs)
     }
 
     async fn report_at(
@@ -273,7 +269,7 @@ impl Status {
         }
     }
 
-    pub fn observe_memory(&self, metrics: &Metrics) {
+    pub(crate) fn observe_memory(&self, metrics: &Metrics) {
         let Group {
             env,
             workers,

@@ -2,9 +2,10 @@
 
 use std::{cell::Cell, time::Duration};
 
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_api::{
     Revision,
-    admin::AdminApi,
     backup::BackupStatus,
     clock::{self, ClockRequest, ClockStatus},
     transport::{AdminRequest, AdminTransport, TimeoutClass},
@@ -49,7 +50,9 @@ impl Driver {
             loop {
                 for (host, live) in registry.running() {
                     if live.consensus.is_some_and(|node| node.elected().is_some())
-                        && let Ok(report) = cluster.admin().report(&endpoint(&host)).await
+                        && let Ok(report) = requests::GetReport
+                            .send(cluster.admin(), &endpoint(&host), &())
+                            .await
                     {
                         statuses.borrow_mut().extend(report.backup);
                     }

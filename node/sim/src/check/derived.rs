@@ -128,7 +128,14 @@ mod tests {
     fn database(number: u32) -> MemoryView {
         let (source, limits) = (bundle(number), Limits::default());
         let mut view = MemoryView::default();
-        let manifest = inspect(&source, &limits, &Deadline::never()).unwrap();
+        let manifest = inspect(
+            &source,
+            &limits,
+            &Deadline::never(),
+            flower_engine::js::Origin::New,
+        )
+        .unwrap()
+        .manifest;
         let planned = deploy::plan_deployment(&view, &source, manifest, None, Revision(1)).unwrap();
         view.apply(&planned.patch);
         let deployment = deploy::current(&view).unwrap().unwrap();

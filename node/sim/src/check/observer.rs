@@ -189,8 +189,8 @@ fn check_bounds(sim: &Simulation, host: &str, live: &Live, steps: u64) -> Option
     let (log, state) = (consensus.log_stats(), consensus.state_stats());
     let service = live.service.as_ref();
     let held = Held {
-        queued: service.map_or(0, |service| service.router.writer().queued()),
-        waiting: service.map_or(0, |service| service.workers.waiting()),
+        queued: service.map_or(0, |service| service.group.router.writer().queued()),
+        waiting: service.map_or(0, |service| service.group.workers.waiting()),
         log_tail: log.tail_bytes,
         log_pages: log.page_cache_bytes,
         pages: state.page_cache.bytes,

@@ -1,6 +1,8 @@
 //! Expiry on disks that are below their reserve, where mutations and timers wait.
 
-use flower_api::admin::{AdminApi, Deploy};
+use flower_api::admin::Deploy;
+use flower_api::request::Request;
+use flower_api::requests;
 use flower_sim::{
     cluster::{Cluster, endpoint, preconditions},
     entropy,
@@ -49,7 +51,10 @@ fn rows_expire_within_the_first_quarter_of_the_reserve() {
                 managed_by: None,
             };
             let admin = cluster.admin();
-            admin.deploy(&endpoint(&leader), &call).await.unwrap();
+            requests::Deploy
+                .send(admin, &endpoint(&leader), &call)
+                .await
+                .unwrap();
             cluster.write(&hosts(), "fill", "fill", &json!({})).await;
         });
         // The reserve is 64 MiB.

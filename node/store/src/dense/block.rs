@@ -81,7 +81,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Moves a new reader to the last restart point that is not above `wanted`.
-    pub fn seek(&mut self, first: &[u8], wanted: &[u8], key: &mut Key) -> Option<()> {
+    pub(crate) fn seek(&mut self, first: &[u8], wanted: &[u8], key: &mut Key) -> Option<()> {
         let mut rest = self.rest;
         loop {
             for _ in 0..RESTART_EVERY {
@@ -179,7 +179,7 @@ impl<'a> Decoded<'a> {
         records.map(|(key, delta, value)| (&self.keys[key.clone()], *delta, *value))
     }
 
-    pub fn last_key(&self) -> Option<&[u8]> {
+    pub(crate) fn last_key(&self) -> Option<&[u8]> {
         self.records().next_back().map(|(key, ..)| key)
     }
 }

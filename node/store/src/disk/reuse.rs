@@ -80,7 +80,7 @@ impl Sampler {
     }
 
     /// Sets the longest distance that is measured.
-    pub fn set_horizon(&mut self, bytes: u64) {
+    pub(crate) fn set_horizon(&mut self, bytes: u64) {
         let pages = bytes.div_ceil(PAGE_BYTES).max(1);
         let stride = pages.div_ceil(MAX_SAMPLES).max(MIN_STRIDE);
         if stride > self.stride {

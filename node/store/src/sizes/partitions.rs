@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flower_api::{PartitionId, features::FeatureLevel};
+use flower_api::PartitionId;
 use flower_engine::{
     Space, View, ViewError,
     data::key::meta,
@@ -45,19 +45,12 @@ impl Changes {
     }
 }
 
-fn feature_level(
-    table: &impl ReadableTable<&'static [u8], &'static [u8]>,
-) -> Result<FeatureLevel, redb::Error> {
-    let stored = table.get(meta::FEATURE_LEVEL)?;
-    let number = stored.and_then(|raw| raw.value().try_into().ok());
-    Ok(FeatureLevel(number.map_or(0, u64::from_be_bytes) as u16))
-}
-
 impl Partitions {
     /// The sizes that were saved for the state with this checksum, or else a new measurement.
     pub fn load(txn: &ReadTransaction, checksum: u128) -> Result<Self, redb::Error> {
-        let level = feature_level(&txn.open_table(tables::of_space(Space::Meta))?)?;
-        if level < FeatureLevel::PARTITIONS {
+        // A group below any feature level has no named partitions.
+        let records = txn.open_table(tables::of_space(Space::Meta))?;
+        if records.get(meta::FEATURE_LEVEL)?.is_none() {
             return Ok(Self::default());
         }
         let saved = match txn.open_table(SIZES) {
@@ -78,14 +71,11 @@ impl Partitions {
         }
     }
 
-    /// Saves the sizes of the state with this checksum, if the group uses quotas.
+    /// Saves the sizes of the state with this checksum.
     pub fn save(&self, txn: &WriteTransaction, checksum: u128) -> Result<(), redb::Error> {
-        let level = feature_level(&txn.open_table(tables::of_space(Space::Meta))?)?;
-        if level >= FeatureLevel::TENANTS {
-            let bytes = postcard::to_vec(&(checksum, self))
-                .map_err(|e| redb::Error::Corrupted(format!("cannot encode the sizes: {e}")))?;
-            txn.open_table(SIZES)?.insert(SAVED, &bytes[..])?;
-        }
+        let bytes = postcard::to_vec(&(checksum, self))
+            .map_err(|e| redb::Error::Corrupted(format!("cannot encode the sizes: {e}")))?;
+        txn.open_table(SIZES)?.insert(SAVED, &bytes[..])?;
         Ok(())
     }
 

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     backend::{self, OpenFile},
     dense,
-    disk::{Disk, FileName, wanted_checksums},
+    disk::{Disk, FileName},
     error::Fatal,
     pages,
     record::LogPosition,
@@ -59,10 +59,8 @@ pub struct Receiving {
     space: u8,
     /// The last record's space and key.
     last: Option<(Space, Vec<u8>)>,
-    /// The file's format; `None` leaves it to the group.
-    wanted: Option<StorageFormat>,
-    /// Whether it gets page checksums; `None` leaves that to the group.
-    checksums: Option<bool>,
+    /// Whether the file becomes dense even if its group was not created so.
+    wants_dense: bool,
     selection: Option<Selection>,
 }
 
@@ -101,8 +99,7 @@ impl Receiving {
         let found = backend::open(&*disk, FILE, cache_bytes, &state::make_tables)
             .map_err(|e| failed(&e))?;
         Ok(Self {
-            wanted: disk.storage_format(),
-            checksums: wanted_checksums(&*disk),
+            wants_dense: disk.wants_dense(),
             last: None,
             disk,
             file: Some(found.open),
@@ -118,18 +115,11 @@ impl Receiving {
         })
     }
 
-    /// Gives the file page checksums unless the settings forbid them, as in a new group.
-    #[must_use]
-    pub fn preferring_checksums(mut self) -> Self {
-        self.checksums.get_or_insert(true);
-        self
-    }
-
     /// Removes the file of an interrupted transfer, or completes an interrupted installation.
     ///
     /// # Errors
     /// When the disk fails.
-    pub fn remove_stray(disk: &dyn Disk) -> Result<(), Fatal> {
+    pub(crate) fn remove_stray(disk: &dyn Disk) -> Result<(), Fatal> {
         let failed = |e| Fatal::with(FILE, "removing an incomplete snapshot", e);
         pages::remove_incoming(disk).map_err(failed)
     }
@@ -263,10 +253,9 @@ impl Receiving {
             return Ok(());
         }
         let rows = selected.as_deref().unwrap_or(rows);
-        self.prepare_for(space)?;
-        let (totals, wanted) = (self.totals, self.wanted);
+        let (totals, wants_dense) = (self.totals, self.wants_dense);
         let txn = self.transaction().map_err(failed)?;
-        let written = match dense::Writer::open(txn, space, &totals, wanted).map_err(failed)? {
+        let written = match dense::Writer::open(txn, space, &totals, wants_dense).map_err(failed)? {
             Some(writer) => {
                 let changes: Vec<_> = rows
                     .iter()
@@ -287,27 +276,13 @@ impl Receiving {
 
     /// Applies sorted writes of one space to the records received so far.
     fn write(&mut self, run: &[&Write]) -> Result<(), redb::Error> {
-        let (mut totals, wanted, mut changes) = (self.totals, self.wanted, PartSizes::default());
+        let (mut totals, wants_dense, mut changes) =
+            (self.totals, self.wants_dense, PartSizes::default());
         let resized = &mut |write: &Write, change| changes.add(write.space, &write.key, change);
-        state::write_run(self.transaction()?, wanted, run, &mut totals, resized)?;
+        state::write_run(self.transaction()?, wants_dense, run, &mut totals, resized)?;
         self.totals = totals;
         self.parts.sizes.merge(&changes);
         Ok(())
-    }
-
-    /// Settles the page checksums before the first record that follows the metadata.
-    fn prepare_for(&mut self, space: Space) -> Result<(), Fatal> {
-        if space != Space::Meta && dense::is_undecided(&self.totals) {
-            self.choose_checksums().map_err(failed)?;
-        }
-        Ok(())
-    }
-
-    /// Call it once the metadata has arrived.
-    fn choose_checksums(&mut self) -> Result<(), redb::Error> {
-        self.transaction()?;
-        let txn = self.txn.as_ref().ok_or(redb::Error::DatabaseClosed)?;
-        (self.open_file()?).choose_checksums(txn, &*self.disk, FILE, self.checksums)
     }
 
     fn transaction(&mut self) -> Result<&WriteTransaction, redb::Error> {
@@ -344,9 +319,6 @@ impl Receiving {
                  changed",
             ));
         }
-        if dense::is_undecided(&self.totals) {
-            self.choose_checksums().map_err(failed)?;
-        }
         self.commit()?;
         Ok(())
     }
@@ -364,8 +336,7 @@ impl Verified {
     ) -> Result<Box<Self>, Fatal> {
         let failed = |e: SnapshotError| Fatal::new(format!("cannot copy the state: {e}"));
         let mut receiving = Receiving::start(disk, cache_bytes)?;
-        receiving.wanted = receiving.wanted.or(view.storage_format());
-        receiving.checksums.get_or_insert(view.has_checksums());
+        receiving.wants_dense |= view.storage_format() == Some(StorageFormat::Dense);
         for frame in SnapshotReader::new(view) {
             match receiving.accept(&frame?).map_err(failed)? {
                 Received::More(more) => receiving = *more,

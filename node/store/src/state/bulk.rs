@@ -2,7 +2,6 @@
 
 use std::ops::Bound;
 
-use flower_api::capacity::StorageFormat;
 use flower_engine::{Write, data::parts::Count};
 use redb::{Table, WriteTransaction};
 
@@ -17,12 +16,12 @@ const MIN_BULK: usize = 4;
 /// each record has changed.
 pub(crate) fn write_run(
     txn: &WriteTransaction,
-    wanted: Option<StorageFormat>,
+    wants_dense: bool,
     mut run: &[&Write],
     totals: &mut Totals,
     resized: &mut impl FnMut(&Write, Count),
 ) -> Result<(), redb::Error> {
-    if let Some(writer) = dense::Writer::open(txn, run[0].space, totals, wanted)? {
+    if let Some(writer) = dense::Writer::open(txn, run[0].space, totals, wants_dense)? {
         let changes: Vec<_> = run
             .iter()
             .map(|write| (&write.key[..], write.value.as_deref()))

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use flower_engine::{Patch, View, Write};
 use redb::{Durability, WriteTransaction};
 
-use super::{FILE, State, bulk::count, put_membership, put_metadata, write_run};
+use super::{State, bulk::count, put_membership, put_metadata, write_run};
 use crate::{
     backend::OpenFile,
-    damage, dense,
-    disk::{Disk, call_reads::CallScope, wanted_checksums},
+    damage,
+    disk::call_reads::CallScope,
     error::Fatal,
     overflow,
     record::{LogPosition, last_writes},
@@ -34,7 +34,6 @@ pub(super) struct Buffer {
 /// A commit that has begun. Until it is finished, the caller may only [buffer](State::buffer)
 /// entries: no other commit, checkpoint or snapshot installation may start.
 pub struct Commit {
-    disk: Arc<dyn Disk>,
     open: Arc<OpenFile>,
     view: Arc<StateView>,
     membership: Option<(LogPosition, Bytes)>,
@@ -101,11 +100,10 @@ impl Commit {
         writes: &[&Write],
         Tally { totals, changes }: &mut Tally,
     ) -> Result<(), redb::Error> {
-        let is_small = dense::is_undecided(totals);
         let mut write = |writes: &[&Write], totals: &mut Totals| {
             let resized = &mut |write: &_, change| self.view.sizes().note(changes, write, change);
             let mut runs = writes.chunk_by(|a, b| a.space == b.space);
-            runs.try_for_each(|run| write_run(txn, self.open.wanted, run, totals, resized))
+            runs.try_for_each(|run| write_run(txn, self.open.wants_dense, run, totals, resized))
         };
         let mut ahead = writes;
         if let Some(scrub) = &mut *self.open.scrub.lock() {
@@ -116,10 +114,6 @@ impl Commit {
             scrub.adjust(&before, totals);
         }
         write(ahead, totals)?;
-        if is_small {
-            let wanted = wanted_checksums(&*self.disk);
-            self.open.choose_checksums(txn, &*self.disk, FILE, wanted)?;
-        }
         Ok(())
     }
 
@@ -172,7 +166,6 @@ impl State {
 
     fn take_buffer(&mut self) -> Commit {
         Commit {
-            disk: self.disk.clone(),
             open: self.open.clone(),
             view: self.view(),
             membership: std::mem::take(&mut self.buffer).membership,

@@ -5,7 +5,7 @@ use std::{
     io::{self, BufRead, BufReader, Read, Seek},
 };
 
-use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
+use encoding_rs::{Encoding, UTF_8};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use flower_runtime::host::text;
 use indicatif::ProgressBar;
@@ -19,17 +19,12 @@ const NOT_TEXT: [(&[u8], &str); 4] = [
     (b"\xff\xfe\0\0", "in UTF-32"),
     (b"\0\0\xfe\xff", "in UTF-32"),
 ];
-/// The letters and symbols that the Western and Central European code pages encode alike.
-const SHARED_LETTERS: &[u8] = b"\xc1\xc2\xc4\xc7\xc9\xcb\xcd\xce\xd3\xd4\xd6\xda\xdc\xdf\
-    \xe1\xe2\xe4\xe7\xe9\xeb\xed\xee\xf3\xf4\xf6\xfa\xfc";
-const SHARED_SYMBOLS: &[u8] = b"\x80\x92\x93\x94\x96\xa0\xa7\xa9\xae\xb0\xb5";
 
 /// A file with a known encoding.
 pub(super) struct Input<'a> {
     file: &'a File,
     bar: ProgressBar,
     encoding: &'static Encoding,
-    bom: usize,
 }
 
 impl<'a> Input<'a> {
@@ -37,7 +32,6 @@ impl<'a> Input<'a> {
         file: &'a File,
         encoding: Option<&'static Encoding>,
         bar: &ProgressBar,
-        notes: &mut Vec<String>,
     ) -> Result<Self, Invalid> {
         let mut bytes = bytes(file, bar)?;
         let start = bytes.fill_buf()?;
@@ -45,32 +39,27 @@ impl<'a> Input<'a> {
             let why = format!("the file is {kind}; save it as CSV in UTF-8");
             return Err(Invalid::file(why));
         }
-        let (detected, bom) = text::detect(start);
-        let encoding = match encoding {
-            _ if bom > 0 => detected,
-            Some(given) => given,
-            None if detected == UTF_8 && is_plainly_western(bytes)? => {
-                notes.push("read the file as windows-1252; --encoding chooses another".to_owned());
-                WINDOWS_1252
-            }
-            None => detected,
-        };
+        if start.iter().take(2).any(|byte| *byte == 0) && encoding.is_none() {
+            let why = "the file is not UTF-8; name its encoding with --encoding, such as utf-16le";
+            return Err(Invalid::file(why.to_owned()));
+        }
+        let encoding = Encoding::for_bom(start)
+            .map(|(marked, _)| marked)
+            .or(encoding);
         Ok(Self {
             file,
             bar: bar.clone(),
-            encoding,
-            bom,
+            encoding: encoding.unwrap_or(UTF_8),
         })
     }
 
     /// The text from its start, in UTF-8. Invalid bytes are left for [`Self::checked`] to report.
     pub fn text(&self) -> io::Result<Text<'a>> {
-        let mut bytes = bytes(self.file, &self.bar)?;
-        bytes.read_exact(&mut vec![0; self.bom])?;
         let decoder = DecodeReaderBytesBuilder::new()
             .encoding((self.encoding != UTF_8).then_some(self.encoding))
-            .bom_sniffing(false)
-            .build(bytes);
+            .utf8_passthru(true)
+            .strip_bom(true)
+            .build(bytes(self.file, &self.bar)?);
         Ok(Text::new(decoder))
     }
 
@@ -93,42 +82,6 @@ fn bytes<'a>(mut file: &'a File, bar: &ProgressBar) -> io::Result<Box<dyn BufRea
     file.rewind()?;
     bar.set_position(0);
     text::decompressed(bar.wrap_read(file))
-}
-
-/// Whether the bytes are not UTF-8, and read the same in the common Latin code pages: there are
-/// only shared symbols, and shared letters within words that are otherwise ASCII.
-fn is_plainly_western(mut bytes: impl BufRead) -> io::Result<bool> {
-    let (mut run, mut before, mut found) = (Vec::new(), b' ', false);
-    // Most files are ASCII throughout.
-    while let ascii @ [.., last] = bytes.fill_buf()?
-        && ascii.is_ascii()
-    {
-        let length = ascii.len();
-        before = *last;
-        bytes.consume(length);
-    }
-    for byte in bytes.bytes().chain([Ok(b' ')]) {
-        let byte = byte?;
-        if !byte.is_ascii() {
-            run.push(byte);
-            if run.len() > 2 {
-                return Ok(false);
-            }
-            continue;
-        }
-        if !run.is_empty() {
-            let in_word = before.is_ascii_alphabetic() || byte.is_ascii_alphabetic();
-            let shared =
-                |b: &u8| SHARED_SYMBOLS.contains(b) || (in_word && SHARED_LETTERS.contains(b));
-            if std::str::from_utf8(&run).is_ok() || !run.iter().all(shared) {
-                return Ok(false);
-            }
-            run.clear();
-            found = true;
-        }
-        before = byte;
-    }
-    Ok(found)
 }
 
 /// A stream of bytes that knows its line. LF, CRLF and CR each end a line.

@@ -117,7 +117,14 @@ mod tests {
             {body}"
         );
         let limits = Limits::default();
-        let manifest = js::inspect(&source, &limits, &js::Deadline::never()).unwrap();
+        let manifest = js::inspect(
+            &source,
+            &limits,
+            &js::Deadline::never(),
+            crate::js::Origin::New,
+        )
+        .unwrap()
+        .manifest;
         let found = super::super::run(&source, &manifest, &limits).unwrap();
         let missing = found.missing.into_iter();
         missing.map(|m| (m.line - 3, m.what)).collect()

@@ -57,7 +57,7 @@ impl<'a> Source<'a> {
     }
 
     /// The bundle with all but the application's own lines blanked, so that offsets still apply.
-    pub fn own_code(&self) -> String {
+    pub(crate) fn own_code(&self) -> String {
         let lines = self
             .lines()
             .map(|(line, file)| match file.is_none_or(is_library) {

@@ -80,7 +80,7 @@ impl Trial {
         }
         let (next, mut indexes) = (&work.next, Vec::new());
         for (_, index) in work.indexes.iter().filter(|(of, _)| of == table) {
-            let suffix = tokenizers::suffix(&*view, None, &next.manifest, (table, index))?;
+            let suffix = tokenizers::suffix(None, &next.manifest, (table, index));
             indexes.push((index.clone(), format!("{index}.{}{suffix}", next.revision)));
         }
         let running = match work.roots_of(table).next() {

@@ -17,9 +17,8 @@
     const background = [];
     const ctx = Object.freeze({
       ...context,
-      // A node of release 0.2.0 sends neither.
       clientAddress: input.clientAddress ?? null,
-      baseUrl: input.baseUrl ?? input.url.split("?")[0].split("/", 7).join("/"),
+      baseUrl: input.baseUrl,
       /** @param {unknown} promise */
       waitUntil: (promise) => void background.push(Promise.resolve(promise)),
     });

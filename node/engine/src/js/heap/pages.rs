@@ -184,7 +184,7 @@ impl SavedPages {
     }
 
     /// The size of the saved pages.
-    pub fn saved_bytes(&self) -> usize {
+    pub(crate) fn saved_bytes(&self) -> usize {
         self.used.len() * *PAGE
     }
 

@@ -40,39 +40,44 @@ pub(super) fn group_warnings(engine: &Engine) -> Vec<String> {
 }
 
 /// A bundle that has loaded.
-pub(in crate::js) struct Inspection {
+pub struct Inspection {
     engine: Engine,
     meter: Rc<Meter>,
+    /// Its declarations.
     pub manifest: Manifest,
 }
 
-impl Inspection {
-    pub fn of(
-        source: &str,
-        limits: &Limits,
-        deadline: &Deadline,
-        origin: bundle::Origin,
-    ) -> Result<Self, BundleError> {
-        let (bytes, most) = (source.len() as u64, LARGEST_BUNDLE);
-        if bytes > most {
-            let setting = setting::BUNDLE;
-            return Err(BundleError::one(format!(
-                "the bundle has {bytes} bytes; the hard limit is {most}, regardless of {setting}"
-            )));
-        }
-        let globals = Globals::of(source);
-        let Loaded { engine, meter, .. } = Loaded::new(&source.into(), limits, deadline, globals)?;
-        let manifest = bundle::manifest(&engine.describe()?, origin)?;
-        // Do everything that an isolate does, so that a bundle that passes inspection can be served.
-        engine.serve(&manifest)?;
-        tracing::debug!(heap = meter.heap(), gas = meter.gas(), "inspected a bundle");
-        Ok(Self {
-            engine,
-            meter,
-            manifest,
-        })
+/// Runs a bundle under limits in a throwaway isolate.
+///
+/// # Errors
+/// If the bundle does not load or its declarations are invalid.
+pub fn inspect(
+    source: &str,
+    limits: &Limits,
+    deadline: &Deadline,
+    origin: bundle::Origin,
+) -> Result<Inspection, BundleError> {
+    let (bytes, most) = (source.len() as u64, LARGEST_BUNDLE);
+    if bytes > most {
+        let setting = setting::BUNDLE;
+        return Err(BundleError::one(format!(
+            "the bundle has {bytes} bytes; the hard limit is {most}, regardless of {setting}"
+        )));
     }
+    let globals = Globals::of(source);
+    let Loaded { engine, meter, .. } = Loaded::new(&source.into(), limits, deadline, globals)?;
+    let manifest = bundle::manifest(&engine.describe()?, origin)?;
+    // Do everything that an isolate does, so that a bundle that passes inspection can be served.
+    engine.serve(&manifest)?;
+    tracing::debug!(heap = meter.heap(), gas = meter.gas(), "inspected a bundle");
+    Ok(Inspection {
+        engine,
+        meter,
+        manifest,
+    })
+}
 
+impl Inspection {
     /// A warning for each of the first exported groups of functions.
     pub fn group_warnings(&self) -> Vec<String> {
         group_warnings(&self.engine)

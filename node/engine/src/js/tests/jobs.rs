@@ -7,6 +7,7 @@ use super::*;
 use crate::{
     Space, deploy,
     jobs::{self, Command, Due},
+    js::Origin,
 };
 
 const HEAD: &str =
@@ -31,6 +32,15 @@ fn app(declarations: &str) -> TestDb {
     let mut db = database(HEAD);
     db.deploy_jobs(declarations).unwrap();
     db
+}
+
+#[test]
+fn a_mistyped_schedule_is_refused_unless_it_is_stored() {
+    let source = format!("{HEAD} cron('odd', {{ schedule: '0 0 5, * *' }}, () => {{}});");
+    let load = |origin| crate::js::inspect(&source, &Limits::default(), &Deadline::never(), origin);
+    let refusal = load(Origin::New).err().unwrap().to_string();
+    assert!(refusal.contains("would run as '0 0 5 * *'"), "{refusal}");
+    assert!(load(Origin::Stored).is_ok());
 }
 
 impl TestDb {

@@ -1,6 +1,6 @@
 //! Unions, defaults, dates, pinned pages and the built-in table functions.
 
-use flower_api::{access::Caller, features::FeatureLevel};
+use flower_api::access::Caller;
 use serde_json::json;
 
 use super::*;
@@ -152,7 +152,7 @@ fn table_functions_need_the_admin_token_and_are_atomic() {
 }
 
 #[test]
-fn new_declarations_raise_the_feature_level_and_are_validated() {
+fn new_declarations_are_validated() {
     let inspect = |field: &str, index: &str| {
         let source = format!(
             "import {{ query, t, table }} from '@flower/sdk';
@@ -161,10 +161,6 @@ fn new_declarations_raise_the_feature_level_and_are_validated() {
         );
         inspect(&source, &Limits::default(), &Deadline::never())
     };
-    assert_eq!(
-        inspect("t.time()", "['x']").unwrap().feature_level(),
-        FeatureLevel::BASE
-    );
     for (field, index) in [
         ("t.int()", "{ on: ['x'], unique: true }"),
         ("t.int()", "{ on: ['x'], count: true }"),
@@ -172,11 +168,7 @@ fn new_declarations_raise_the_feature_level_and_are_validated() {
         ("t.union(t.int(), t.text())", "['x']"),
         ("t.record({ y: t.int().default(1) })", "['n']"),
     ] {
-        assert_eq!(
-            inspect(field, index).unwrap().feature_level(),
-            FeatureLevel::APPLICATIONS,
-            "{field} {index}"
-        );
+        assert!(inspect(field, index).is_ok(), "{field} {index}");
     }
     for (field, index, why) in [
         ("t.int().default('1')", "['n']", "invalid default"),

@@ -2,8 +2,9 @@
 
 use serde_json::{Value, json};
 
+use super::inspect;
 use super::{TestDb, database, function, problem};
-use crate::js::{Deadline, Limits, inspect, inspect_stored};
+use crate::js::{Deadline, Limits, Origin};
 
 const HEAD: &str = "import { derived, fault, mutation, query, t, table } from '@flower/sdk';
     table('notes', { text: t.text(), j: t.json().optional() }, { indexes: { byText: ['text'] } });";
@@ -216,7 +217,9 @@ fn ignored_declaration_arguments_fail_only_new_deployments() {
         let (limits, never) = (Limits::default(), Deadline::never());
         let error = inspect(&source, &limits, &never).unwrap_err().to_string();
         assert!(error.contains(cause), "{error}");
-        let stored = inspect_stored(&source, &limits, &never).unwrap();
+        let stored = crate::js::inspect(&source, &limits, &never, Origin::Stored)
+            .unwrap()
+            .manifest;
         assert!(stored.tables.contains_key("notes"));
     }
 }

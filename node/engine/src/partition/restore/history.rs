@@ -101,7 +101,7 @@ impl History {
 
 impl Execution<'_> {
     /// Keeps the restores of a partition that is being deleted.
-    pub fn keep_history(&mut self, partition: &Partition) -> Result<(), ViewError> {
+    pub(crate) fn keep_history(&mut self, partition: &Partition) -> Result<(), ViewError> {
         let record = Record::of(self.view, partition)?;
         let history = History {
             ran: record.history,
@@ -110,7 +110,7 @@ impl Execution<'_> {
         self.extend_history(partition, &history)
     }
 
-    pub fn extend_history(
+    pub(crate) fn extend_history(
         &mut self,
         partition: &Partition,
         later: &History,

@@ -8,7 +8,7 @@
 use std::{collections::BTreeMap, ops::Bound};
 
 use bytes::Bytes;
-use flower_api::{features::FeatureLevel, jobs::Kind};
+use flower_api::jobs::Kind;
 use serde::{Deserialize, Serialize};
 
 use super::{KEY, Record, Rollbacks, Spare, rollbacks::ACTION_SUBJECT};
@@ -28,7 +28,7 @@ use crate::{
         command::Execution,
         names::PREDECESSOR,
         quota,
-        records::{BATCH_BYTES, BATCH_KEYS, bundle_feature_level, row_feature_level},
+        records::{BATCH_BYTES, BATCH_KEYS},
     },
     txn::receipt::Receipt,
 };
@@ -119,13 +119,6 @@ impl Batch {
             result.is_ok() && !batch.is_full()
         })?;
         result.map(|()| batch)
-    }
-
-    /// The highest feature level of its records.
-    pub(crate) fn feature_level(&self) -> FeatureLevel {
-        let levels = self.records.iter();
-        let levels = levels.map(|(flat, value)| flat_feature_level(flat, value));
-        levels.max().unwrap_or_default()
     }
 
     /// The bytes of the keys and values that were read into it.
@@ -236,26 +229,6 @@ fn oldest_action(view: &dyn View) -> Result<Option<String>, ViewError> {
         ids.extend(id.map(str::to_owned));
     }
     Ok(ids.into_iter().min())
-}
-
-/// The feature level of a record with a flat key.
-fn flat_feature_level(flat: &[u8], value: &[u8]) -> FeatureLevel {
-    match flat.first().and_then(|number| Space::from_number(*number)) {
-        Some(Space::Data) => row_feature_level(&flat[1..], value),
-        Some(Space::Deploy) => {
-            let both = catalog::decode::<(Bytes, Option<Bytes>)>(value).ok();
-            let (own, bundle) = both.unwrap_or_default();
-            layout::feature_level(&own).max(bundle_feature_level(&bundle.unwrap_or_default()))
-        }
-        _ => FeatureLevel::BASE,
-    }
-}
-
-/// Like [`flat_feature_level`], for a key of a partition's metadata that may be in a slot.
-pub(in crate::partition) fn spare_feature_level(key: &[u8], value: &[u8]) -> FeatureLevel {
-    let slotted = key.strip_prefix(SPARE_START);
-    let flat = slotted.and_then(|rest| rest.get(size_of::<u64>()..));
-    flat_feature_level(flat.unwrap_or_default(), value)
 }
 
 /// Visits the records strictly between two keys.

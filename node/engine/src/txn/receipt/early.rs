@@ -12,7 +12,7 @@ use flower_api::{features::FeatureLevel, limits::RECEIPT_RETENTION, wire::Proble
 use super::{
     Ended, Fingerprint, IdempotencyKey, Receipt, Scope, expiry, find, key_expired, record, shards,
 };
-use crate::{PatchBuilder, Space, View, ViewError, data::key::meta};
+use crate::{PatchBuilder, Space, View, ViewError, data::view::feature_level};
 
 /// No caller has this subject.
 const SUBJECT: &str = "expired";
@@ -25,11 +25,9 @@ fn place(partition: &str, mutation: &str) -> (Scope, IdempotencyKey) {
     (scope, IdempotencyKey(mutation.to_owned()))
 }
 
-/// Whether all members know these watermarks.
+/// Whether all members consult these watermarks, which release 0.6.0 does only from this level on.
 pub(super) fn is_enabled(view: &dyn View) -> Result<bool, ViewError> {
-    let level = view.get(Space::Meta, meta::FEATURE_LEVEL)?;
-    let level = level.and_then(|bytes| bytes.first_chunk().copied().map(u64::from_be_bytes));
-    Ok(level >= Some(FeatureLevel::TENANTS.0.into()))
+    Ok(feature_level(view)? >= FeatureLevel(4))
 }
 
 /// Rejects a key that [`super::check`] found to be new, if its mutation's receipts expire earlier.

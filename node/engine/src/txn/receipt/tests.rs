@@ -115,10 +115,10 @@ fn old_uuids_are_refused_by_retention_and_by_the_watermark() {
     write(&mut view, &old, "{}", 5_900, keep("1"));
     assert_eq!(kept_checked(&view, &old, "{}", 6_899), "replay");
     // Once trimmed, the key is rejected even if the retention has since been raised.
-    let before = trim(&view, 6_899, 100).unwrap();
+    let before = trim(&view, 6_899, 100, 0).unwrap();
     assert_eq!((before.trimmed, before.next_due_ms), (0, Some(6_900)));
     assert!(before.patch.is_empty());
-    let after = trim(&view, 6_900, 100).unwrap();
+    let after = trim(&view, 6_900, 100, 0).unwrap();
     assert_eq!((after.trimmed, after.next_due_ms), (1, None));
     view.apply(&after.patch.seal());
     let print = Fingerprint::of("add", "{}").unwrap();
@@ -135,8 +135,8 @@ fn a_key_of_a_fast_clock_is_kept_until_its_own_time_plus_retention() {
     let mut view = MemoryView::default();
     let fast = timed(50_000, 1);
     write(&mut view, &fast, "{}", 1_000, keep("1"));
-    assert_eq!(trim(&view, 50_999, 100).unwrap().trimmed, 0);
-    assert_eq!(trim(&view, 51_000, 100).unwrap().trimmed, 1);
+    assert_eq!(trim(&view, 50_999, 100, 0).unwrap().trimmed, 0);
+    assert_eq!(trim(&view, 51_000, 100, 0).unwrap().trimmed, 1);
 }
 
 #[test]
@@ -145,12 +145,12 @@ fn a_trim_takes_the_oldest_first_and_at_most_its_limit() {
     for i in 0..10 {
         write(&mut view, &key(&format!("k{i}")), "{}", 100 + i, keep("1"));
     }
-    let first = trim(&view, 10_000, 4).unwrap();
+    let first = trim(&view, 10_000, 4, 0).unwrap();
     assert_eq!((first.trimmed, first.next_due_ms), (4, Some(1_104)));
     view.apply(&first.patch.seal());
     assert_eq!(find(&view, &scope(), &key("k3")).unwrap(), None);
     assert!(find(&view, &scope(), &key("k4")).unwrap().is_some());
-    let rest = trim(&view, 10_000, 100).unwrap();
+    let rest = trim(&view, 10_000, 100, 0).unwrap();
     assert_eq!((rest.trimmed, rest.next_due_ms), (6, None));
     view.apply(&rest.patch.seal());
     let left: Vec<_> = view.entries().map(|(space, ..)| space).collect();
@@ -207,7 +207,7 @@ fn a_short_retention_expires_only_its_own_mutation() {
     }
     view.apply(&patch.seal());
     let trim = |view: &mut MemoryView, now| {
-        view.apply(&trim_within(view, now, 10, long).unwrap().patch.seal());
+        view.apply(&super::trim(view, now, 10, long).unwrap().patch.seal());
         view.entries()
             .filter(|(space, ..)| *space != Space::Meta)
             .count()

@@ -369,13 +369,9 @@ impl Hub {
     }
 
     /// Whether a watch has invalidated queries or still needs its first update.
-    pub fn has_update(&self, number: Number) -> bool {
+    pub(crate) fn has_update(&self, number: Number) -> bool {
         let watch = self.watches.get(&number);
         watch.is_some_and(|watch| !watch.begun || !watch.due.is_empty())
-    }
-
-    pub fn has_news(&self, number: Number) -> bool {
-        self.has_update(number)
     }
 
     /// The queries to evaluate for a watch's next update, and the minimum index of their view. That

@@ -174,13 +174,13 @@ impl QueryOutcome {
     }
 
     /// Whether the evaluation used the time or a random number.
-    pub fn is_volatile(&self) -> bool {
+    pub(crate) fn is_volatile(&self) -> bool {
         self.reads.as_ref().is_some_and(|reads| reads.clock)
     }
 
     /// Whether the outcome is transient: a retry on the same state may differ, because a time or
     /// memory budget ran out or the read set is unknown. Application exceptions are deterministic.
-    pub fn is_shaky(&self) -> bool {
+    pub(crate) fn is_shaky(&self) -> bool {
         let problem = self.result.as_ref().err();
         problem.is_some_and(|p| p.code == code::BUDGET || (p.status >= 500 && self.reads.is_none()))
     }

@@ -107,7 +107,7 @@ impl ReadSets {
     }
 
     /// The bytes for lack of which a query's read set is coarse, if it is of an ordinary size.
-    pub fn denied_bytes(&self, query: Id) -> u64 {
+    pub(crate) fn denied_bytes(&self, query: Id) -> u64 {
         self.set_of(query).map_or(0, |set| set.form.denied_bytes)
     }
 
@@ -241,7 +241,7 @@ impl ReadSets {
     }
 
     /// Makes the large sets coarse, and returns their number.
-    pub fn coarsen_large(&mut self) -> usize {
+    pub(crate) fn coarsen_large(&mut self) -> usize {
         let large = self
             .sets
             .iter()

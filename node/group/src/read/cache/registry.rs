@@ -285,12 +285,12 @@ impl QueryRegistry {
     }
 
     /// Resizes the query cache.
-    pub fn resize_cache(&mut self, bytes: u64) {
+    pub(crate) fn resize_cache(&mut self, bytes: u64) {
         self.cache.resize(bytes);
     }
 
     /// Registers the waker for a watch's invalidations.
-    pub fn wakes(&mut self, number: Number, waker: Arc<tokio::sync::Notify>) {
+    pub(crate) fn wakes(&mut self, number: Number, waker: Arc<tokio::sync::Notify>) {
         self.wakers.insert(number, waker);
     }
 

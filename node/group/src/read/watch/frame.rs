@@ -46,7 +46,7 @@ impl Frame {
 
     /// Appends a [`Self::same`] event.
     #[must_use]
-    pub fn and_same(self, to: Revision) -> Self {
+    pub(crate) fn and_same(self, to: Revision) -> Self {
         self.event(frame::SAME, Some(to), &Same { to })
     }
 
@@ -167,7 +167,7 @@ impl Frame {
     }
 
     /// The frame's buffers, in order.
-    pub fn into_pieces(mut self) -> Vec<Bytes> {
+    pub(crate) fn into_pieces(mut self) -> Vec<Bytes> {
         if !self.text.is_empty() {
             self.pieces.push(self.text.into());
         }

@@ -92,7 +92,7 @@ impl Outbox {
     }
 
     /// Queues a frame only if the buffer is empty.
-    pub fn put_if_idle(&self, frame: Frame) {
+    pub(crate) fn put_if_idle(&self, frame: Frame) {
         if self.0.inner.lock().frames.is_empty() {
             self.put(frame, None);
         }
@@ -141,7 +141,7 @@ impl Outbox {
     }
 
     /// The time since which the client has stalled, if its queued frames hold shared memory.
-    pub fn holds_permit_since(&self) -> Option<Mono> {
+    pub(crate) fn holds_permit_since(&self) -> Option<Mono> {
         let inner = self.0.inner.lock();
         let holds = inner.frames.iter().any(|frame| frame.permit.is_some());
         inner.since.filter(|_| holds)

@@ -14,11 +14,14 @@ pub(super) const START_AFTER: Duration = Duration::from_millis(10);
 /// The threads on which a step can run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Placement {
+    /// Any thread.
     Anywhere,
     /// The thread that has the action's state. Once another step has held that for `max_wait`, any
     /// thread may replay the action.
     Preferred {
+        /// The index of the thread.
         thread: usize,
+        /// How long the step waits for that thread before another may take it.
         max_wait: Duration,
     },
     /// The thread that has the state of an action that cannot be replayed.
@@ -28,9 +31,11 @@ pub enum Placement {
 /// The account, function and placement of a step, which decide its turn.
 #[derive(Clone, Copy)]
 pub struct Ticket {
+    /// Whose share of the threads it uses.
     pub account: Account,
     /// A hash of the partition and the function.
     pub function: u64,
+    /// Where it can run.
     pub placement: Placement,
 }
 
@@ -107,7 +112,7 @@ impl<T> Turns<T> {
     }
 
     /// Records that a thread must load the bundle again, like one that has not started.
-    pub fn mark_unloaded(&mut self, thread: usize) {
+    pub(crate) fn mark_unloaded(&mut self, thread: usize) {
         self.threads[thread].is_started = false;
     }
 

@@ -8,6 +8,7 @@ use flower_engine::CallError;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+/// The mutation's name.
 pub const NAME: &str = "__receipts.cancel";
 /// The error code in the receipt.
 pub const CANCELLED: &str = errors::CANCELLED.code;
@@ -16,7 +17,9 @@ pub const CANCELLED: &str = errors::CANCELLED.code;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Target {
+    /// The mutation that was called.
     pub name: String,
+    /// The arguments that it was called with.
     pub args: Box<RawValue>,
 }
 

@@ -53,8 +53,9 @@ pub(super) fn owned_by_another(
 pub(super) fn mark(view: &dyn View, wanted: &Mark) -> Result<Prepared, ViewError> {
     let mut patch = PatchBuilder::new();
     match wanted {
-        Mark::Formed => {
+        Mark::Formed(level) => {
             if view.get(Space::Meta, meta::FORMED)?.is_none() {
+                patch = features::enable(view, *level)?;
                 patch.put(Space::Meta, meta::FORMED, &b"1"[..]);
                 patch.put(Space::Meta, meta::DENSE, meta::DENSE_WITH_CHECKSUMS);
             }
@@ -109,7 +110,7 @@ fn owner_json(owner: &StoredOwner) -> Vec<u8> {
 ///
 /// # Errors
 /// `stale-spec`.
-pub fn owner_after(
+pub(crate) fn owner_after(
     stored: Option<StoredOwner>,
     new: StoredOwner,
     adopt: bool,

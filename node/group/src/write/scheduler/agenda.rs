@@ -20,8 +20,10 @@ use flower_store::sabotage::{Fix, is_reverted};
 /// Partitions examined before the scheduler yields.
 const VISITS: usize = 128;
 
+/// A due job and its partition.
 pub type Run = (Partition, Due);
 
+/// Decides which jobs to start next.
 #[derive(Default)]
 pub struct Agenda {
     /// Whether it lists scheduled actions instead of timers, migrations and expiry.
@@ -41,6 +43,7 @@ pub struct Agenda {
 }
 
 impl Agenda {
+    /// An agenda for scheduled actions instead of timers.
     pub fn of_actions() -> Self {
         Self {
             of_actions: true,
@@ -90,15 +93,18 @@ impl Agenda {
         self.by_time.first().map(|(at, _)| *at)
     }
 
+    /// Lets a run be started again.
     pub fn finish(&mut self, run: &Run) {
         self.running.remove(run);
         self.visit_by(&run.0, self.now);
     }
 
+    /// Counts a job toward its concurrency limit.
     pub fn job_started(&mut self, (partition, due): &Run) {
         *(self.jobs.entry((partition.clone(), due.name.clone()))).or_default() += 1;
     }
 
+    /// Stops counting a job.
     pub fn job_ended(&mut self, (partition, due): &Run) {
         let key = (partition.clone(), due.name.clone());
         if let Some(count) = self.jobs.remove(&key).filter(|count| *count > 1) {

@@ -18,7 +18,7 @@ use tokio::sync::Mutex;
 
 use super::{RequestBody, ResponseBody};
 use crate::{
-    config::AppOptions,
+    config::ActionSettings,
     env::{Env, Mono, ThreadId, tls::files},
 };
 
@@ -51,7 +51,7 @@ pub(super) struct HttpClient {
 }
 
 impl HttpClient {
-    pub fn new(env: &Env, options: &AppOptions) -> Self {
+    pub fn new(env: &Env, options: &ActionSettings) -> Self {
         Self {
             env: env.clone(),
             policy: Arc::new(options.egress.clone()),

@@ -82,7 +82,7 @@ pub fn read_optional(path: &Path) -> Result<Option<Vec<u8>>, String> {
 
 /// Normalizes the encoding, line endings and indentation of a PEM file.
 fn pem(bytes: &[u8]) -> Vec<u8> {
-    let text = text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
+    let (text, ..) = encoding_rs::UTF_8.decode(bytes);
     let lines = text.split(['\r', '\n']).map(str::trim);
     lines.collect::<Vec<_>>().join("\n").into_bytes()
 }
@@ -231,6 +231,12 @@ mod tests {
         files
             .load(&"db".try_into().unwrap(), 1_800_000_000_000)
             .is_ok()
+    }
+
+    #[test]
+    fn a_handshake_starts_with_a_fast_key_exchange() {
+        let preferred = client_builder().crypto_provider().kx_groups[0].name();
+        assert_eq!(preferred, rustls::NamedGroup::X25519MLKEM768);
     }
 
     #[test]

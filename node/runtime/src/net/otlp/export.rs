@@ -1,13 +1,23 @@
-//! Sends spans as OTLP over HTTP with JSON.
+//! Hands finished spans to the OTLP exporter, which sends them as JSON over HTTP.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    error::Error,
+    time::{Duration, UNIX_EPOCH},
+};
 
-use bytes::Bytes;
-use http::header;
+use opentelemetry::{
+    InstrumentationScope, KeyValue, SpanId, TraceFlags, TraceId,
+    trace::{SpanContext, Status, TraceState},
+};
+use opentelemetry_otlp::{Protocol, RetryPolicy, SpanExporter, WithExportConfig, WithHttpConfig};
+use opentelemetry_sdk::{
+    Resource,
+    trace::{SpanData, SpanEvents, SpanExporter as _, SpanLinks},
+};
 use parking_lot::Mutex;
-use rand::{RngExt, rngs::StdRng};
 use reqwest::Url;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Span;
 use crate::{
@@ -16,159 +26,117 @@ use crate::{
 };
 
 const EXPORT_EVERY: Duration = Duration::from_millis(500);
-/// The pause before a batch is sent again. It doubles each time.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
 /// A batch is dropped if its next attempt would be later than this.
 const RETRY_FOR: Duration = Duration::from_secs(30);
 
-/// Why a batch was not accepted.
-struct Refusal {
-    why: String,
-    /// The least time to wait; `None` if a retry would not help.
-    retry_after: Option<Duration>,
-}
-
-pub(super) struct Exporter {
-    env: Env,
-    url: Url,
-    options: TraceOptions,
-    resource: Vec<Value>,
-    /// Created on first use.
-    client: Option<reqwest::Client>,
-    jitter: StdRng,
-    failing: bool,
-}
-
-impl Exporter {
-    /// `None` if no receiver is configured.
-    pub fn new(env: &Env, options: &TraceOptions, node: &str) -> Option<Self> {
-        let url = options.url.clone()?;
-        let mut resource = BTreeMap::from([
-            ("service.name", "flower"),
-            ("service.version", env!("CARGO_PKG_VERSION")),
-            ("service.instance.id", node),
-        ]);
-        resource.extend(
-            options
-                .resource
-                .iter()
-                .map(|(key, value)| (key.as_str(), value.as_str())),
-        );
-        Some(Self {
-            env: env.clone(),
-            url,
-            options: options.clone(),
-            resource: resource
-                .into_iter()
-                .map(|(key, value)| attribute((key, value.into())))
-                .collect(),
-            client: None,
-            jitter: env.seeds.child("trace retries").rng(),
-            failing: false,
-        })
-    }
-
-    pub async fn run(&mut self, finished: &Mutex<Vec<(Span, Mono)>>) {
-        loop {
-            self.env.tick(EXPORT_EVERY).await;
-            let spans = std::mem::take(&mut *finished.lock());
-            if !spans.is_empty() {
-                let body = self.encode(spans);
-                self.deliver(body.into()).await;
-            }
-        }
-    }
-
-    async fn deliver(&mut self, body: Bytes) {
-        let deadline = self.env.clock.mono() + RETRY_FOR;
-        let mut pause = FIRST_PAUSE;
-        while let Err(Refusal { why, retry_after }) = self.send(body.clone()).await {
-            if !std::mem::replace(&mut self.failing, true) {
-                warn!(%why, "cannot export traces; some are dropped until the receiver accepts them");
-            }
-            let backoff = pause.mul_f64(self.jitter.random_range(0.5..1.5));
-            match retry_after.map(|least| least.max(backoff)) {
-                Some(wait) if self.env.clock.mono() + wait < deadline => self.env.sleep(wait).await,
-                _ => return,
-            }
-            pause *= 2;
-        }
-        self.failing = false;
-    }
-
-    async fn send(&mut self, body: Bytes) -> Result<(), Refusal> {
-        let unreachable = |error: reqwest::Error| Refusal {
-            why: error.without_url().to_string(),
-            retry_after: Some(Duration::ZERO),
-        };
-        let client = match &self.client {
-            Some(client) => client.clone(),
-            None => self
-                .client
-                .insert(client_for(&self.url).build().map_err(unreachable)?)
-                .clone(),
-        };
-        let request = client
-            .post(self.url.clone())
-            .timeout(self.options.timeout)
-            .header(header::CONTENT_TYPE, "application/json")
-            .headers(self.options.headers.clone());
-        let response = request.body(body).send().await.map_err(unreachable)?;
-        let status = response.status();
-        if status.is_success() {
-            return Ok(());
-        }
-        let wait = response.headers().get(header::RETRY_AFTER);
-        let seconds = wait.and_then(|value| value.to_str().ok()?.parse::<u32>().ok());
-        Err(Refusal {
-            why: format!("the receiver responded with {status}"),
-            retry_after: matches!(status.as_u16(), 429 | 502..=504)
-                .then(|| Duration::from_secs(seconds.unwrap_or(0).into())),
-        })
-    }
-
-    fn encode(&self, spans: Vec<(Span, Mono)>) -> String {
-        let clock = &self.env.clock;
-        let origin = Duration::from_millis(clock.wall_ms()).saturating_sub(clock.mono().0);
-        let time = |at: Mono| (origin + at.0).as_nanos().to_string();
-        let encode = |(span, end): (Span, Mono)| {
-            let error = span
-                .error
-                .clone()
-                .map(|code| ("error.type", Value::from(code)));
-            let attributes =
-                Vec::from_iter(span.attributes.into_iter().chain(error).map(attribute));
-            json!({
-                "traceId": hex::encode(span.context.trace),
-                "spanId": hex::encode(span.context.span),
-                "traceState": span.state.as_deref().unwrap_or_default(),
-                "parentSpanId": span.parent.map(hex::encode).unwrap_or_default(),
-                "name": span.name,
-                "kind": span.kind as u8,
-                "startTimeUnixNano": time(span.start),
-                "endTimeUnixNano": time(end),
-                "attributes": attributes,
-                "status": span.error.map_or(json!({}), |code| json!({ "code": 2, "message": code })),
-            })
-        };
-        let scope = json!({ "scope": { "name": "flower" }, "spans": Vec::from_iter(spans.into_iter().map(encode)) });
-        json!({ "resourceSpans": [{ "resource": { "attributes": self.resource }, "scopeSpans": [scope] }] }).to_string()
-    }
-}
-
-fn attribute((key, value): (&str, Value)) -> Value {
-    match value {
-        Value::Number(number) => json!({ "key": key, "value": { "intValue": number.to_string() } }),
-        text => json!({ "key": key, "value": { "stringValue": text } }),
-    }
-}
-
-/// A client for URLs with this scheme that connects directly.
-fn client_for(url: &Url) -> reqwest::ClientBuilder {
-    let builder = reqwest::Client::builder().user_agent("flower").no_proxy();
-    match url.scheme() {
+/// An exporter for the node with this name.
+pub(super) fn exporter(
+    url: &Url,
+    options: &TraceOptions,
+    node: &str,
+) -> Result<SpanExporter, Box<dyn Error>> {
+    let client = reqwest::Client::builder()
+        .no_proxy()
+        .timeout(options.timeout);
+    let client = match url.scheme() {
         // Loading the system's CAs fails in an image that has none.
-        "http" => builder.tls_certs_only([]),
-        _ => builder,
+        "http" => client.tls_certs_only([]).build()?,
+        _ => client.build()?,
+    };
+    // Building a request moves the URL's credentials into a header.
+    let request = client
+        .post(url.clone())
+        .headers(options.headers.clone())
+        .build()?;
+    let headers = request.headers().iter().map(|(name, value)| {
+        (
+            name.to_string(),
+            String::from_utf8_lossy(value.as_bytes()).into_owned(),
+        )
+    });
+    let retries = RetryPolicy::recommended()
+        .with_initial_delay(EXPORT_EVERY)
+        .with_max_delay(RETRY_FOR)
+        .with_max_retries(6);
+    let mut exporter = SpanExporter::builder()
+        .with_http()
+        .with_protocol(Protocol::HttpJson)
+        .with_endpoint(request.url().as_str())
+        .with_headers(headers.collect())
+        .with_http_client(client)
+        .with_timeout(RETRY_FOR)
+        .with_retry_policy(retries)
+        .build()?;
+    let mut resource = BTreeMap::from([
+        ("service.name".to_owned(), "flower".to_owned()),
+        ("service.version".into(), env!("CARGO_PKG_VERSION").into()),
+        ("service.instance.id".into(), node.into()),
+    ]);
+    resource.extend(options.resource.clone());
+    let attributes = resource
+        .into_iter()
+        .map(|(key, value)| KeyValue::new(key, value));
+    exporter.set_resource(
+        &Resource::builder_empty()
+            .with_attributes(attributes)
+            .build(),
+    );
+    Ok(exporter)
+}
+
+/// Sends what has finished, for ever.
+pub(super) async fn run(env: &Env, exporter: SpanExporter, finished: &Mutex<Vec<(Span, Mono)>>) {
+    let mut was_failing = false;
+    loop {
+        env.tick(EXPORT_EVERY).await;
+        let spans = std::mem::take(&mut *finished.lock());
+        if spans.is_empty() {
+            continue;
+        }
+        let origin = Duration::from_millis(env.clock.wall_ms()).saturating_sub(env.clock.mono().0);
+        let batch = spans.into_iter().map(|(span, end)| data(span, end, origin));
+        let sent = exporter.export(batch.collect()).await;
+        if let (Err(why), false) = (&sent, was_failing) {
+            warn!(%why, "cannot export traces; some are dropped until the receiver accepts them");
+        }
+        was_failing = sent.is_err();
+    }
+}
+
+/// `origin` is the Unix time at which the monotonic clock was zero.
+fn data(span: Span, end: Mono, origin: Duration) -> SpanData {
+    let state = span
+        .state
+        .and_then(|state| state.parse::<TraceState>().ok());
+    let error = span.error.clone().map(|code| ("error.type", code.into()));
+    let attribute = |(key, value): (&'static str, Value)| match value {
+        Value::String(text) => KeyValue::new(key, text),
+        number => KeyValue::new(key, number.as_i64().unwrap_or(i64::MAX)),
+    };
+    SpanData {
+        span_context: SpanContext::new(
+            TraceId::from_bytes(span.context.trace),
+            SpanId::from_bytes(span.context.span),
+            TraceFlags::SAMPLED,
+            false,
+            state.unwrap_or_default(),
+        ),
+        parent_span_id: span.parent.map_or(SpanId::INVALID, SpanId::from_bytes),
+        parent_span_is_remote: false,
+        span_kind: span.kind,
+        name: span.name.into(),
+        start_time: UNIX_EPOCH + origin + span.start.0,
+        end_time: UNIX_EPOCH + origin + end.0,
+        attributes: span
+            .attributes
+            .into_iter()
+            .chain(error)
+            .map(attribute)
+            .collect(),
+        dropped_attributes_count: 0,
+        events: SpanEvents::default(),
+        links: SpanLinks::default(),
+        status: span.error.map_or(Status::Unset, Status::error),
+        instrumentation_scope: InstrumentationScope::builder("flower").build(),
     }
 }

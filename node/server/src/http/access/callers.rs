@@ -14,7 +14,7 @@ use flower_group::{
     users::{
         ClaimRules, Issuer, User, dev, outdated,
         quota::CallerLimits,
-        tokens::{Api, Tokens, bearer},
+        tokens::{Api, bearer},
     },
 };
 use flower_runtime::{config::UserSettings, env::Env};
@@ -56,8 +56,8 @@ pub(crate) struct Callers {
 }
 
 impl Callers {
-    pub fn start(env: &Env, settings: &UserSettings, tokens: &Tokens) -> Self {
-        let claims = ClaimRules::new(&settings.partition_claim, &tokens.provider());
+    pub fn start(env: &Env, settings: &UserSettings) -> Self {
+        let claims = ClaimRules::new(settings);
         let start = |jwt| Issuer::start(env, jwt, claims.clone());
         Self {
             issuer: settings.jwt.clone().map(start),

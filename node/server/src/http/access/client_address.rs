@@ -33,7 +33,7 @@ impl Access {
         reported(
             &parts.headers,
             name,
-            self.context.tokens.provider().address_hops,
+            self.context.settings.users.address_hops,
         )
     }
 
@@ -47,7 +47,7 @@ impl Access {
         if requests.is_power_of_two() {
             warn!(
                 %header,
-                hops = self.context.tokens.provider().address_hops,
+                hops = self.context.settings.users.address_hops,
                 %peer,
                 requests,
                 "the client address header is missing, invalid or has too few values, so clients \

@@ -22,7 +22,7 @@ use flower_runtime::env::Env;
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, Notify, watch};
 
-use crate::{http::access::Access, service::Components};
+use crate::{http::access::Access, service::Service};
 use file::RevocationFile;
 
 const INTERVAL: Duration = Duration::from_millis(400);
@@ -100,7 +100,7 @@ impl RevocationFeed {
         }
     }
 
-    async fn follow(&self, node: &Components) {
+    async fn follow(&self, node: &Service) {
         let mut updated = self.env.clock.mono();
         let mut is_failing = false;
         loop {
@@ -155,7 +155,7 @@ impl RevocationFeed {
     }
 
     /// Updates the copy, and ends the watches that it revokes.
-    async fn refresh(&self, node: &Components) -> Result<()> {
+    async fn refresh(&self, node: &Service) -> Result<()> {
         let _turn = self.refreshing.lock().await;
         let before = self.last();
         let result = self.update(node).await;
@@ -168,7 +168,7 @@ impl RevocationFeed {
 
     /// Reads the rows after the copy's last. If that row is gone, as after a restore, others may be
     /// too, so all rows replace the copy.
-    async fn update(&self, node: &Components) -> Result<()> {
+    async fn update(&self, node: &Service) -> Result<()> {
         if self.read_into(node, &self.copy).await? {
             return Ok(());
         }
@@ -180,7 +180,7 @@ impl RevocationFeed {
     }
 
     /// Returns false if the copy's last row is gone.
-    async fn read_into(&self, node: &Components, copy: &RwLock<Revocations>) -> Result<bool> {
+    async fn read_into(&self, node: &Service, copy: &RwLock<Revocations>) -> Result<bool> {
         loop {
             let deadline = self.env.clock.mono() + TIMEOUT;
             let last = copy.read().last().to_owned();
@@ -262,7 +262,7 @@ impl Access {
     }
 
     /// Waits until the application has the table. Returns false if the node stops first.
-    async fn deploys_revocations(&self, node: &Components) -> bool {
+    async fn deploys_revocations(&self, node: &Service) -> bool {
         let consensus = &node.group.consensus;
         let mut deployments = consensus.deployments();
         while !matches!(self.rules(&Partition::ROOT), Ok(Some(rules)) if rules.has_revocations) {

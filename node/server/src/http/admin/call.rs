@@ -40,7 +40,7 @@ use crate::{
             problem::{respond, set_text},
         },
     },
-    service::Components,
+    service::Service,
 };
 
 /// A large request is in memory as text, parsed, as a patch and as a log entry.
@@ -64,7 +64,7 @@ pub(super) struct AdminCall {
 }
 
 impl AdminCall {
-    pub fn node(&self) -> Result<Arc<Components>> {
+    pub fn node(&self) -> Result<Arc<Service>> {
         self.port.context.node()
     }
 
@@ -75,7 +75,7 @@ impl AdminCall {
         name.map(partition::parse).transpose()
     }
 
-    pub fn tenant<'a>(&self, node: &'a Arc<Components>) -> Result<Tenant<'a>> {
+    pub fn tenant<'a>(&self, node: &'a Arc<Service>) -> Result<Tenant<'a>> {
         Ok(Tenant::new(&node.group, self.scope()?.unwrap_or_default()))
     }
 
@@ -153,7 +153,7 @@ impl Table {
 
     /// Adds an admin request whose body or response is not JSON.
     pub(super) fn add_raw(&mut self, route: Route, summary: Summary, handler: Handler) {
-        let service = Arc::new(Service {
+        let service = Arc::new(Connection {
             route,
             summary,
             handler,
@@ -167,13 +167,13 @@ impl Table {
 }
 
 /// Serves the requests of one route.
-struct Service {
+struct Connection {
     route: Route,
     summary: Summary,
     handler: Handler,
 }
 
-impl Service {
+impl Connection {
     async fn serve(
         &self,
         port: Arc<AdminPort>,

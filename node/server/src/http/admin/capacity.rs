@@ -14,7 +14,7 @@ use flower_api::{
 use super::call::{AdminCall, Result};
 use crate::{
     http::{admin::AdminPort, admin::Table, wire::problem::internal},
-    service::Components,
+    service::Service,
 };
 
 pub(super) fn routes(table: &mut Table) {
@@ -85,7 +85,7 @@ async fn tune(call: AdminCall, body: Tune) -> Result<Done> {
 }
 
 /// The service, if this node is the member that the request names.
-pub(super) fn addressed(port: &Arc<AdminPort>, member: MemberId) -> Result<Arc<Components>> {
+pub(super) fn addressed(port: &Arc<AdminPort>, member: MemberId) -> Result<Arc<Service>> {
     let node = port.context.node()?;
     let me = node.group.consensus.me().member;
     if member != me {

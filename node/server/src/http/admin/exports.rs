@@ -77,7 +77,7 @@ async fn export(call: AdminCall) -> Result<Response> {
         tables: wanted.tables()?,
     };
     let tenant = call.tenant(&node)?;
-    let pages = tenant.export_with(contents, class, call.deadline).await?;
+    let pages = tenant.export(contents, class, call.deadline).await?;
     let headers = [(CONTENT_TYPE, "application/x-ndjson")];
     Ok((headers, Body::from_stream(pages)).into_response())
 }

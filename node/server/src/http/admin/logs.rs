@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::extract::Query;
 use bytes::Bytes;
 use flower_api::{
-    logs::{Filter, PATH, Page},
+    logs::{Filter, Page},
     requests,
 };
 use flower_group::write::route::admin_address;
@@ -15,7 +15,7 @@ use http::Method;
 use super::call::{AdminCall, Result};
 use crate::{
     http::{admin::Table, forward::relay::Relay, wire::problem::malformed},
-    service::Components,
+    service::Service,
 };
 
 /// How long one silent node may delay the calls of the others.
@@ -41,12 +41,11 @@ async fn calls(call: AdminCall, (): ()) -> Result<Page> {
         authorization: call.origin().authorization,
         deadline: node.group.now() + NODE_TIMEOUT,
     };
-    let pairs = uri
-        .query()
-        .unwrap_or_default()
-        .split('&')
-        .filter(|pair| !pair.starts_with("local"));
-    let path = format!("{PATH}?local=true&{}", Vec::from_iter(pairs).join("&"));
+    let path = Filter {
+        local: true,
+        ..filter.clone()
+    }
+    .path();
     let others = other_nodes(&node)?;
     let asked = others
         .iter()
@@ -86,7 +85,7 @@ fn keep_positions(cursor: &str, earlier: &str) -> String {
 }
 
 /// The admin addresses of the other members of this group, and of the nodes of other groups.
-fn other_nodes(node: &Components) -> Result<Vec<String>> {
+fn other_nodes(node: &Service) -> Result<Vec<String>> {
     let (consensus, above) = (&node.group.consensus, node.group.settings.admin_above_peer);
     let members = consensus
         .reporter()

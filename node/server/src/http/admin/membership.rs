@@ -43,7 +43,7 @@ pub(super) fn routes(table: &mut Table) {
     });
     table.add(requests::MarkFormed, async |call, body| {
         let group = act_for(&call, &body).await?;
-        group.mark(Mark::Formed, call.deadline).await
+        group.mark_formed(call.deadline).await
     });
     table.add(requests::ReleaseApp, async |call, body| {
         let group = act_for(&call, &body).await?;

@@ -26,7 +26,7 @@ pub(super) fn routes(table: &mut Table) {
     table.add(requests::GetIdentity, async |call, ()| {
         match &**call.port.context.stage.load() {
             Stage::Broken(identity) => Ok((**identity).clone()),
-            Stage::Running(running) => Ok(running.identity()),
+            Stage::Running(running) => Ok(running.group.identity()),
             Stage::Opening => Err(not_ready("this node is opening its data")),
         }
     });
@@ -98,7 +98,7 @@ async fn metrics(State(port): State<Arc<AdminPort>>) -> Response {
             let exposition = port
                 .context
                 .metrics
-                .exposition_with(&report, &observed, clocks, &tenants);
+                .exposition(&report, &observed, clocks, &tenants);
             let exposition = exposition + &flower_runtime::host::allocations::metric();
             *response.body_mut() = Body::from(exposition);
             let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");

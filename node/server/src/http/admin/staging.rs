@@ -1,5 +1,6 @@
 //! Admin routes for deployments, rollbacks and canaries.
 
+use crate::http::wire::query;
 use flower_api::requests;
 use flower_cluster::{
     DeployScope,
@@ -51,10 +52,11 @@ pub(super) fn routes(table: &mut Table) {
 
 /// Reads the query parameter `partial` of a deployment.
 fn reach(uri: &Uri) -> Result<DeployScope> {
-    let mut parameters = uri.query().unwrap_or_default().split('&');
-    match parameters.find(|parameter| parameter.split('=').next() == Some("partial")) {
-        None | Some("partial=false") => Ok(DeployScope::All),
-        Some("partial=true") => Ok(DeployScope::Partial),
+    let pairs = query::pairs(uri)?;
+    let partial = pairs.iter().find(|(name, _)| name == "partial");
+    match partial.map(|(_, value)| value.as_str()) {
+        None | Some("false") => Ok(DeployScope::All),
+        Some("true") => Ok(DeployScope::Partial),
         Some(_) => Err(malformed(
             "the query parameter 'partial' must be true or false",
         )),

@@ -35,7 +35,7 @@ use crate::{
             problem::{malformed, not_ready, set_unique},
         },
     },
-    service::Components,
+    service::Service,
 };
 
 /// The size limit of an envelope without its body.
@@ -159,13 +159,13 @@ impl Call {
         let node = self.is_endpoint().then(|| self.port.context.running())??;
         Some(Bound {
             what: "the request",
-            bytes: 2 * node.group.options.app.body_bytes as u64 + HEAD_BYTES,
+            bytes: 2 * node.group.settings.actions.body_bytes as u64 + HEAD_BYTES,
             setting: "FLOWER_LIMIT_ACTION_BODY",
         })
     }
 }
 
-pub(super) fn start(client: &Arc<ClientPort>, node: &Components) {
+pub(super) fn start(client: &Arc<ClientPort>, node: &Service) {
     let node = flower_actions::Node {
         group: node.group.clone(),
         cluster: node.cluster.clone(),

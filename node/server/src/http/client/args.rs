@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::calls::Call;
 use crate::http::wire::{
     body,
-    path::decode,
     problem::{malformed, too_large},
+    query,
 };
 
 const NO_ARGUMENTS: &str = "{}";
@@ -57,24 +57,17 @@ fn same_json(in_url: &str, in_body: &str) -> bool {
 /// Returns the decoded `args` parameter. A POST may carry unrelated parameters, such as a
 /// proxy's; in a GET they are probably misplaced arguments.
 pub(crate) fn parameter(call: &Call) -> Result<Option<String>, Box<Problem>> {
-    let Some(query) = call.parts.uri.query() else {
-        return Ok(None);
-    };
     let mut args = None;
-    for pair in query.split('&') {
-        match pair.split_once('=') {
-            Some(("args", _)) if args.is_some() => {
+    for (name, value) in query::pairs(&call.parts.uri)? {
+        match name.as_str() {
+            "args" if args.is_some() => {
                 return Err(malformed("the 'args' parameter is repeated; send it once"));
             }
-            Some(("args", value)) => {
-                let decoded = decode(&value.replace('+', " "));
-                args =
-                    Some(decoded.ok_or_else(|| malformed("'args' is not percent-encoded UTF-8"))?);
-            }
-            _ if pair.is_empty() || !call.parts.method.is_safe() => {}
+            "args" => args = Some(value),
+            _ if !call.parts.method.is_safe() => {}
             _ => {
                 return Err(malformed(format!(
-                    "unknown query parameter '{pair:.64}'; expected 'args'"
+                    "unknown query parameter '{name:.64}'; expected 'args'"
                 )));
             }
         }

@@ -51,7 +51,7 @@ use crate::{
             problem::{malformed, only, respond},
         },
     },
-    service::Components,
+    service::Service,
 };
 
 /// The maximum length of a function name.
@@ -113,7 +113,7 @@ impl Call {
         match &**self.port.context.stage.load() {
             Stage::Running(running) => is_local(
                 &self.port.health,
-                &running.components,
+                running,
                 &self.partition,
                 &self.parts.headers,
             ),
@@ -184,7 +184,7 @@ impl Call {
     /// The revision that a read must wait for, given the highest one that the client has seen.
     /// `flower dev` has no replica to lag behind, so a revision that it lacks comes from an
     /// earlier, discarded database and would never arrive.
-    pub(crate) fn session_floor(&self, node: &Components, seen: Revision) -> Revision {
+    pub(crate) fn session_floor(&self, node: &Service, seen: Revision) -> Revision {
         if self.port.context.settings.dev && seen > node.group.consensus.view().revision() {
             return Revision(0);
         }
@@ -216,7 +216,7 @@ impl Call {
     }
 
     /// The node's components, if it is in a group.
-    pub(crate) fn node(&self) -> Result<Arc<Components>, Box<Problem>> {
+    pub(crate) fn node(&self) -> Result<Arc<Service>, Box<Problem>> {
         let node = self.port.context.node()?;
         node.group.takes_part()?;
         Ok(node)
@@ -322,7 +322,6 @@ async fn serve_parts(
     let id = port.context.request_id(&parts);
     let begun = port.context.env.clock.mono();
     let mut traced = None;
-    let mut is_proxied = false;
     let reply = async {
         if let Some(&refusal) = parts.extensions.get::<Refusal>() {
             return Err(refusal.into());
@@ -337,7 +336,6 @@ async fn serve_parts(
             false => Box::pin(call.proxy(&mut body)).await?,
         };
         if let Some(response) = proxied {
-            is_proxied = true;
             return Ok(response);
         }
         let mut reuse = ReuseCheck::of(&call);
@@ -368,9 +366,6 @@ async fn serve_parts(
     let took = (port.context.env.clock.mono() - begun).as_secs_f64();
     if let Some(kind) = kind {
         let (metrics, outcome) = (&port.context.metrics, outcome(&reply));
-        if !is_proxied {
-            metrics.call(kind, outcome, took);
-        }
         let headers = &parts.headers;
         if !headers.contains_key(names::FORWARDED_BY) && !headers.contains_key(PROXIED_BY) {
             metrics.client_calls.record(kind, outcome, took);

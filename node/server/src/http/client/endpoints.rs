@@ -179,7 +179,7 @@ async fn wrap(
         None => {
             let bound = Bound {
                 what: "the request body",
-                bytes: port.context.node()?.group.options.app.body_bytes as u64,
+                bytes: port.context.node()?.group.settings.actions.body_bytes as u64,
                 setting: "FLOWER_LIMIT_ACTION_BODY",
             };
             let env = &port.context.env;
@@ -211,7 +211,14 @@ fn url(port: &Arc<ClientPort>, parts: &Parts) -> Result<Url> {
     let host = parts.uri.authority().cloned();
     let host = host.or_else(|| text("host")?.parse().ok());
     // That of `flower dev` is only one of the names and nodes at which a browser reaches it.
-    let public = port.context.node()?.group.options.app.public_url.clone();
+    let public = port
+        .context
+        .node()?
+        .group
+        .settings
+        .actions
+        .public_url
+        .clone();
     let public = public
         .filter(|url| !(port.context.tokens.are_off() && url.host_str() == Some("127.0.0.1")));
     let origin = (public.map(|url| url.origin().ascii_serialization()))

@@ -1,5 +1,6 @@
 //! The routes for files. The node that receives a request serves it, whichever group has the partition.
 
+use crate::http::wire::query;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use axum::{
@@ -19,11 +20,9 @@ use http::{HeaderName, HeaderValue, Method, StatusCode, Version, header, request
 use super::calls::{HandlerResult, json};
 use crate::http::{
     access::callers::Identity,
-    client::ClientPort,
-    client::actions::ActionGateway,
+    client::{ClientPort, actions::ActionGateway},
     wire::{
         names,
-        path::decode,
         problem::{malformed, only, respond, set, set_text},
     },
 };
@@ -88,18 +87,13 @@ pub(crate) async fn serve(
 /// The query parameters. A download may carry unrelated ones, such as a cache buster.
 fn parameters(parts: &Parts, known: &[&str]) -> Result<BTreeMap<String, String>> {
     let mut all = BTreeMap::new();
-    let pairs = parts.uri.query().unwrap_or_default().split('&');
-    for pair in pairs.filter(|pair| !pair.is_empty()) {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        if !known.contains(&name) && !parts.method.is_safe() {
+    for (name, value) in query::pairs(&parts.uri)? {
+        if !known.contains(&name.as_str()) && !parts.method.is_safe() {
             let known = known.join(", ");
             let why = format!("unknown query parameter '{name:.64}'; expected {known}");
             return Err(malformed(why));
         }
-        let value = decode(&value.replace('+', " "));
-        let value =
-            value.ok_or_else(|| malformed(format!("'{name:.64}' is not percent-encoded UTF-8")))?;
-        if all.insert(name.to_owned(), value).is_some() {
+        if all.insert(name.clone(), value).is_some() {
             let why = format!("the '{name:.64}' parameter is repeated; send it once");
             return Err(malformed(why));
         }

@@ -1,6 +1,7 @@
 //! `POST /watch` and `PATCH /watch/{id}`. Validates the requests; `flower_group::partition::read::watch`
 //! produces the events.
 
+use crate::http::wire::query;
 use std::{sync::Arc, time::Duration};
 
 use axum::{
@@ -159,8 +160,10 @@ async fn run_change(call: Call, body: Body) -> HandlerResult {
 }
 
 fn wants_patches(call: &Call) -> bool {
-    let mut parameters = call.parts.uri.query().unwrap_or_default().split('&');
-    parameters.any(|pair| pair == "patches=true")
+    let pairs = query::pairs(&call.parts.uri).unwrap_or_default();
+    pairs
+        .iter()
+        .any(|(name, value)| name == "patches" && value == "true")
 }
 
 /// A watch has several queries, so arguments in the URL would apply to none of them.

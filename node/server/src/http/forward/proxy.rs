@@ -36,7 +36,7 @@ use crate::{
             problem::{not_ready, set},
         },
     },
-    service::Components,
+    service::Service,
 };
 
 pub(crate) use names::PROXIED_BY;
@@ -74,7 +74,7 @@ type Result<T> = std::result::Result<T, Box<Problem>>;
 /// Whether this node handles the request itself.
 pub(crate) fn is_local(
     health: &Health,
-    node: &Components,
+    node: &Service,
     partition: &Partition,
     headers: &HeaderMap,
 ) -> Result<bool> {
@@ -112,7 +112,7 @@ pub(crate) fn mark_via_follower(request: &HeaderMap, response: &mut Response) {
 
 /// An authenticated request for a partition that this group does not serve.
 pub(crate) struct Proxy<'a> {
-    pub node: &'a Components,
+    pub node: &'a Service,
     pub partition: &'a Partition,
     pub api: Api,
     pub parts: &'a Parts,

@@ -7,11 +7,11 @@ use http::{HeaderValue, Method, header};
 use http_body_util::Full;
 use serde_json::Value;
 
-use crate::service::Components;
+use crate::service::Service;
 
 /// Calls other nodes with the caller's own credentials.
 pub(crate) struct Relay<'a> {
-    pub node: &'a Components,
+    pub node: &'a Service,
     pub authorization: Option<HeaderValue>,
     pub deadline: Mono,
 }

@@ -14,8 +14,7 @@ impl Receiving {
     /// Verifies blocks, and stores them as they are if the file is dense.
     pub(super) fn take_blocks(&mut self, body: &[u8]) -> Result<(), SnapshotError> {
         let (space, blocks) = self.take_entries(body)?;
-        self.prepare_for(space)?;
-        let (before, wanted) = (self.totals, self.wanted);
+        let (before, wants_dense) = (self.totals, self.wants_dense);
         let mut last = self.last.clone().filter(|(of, _)| *of == space);
         let (mut totals, mut parts) = (before, PartSizes::default());
         for (first, block) in &blocks {
@@ -30,7 +29,8 @@ impl Receiving {
                 .map_err(|_| refused("a block of records is damaged or out of order"))?;
         }
         let txn = self.transaction().map_err(failed)?;
-        let Some(writer) = dense::Writer::open(txn, space, &before, wanted).map_err(failed)? else {
+        let Some(writer) = dense::Writer::open(txn, space, &before, wants_dense).map_err(failed)?
+        else {
             return (blocks.iter()).try_for_each(|(first, block)| self.unpack(space, first, block));
         };
         writer.append(&blocks).map_err(failed)?;
@@ -72,7 +72,6 @@ impl Receiving {
             return Err(damaged());
         }
         self.space = u8::MAX;
-        self.prepare_for(space)?;
         self.write(&Vec::from_iter(&writes)).map_err(failed)?;
         self.uncommitted += body.len() as u64;
         Ok(())

@@ -18,10 +18,6 @@ impl Hub {
         sent.filter(|sent| **sent != Some(etag)).count()
     }
 
-    pub fn untold(&self, number: Number, key: &Key, etag: Etag) -> usize {
-        self.unsent(number, key, etag)
-    }
-
     /// A watch's query with this id, and the ETag of the result that its client has.
     pub(crate) fn sent(&self, number: Number, id: &Arc<str>) -> Option<(Key, Option<Etag>)> {
         let watch = self.watches.get(&number)?;

@@ -57,7 +57,7 @@ fn a_value_too_large_for_a_call_is_backfilled_and_maintained() {
     };
     match db.page_within(&limits, 1) {
         Err(BatchError::Budget(problem)) => {
-            let setting = "FLOWER_LIMIT_BUILD_ROWS_READ";
+            let setting = "FLOWER_LIMIT_ROWS_READ";
             assert_eq!(problem.setting.as_deref(), Some(setting));
             assert!(
                 problem.detail.contains("the backfill exceeded"),
