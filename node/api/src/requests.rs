@@ -2,8 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ending::{self, Ending}, expiry, files::VERIFY_PATH, growth, request::{Allowed::*, Logged::*, Payload::*, Request, Route, Scope::*, post, status}};
-use crate::{admin::{self, Done, path}, backup::{self, kept, standby, moved}, capacity, clock, explain, export, files, integrity, jobs, logs, migrations, partitions::{self, RestoreReport, PlacementReport}, report::{self, health, parts}, staging, transport::TimeoutClass::{Change, Read}};
+use crate::{
+    admin::{self, Done, path},
+    backup::{self, kept, moved, standby},
+    capacity, clock,
+    ending::{self, Ending},
+    expiry, explain, export,
+    files::{self, VERIFY_PATH},
+    growth, integrity, jobs, logs, migrations,
+    partitions::{self, PlacementReport, RestoreReport},
+    report::{self, health, parts},
+    request::{Allowed::*, Logged::*, Payload::*, Request, Route, Scope::*, post, status},
+    staging,
+    transport::TimeoutClass::{Change, Read},
+};
 
 // A node and its group.
 
