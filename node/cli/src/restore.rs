@@ -226,8 +226,13 @@ async fn run(args: &RestoreArgs, data: &Path) -> Result<RestoreSummary> {
         signal = signals.next() => Err(anyhow!("interrupted by {signal}")),
     };
     if built.is_err() {
-        for file in FileName::ALL {
-            let _ = env.disk.remove(file);
+        for disk in [env.disk.clone()]
+            .into_iter()
+            .chain(env.disk.checksum_files())
+        {
+            for file in FileName::ALL {
+                let _ = disk.remove(file);
+            }
         }
     }
     Ok(RestoreSummary {
