@@ -33,7 +33,7 @@ use flower_runtime::env::{Fatal, Mono};
 use flower_store::{Access, Activity, FileName};
 use parking_lot::Mutex;
 
-pub(crate) use crate::{links::signals::Signals, wire::Trouble};
+use crate::wire::Trouble;
 pub use gauges::Lag;
 pub(crate) use judge::Verdict;
 

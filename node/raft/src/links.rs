@@ -30,7 +30,6 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::wire::{PeerRequest, PeerResponse, Purpose};
 use crate::{
-    health::Signals,
     identity::LocalMember,
     links::contact::Contacts,
     types::WireVote,
@@ -92,7 +91,7 @@ pub(crate) struct Links {
     pub(crate) relay_handler: Mutex<std::sync::Weak<relay::RelayHandler>>,
     clients: Mutex<HashMap<MemberId, String>>,
     contacts: Contacts,
-    pub(crate) health: Signals,
+    pub(crate) health: signals::Signals,
     /// Members whose last append response reported low disk space.
     low: Mutex<BTreeSet<MemberId>>,
     /// When a persistent problem with each member was last logged.
@@ -120,7 +119,7 @@ impl Links {
             me,
             secrets,
             contacts: Contacts::new(env),
-            health: Signals::default(),
+            health: signals::Signals::default(),
             rng: Mutex::new(env.seeds.child("links").rng()),
             links: Mutex::default(),
             relay_handler: Mutex::default(),

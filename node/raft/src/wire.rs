@@ -135,7 +135,7 @@ pub(crate) enum PeerResponse {
     /// To `Applied`: the index of the last applied entry.
     Applied(Option<u64>),
     /// To `Trouble`: `None` before the member's first check.
-    Trouble(Option<crate::health::Trouble>),
+    Trouble(Option<Trouble>),
 }
 
 /// The outcome of an append.

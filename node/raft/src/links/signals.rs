@@ -6,7 +6,7 @@ use flower_api::MemberId;
 use flower_runtime::env::Mono;
 use parking_lot::Mutex;
 
-use crate::health::Trouble;
+use crate::wire::Trouble;
 
 /// The state that the health check shares with the peer connections.
 #[derive(Default)]
