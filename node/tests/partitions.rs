@@ -302,5 +302,5 @@ fn a_move_does_not_carry_damage_into_another_group() {
     cluster.restart(0);
     let node = &cluster.nodes[0];
     node.report("it finds the damage", |report| report.damage().is_some());
-    node.fails("partition move a --group 1", "state file is damaged");
+    node.fails("partition move a --group 1", "state.redb is damaged");
 }

@@ -101,8 +101,14 @@ impl Database {
 
     /// Deploys the workload.
     pub fn deploy(&mut self) -> Result<()> {
-        let manifest = inspect(WORKLOAD, &Limits::default(), &Deadline::never(), flower_engine::js::Origin::New).map(|found| found.manifest)
-            .map_err(|e| anyhow!("{e}"))?;
+        let manifest = inspect(
+            WORKLOAD,
+            &Limits::default(),
+            &Deadline::never(),
+            flower_engine::js::Origin::New,
+        )
+        .map(|found| found.manifest)
+        .map_err(|e| anyhow!("{e}"))?;
         self.revision += 1;
         let view = self.state.view();
         let revision = Revision(self.revision);

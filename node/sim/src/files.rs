@@ -63,6 +63,7 @@ fn connect(sim: &Simulation) -> Bucket {
     }));
     for place in sim.places.values() {
         let given = RawSettings::of([
+            ("listen", "127.0.0.1".into()),
             ("files-url", format!("s3://backups/{UPLOADS}")),
             ("files-credentials-dir", "/nonexistent".into()),
             ("files-grace-ms", GRACE_MS.to_string()),

@@ -58,7 +58,8 @@ fn start(seed: u64, days_behind: u64) -> (Simulation, Bucket) {
     }));
     let controls = sim.places[HOST].controls.clone();
     let given = RawSettings::of([
-        ("backup-url", "s3://backups".into()),
+        ("listen", "127.0.0.1".into()),
+        ("backup-url", Bucket::location().url),
         ("backup-credentials-dir", "/nonexistent".into()),
         ("backup-keep-daily", "2".into()),
         ("backup-keep-monthly", "2".into()),

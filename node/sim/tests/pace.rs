@@ -153,11 +153,14 @@ fn a_leader_slows_to_the_pace_of_a_slow_majority_until_it_recovers() {
         run.slow_down(&followers[0], SLOW);
         run.slow_down(&followers[1], SLOW + SLOW / 20);
         let first = run.pass(25 * SECOND);
+        let before = run.revision(&followers[0]);
         let steady = run.pass(15 * SECOND);
+        let applied = (run.revision(&followers[0]) - before) as u32;
         // Without a limit, it would grow by a second every second. These followers report a batch
         // before they pay for it, which hides up to a batch's cost from the leader.
         assert!(steady.largest_backlog < 8 * SECOND, "{steady:?}");
-        assert!(SLOW * steady.writes > 12 * SECOND, "{steady:?}");
+        // The followers stay busy. The leader writes less than that while their backlog shrinks.
+        assert!(SLOW * applied > 12 * SECOND, "{applied} {steady:?}");
         let pause = first.longest_pause.max(steady.longest_pause);
         assert!(pause < 3 * SECOND, "{first:?} {steady:?}");
         // One healthy follower is enough.

@@ -99,13 +99,13 @@ impl Fixture {
     }
 
     /// Removes a saved record, which an earlier release does not write.
-    fn forget(&mut self, record: &[u8]) {
+    fn forget(&mut self, table: &str, record: &[u8]) {
         self.restart();
         self.state = None;
         let db = redb::Database::open(self.dir.path().join("state.redb")).unwrap();
         let txn = db.begin_write().unwrap();
-        let own = redb::TableDefinition::<&[u8], &[u8]>::new("own");
-        txn.open_table(own).unwrap().remove(record).unwrap();
+        let table = redb::TableDefinition::<&[u8], &[u8]>::new(table);
+        txn.open_table(table).unwrap().remove(record).unwrap();
         txn.commit().unwrap();
         drop(db);
         std::fs::remove_file(self.dir.path().join("state.redb.checksums")).unwrap();
@@ -155,7 +155,7 @@ impl Fixture {
 fn a_measurement_is_exact_despite_writes_between_its_steps() {
     let mut fixture = Fixture::new();
     fixture.check();
-    fixture.forget(b"sizes");
+    fixture.forget("sizes", b"sizes");
     assert_eq!(
         fixture.state().view().committed_bytes_of(&Partition::ROOT),
         None
@@ -182,7 +182,7 @@ fn a_measurement_is_exact_despite_writes_between_its_steps() {
 fn parts_are_exact_after_writes_a_measurement_across_restarts_and_a_snapshot() {
     let mut fixture = Fixture::new();
     fixture.check_parts();
-    fixture.forget(b"parts");
+    fixture.forget("own", b"parts");
     let mut steps = 0;
     while fixture.state().view().part_sizes().is_none() {
         let step = fixture.state().view().measure().unwrap();

@@ -174,9 +174,13 @@ fn only_checkpointed_state_survives_and_opening_scans_no_file() {
     let checkpoint = open.state.begin_checkpoint(flushed).unwrap().unwrap();
     let syncs = sim.syncs();
     open.state.finish_checkpoint(checkpoint.write()).unwrap();
-    assert_eq!(sim.syncs(), syncs + 2, "quick repair takes two");
+    assert_eq!(
+        sim.syncs(),
+        syncs + 3,
+        "two for quick repair, one for the checksums"
+    );
     open.state.checkpoint(flushed).unwrap();
-    assert_eq!(sim.syncs(), syncs + 2, "nothing new, nothing written");
+    assert_eq!(sim.syncs(), syncs + 3, "nothing new, nothing written");
     for index in 30..45 {
         let (syncs, bytes) = (sim.syncs(), open.state.stats().file_bytes);
         append(&mut open, index..index + 1);

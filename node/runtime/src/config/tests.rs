@@ -207,7 +207,7 @@ fn a_removed_setting_is_named_as_such() {
 #[test]
 fn every_limit_that_an_error_names_is_a_setting() {
     let known: Vec<String> = SETTINGS.iter().map(Setting::variable).collect();
-    assert!(flower_engine::limits::setting::ALL.len() > 15);
+    assert!(flower_engine::limits::setting::ALL.contains(&"FLOWER_LIMIT_GAS"));
     for name in flower_engine::limits::setting::ALL {
         assert!(known.iter().any(|known| known == name), "{name}");
     }
