@@ -82,8 +82,31 @@ fn released_page_checksums_are_verified_and_not_rebuilt() {
         let Err(error) = State::open(disk, 1 << 20, 0) else {
             panic!("the state file opened with wrong checksums");
         };
-        assert!(format!("{error:?}").contains("checksum"), "{error:?}");
+        let advice = "delete state.redb.checksums";
+        assert!(error.to_string().contains(advice), "{error}");
     }
+}
+
+#[test]
+fn the_salvage_of_a_file_without_checksums_names_its_partitions() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("node");
+    DDBD74A.unpack_into("data", &data);
+    let mut bytes = std::fs::read(data.join("state.redb")).unwrap();
+    let text = br#""cents":1"#;
+    for at in 0..bytes.len() - text.len() {
+        if bytes[at..].starts_with(text) {
+            bytes[at + text.len() - 1] = b'9';
+        }
+    }
+    std::fs::write(data.join("state.redb"), bytes).unwrap();
+    let node = common::Node::start(dir.path(), "node", &[]);
+    node.report("it finds the damage", |report| {
+        report.damage().is_some_and(|damage| !damage.serving)
+    });
+    let export = format!("export --salvage {}", dir.path().join("out").display());
+    node.fails(&export, "--partition NAME: _, acme");
+    node.ok(&format!("{export} --partition acme"));
 }
 
 #[test]

@@ -250,7 +250,7 @@ fn open_empty(dir: &Path) -> Result<RealDisk> {
             let name = entry?.file_name();
             ensure!(
                 name == "lost+found" || name == "flower.lock",
-                "{} already holds files; choose a new or empty directory",
+                "{} already holds files; choose a new or empty directory. If a restore into it was killed, delete them first",
                 dir.display()
             );
         }

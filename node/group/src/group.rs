@@ -194,7 +194,11 @@ impl Group {
     /// Rejects calls on a node that is not in a group, where they would only time out.
     pub fn takes_part(&self) -> Result<(), Box<Problem>> {
         let why = match self.consensus.lifecycle() {
-            _ if self.consensus.damage().is_withdrawn() => "this node's state file is damaged",
+            _ if self.consensus.damage().is_withdrawn() => {
+                let detail = "this node's state file is damaged; use another node. If there is none, \
+                    restore a backup, or run `flower export --salvage`";
+                return Err(Box::new(errors::NOT_READY.problem(detail).retryable()));
+            }
             Lifecycle::Joining | Lifecycle::Member => return Ok(()),
             Lifecycle::Uninitialized => "this node has not joined a cluster yet",
             Lifecycle::Removed => "this node was removed from its group",

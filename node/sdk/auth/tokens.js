@@ -44,9 +44,9 @@ async function sign(key, claims) {
 
 /**
  * Reads the user's last revocation, and then the login again. Whatever changes after that revokes the token.
- * @type {(ctx: Context, store: Store, context: Unchecked) => Promise<Unchecked>}
+ * @type {(store: Store, context: Unchecked) => Promise<Unchecked>}
  */
-async function revocableLogin(ctx, store, { session: { session }, internalAdapter }) {
+async function revocableLogin(store, { session: { session }, internalAdapter }) {
   const lastRevocation = await store.read({ op: "lastRevocation", user: session.userId });
   const login = await internalAdapter.findSession(session.token);
   // A ban deletes the sessions in a later step.
@@ -73,7 +73,7 @@ export const tokenPlugin = (ctx, store, key, { claims, tokenExpiresIn, revocatio
   endpoints: {
     // This middleware reads the session's row even if there is a cookie cache.
     flowerToken: createAuthEndpoint("/token", { method: "GET", use: [sensitiveSessionMiddleware] }, async (call) => {
-      const { user, session, lastRevocation } = revocation ? await revocableLogin(ctx, store, call.context) : call.context.session;
+      const { user, session, lastRevocation } = revocation ? await revocableLogin(store, call.context) : call.context.session;
       const roles = tenants && (await rolesOf(store, session));
       const name = isDevKey(key) ? DEV : NAME;
       const iat = Math.floor(Date.now() / 1_000);

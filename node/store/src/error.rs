@@ -47,7 +47,7 @@ pub enum OpenError {
         known: u64,
     },
     /// The contents are corrupt.
-    #[error("{file} cannot be read: {why}. Treat its data as lost and replace the member")]
+    #[error("{file} cannot be read: {why}. {}", advice(why))]
     Damaged {
         /// The file.
         file: FileName,
@@ -65,6 +65,17 @@ pub enum OpenError {
         /// The system's error.
         why: String,
     },
+}
+
+/// The checksums may be what is wrong, as in a copy of the two files from different moments.
+fn advice(why: &str) -> &'static str {
+    match why.contains(crate::pages::MISMATCH) {
+        true => {
+            "Stop the node, delete state.redb.checksums and start it again, which verifies the \
+             file. If that fails too, treat its data as lost and replace the member"
+        }
+        false => "Treat its data as lost and replace the member",
+    }
 }
 
 impl OpenError {

@@ -193,6 +193,9 @@ impl PageFile {
     }
 }
 
+/// What errors say of a page that fails verification.
+pub(crate) const MISMATCH: &str = "does not match its checksum";
+
 impl StorageBackend for PageFile {
     fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
@@ -201,7 +204,7 @@ impl StorageBackend for PageFile {
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let problem = match self.read_verified(offset, out) {
             Ok(true) => return Ok(()),
-            Ok(false) => "does not match its checksum".to_owned(),
+            Ok(false) => MISMATCH.to_owned(),
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => "is missing".to_owned(),
             Err(e) if e.raw_os_error() == Some(EIO) && crate::damage::is_contained() => {
                 format!("cannot be read: {e}")

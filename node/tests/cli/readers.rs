@@ -387,6 +387,16 @@ const INVALID: &[(&[u8], &str, &str)] = &[
         "a value is required",
     ),
     (b"name\na\nname\nb", "line 3", "repeats the header"),
+    (
+        b"name\na\n\xef\xbb\xbfname\nb",
+        "line 3",
+        "repeats the header",
+    ),
+    (
+        b"name\na\n\xef\xbb\xbf\"name\"\nb",
+        "line 3",
+        "repeats the header",
+    ),
     (b"name\n\"a\nb", "line 2, column 1", "closing quote"),
     (
         b"PK\x03\x04",

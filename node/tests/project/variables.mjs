@@ -2,12 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { until } from "../client/dev-cluster.mjs";
 import { dev, dotenv, KEY, mockService, serve, source } from "./actions-support.mjs";
 
 await test("missing variables", async (t) => {
   const service = await mockService(t);
-  const { db, url, adminUrl, files, output } = await dev(t, dotenv(service));
+  const { db, url, adminUrl, files } = await dev(t, dotenv(service));
   const othersWork = async () => {
     assert.deepEqual(await db.action("forAnyone"), ["service", null]);
     assert.equal((await fetch(`${url}/v1/p/_/http/page`)).status, 200);

@@ -59,6 +59,9 @@ impl TlsArgs {
     /// # Errors
     /// If it is unreadable or holds no certificate.
     pub fn connector(&self) -> Result<Connector, String> {
+        if let Some(name) = &self.tls_server_name {
+            tls::server_name(name).map_err(|why| format!("--tls-server-name: {why}"))?;
+        }
         let mut trusted = None;
         let local = self
             .tls_dir

@@ -108,7 +108,7 @@ fn mistyped_schedule(name: &str, job: &Declaration) -> Option<String> {
     let schedule = job.schedule.as_deref()?;
     let meaning = flower_api::schedule::meaning_of_typo(schedule)?;
     Some(format!(
-        "cron {name}: the schedule '{schedule:.256}' looks mistyped, and would run as '{meaning:.256}'; write that, or correct it"
+        "cron {name}: the schedule '{schedule:.256}' looks mistyped; correct it. As it stands, it would run as '{meaning:.256}'"
     ))
 }
 

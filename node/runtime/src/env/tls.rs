@@ -16,12 +16,14 @@ use std::{
 
 use flower_api::tls::{Mode, TlsStatus};
 use parking_lot::Mutex;
-use rustls::{AlertDescription, CertificateError, ClientConfig, pki_types::ServerName};
+use rustls::{
+    AlertDescription, CertificateError, ClientConfig, pki_types::ServerName, server::Acceptor,
+};
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
     sync::watch,
 };
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 
 use crate::env::{ByteStream, Env, External, Fatal, Fut, Listener, Net};
 use files::{Files, Loaded};
@@ -145,11 +147,18 @@ impl Tls {
             if stream.fill_buf().await? != [HANDSHAKE_RECORD] {
                 return Ok(Accepted::Plaintext(Box::new(stream)));
             }
-            let config = match mutual {
-                true => self.0.loaded.borrow().peer_server.clone(),
-                false => self.0.loaded.borrow().http_server.clone(),
+            let accepted = async {
+                let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+                let config = match mutual {
+                    true => self.0.loaded.borrow().peer_server.clone(),
+                    false => {
+                        let offered = start.client_hello().named_groups().unwrap_or_default();
+                        self.0.loaded.borrow().http_server_for(offered)
+                    }
+                };
+                start.into_stream(config).await
             };
-            let accepted = TlsAcceptor::from(config).accept(stream).await;
+            let accepted = accepted.await;
             let stream = self.count(accepted.map_err(handshake_error))?;
             Ok(Accepted::Encrypted(Box::new(stream)))
         };

@@ -254,20 +254,7 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
             planned.tasks.clear();
         }
         plan.is_withheld |= guard.refuses_image || planned.is_pinned || is_postponed;
-        let last = (!is_final).then(|| with_hash(wanted, group, &planned.limits));
-        let facts = match &last {
-            Some(HashedSpec {
-                spec: cluster,
-                template_hash,
-                ..
-            }) => Facts {
-                cluster,
-                observed: &group.observed,
-                template_hash,
-            },
-            None => planned.facts(group),
-        };
-        let mut remaining = work::remaining(facts, group.view.as_ref(), &planned.limits);
+        let mut remaining = remaining_work(group, &planned, (!is_final).then_some(wanted));
         remaining.retain(|change| {
             !(guard.halts_rollout() && matches!(change.kind, WorkKind::Restart(_)))
         });
@@ -283,6 +270,28 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
     plan.release = guard.hold;
     add_holds(state, standby, &mut plan);
     plan
+}
+
+/// The changes that a group has yet to make. `last` is its final spec, if it is not planned yet.
+fn remaining_work(
+    group: &Group,
+    planned: &GroupPlan,
+    last: Option<ValidatedCluster>,
+) -> Vec<work::PendingChange> {
+    let last = last.map(|wanted| with_hash(wanted, group, &planned.limits));
+    let facts = match &last {
+        Some(HashedSpec {
+            spec: cluster,
+            template_hash,
+            ..
+        }) => Facts {
+            cluster,
+            observed: &group.observed,
+            template_hash,
+        },
+        None => planned.facts(group),
+    };
+    work::remaining(facts, group.view.as_ref(), &planned.limits)
 }
 
 /// Gives the groups' plans the holds that concern the whole cluster.

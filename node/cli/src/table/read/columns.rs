@@ -4,8 +4,12 @@ use flower_api::manifest::{FieldType, Table};
 use serde_json::{Map, Value};
 
 use super::{
-    Invalid, Options, Position, convert::Converter, delimited::Record, input::Input,
-    references::id_text, shown,
+    Invalid, Options, Position,
+    convert::Converter,
+    delimited::{Cell, Record},
+    input::Input,
+    references::id_text,
+    shown,
 };
 use crate::{print, table::types::is_optional};
 
@@ -196,8 +200,14 @@ impl Columns {
             let why = "the header has no such column; quote values that contain the separator";
             return Err(self.error(record, at, why));
         }
-        let repeats_header = cells.len() >= self.names.len()
-            && (self.names.iter().zip(cells)).all(|(name, cell)| name.as_bytes() == cell.bytes);
+        // Each of several joined files may start with a byte order mark, which hides a quote.
+        let is_name =
+            |(name, cell): (&String, &Cell)| match cell.bytes.strip_prefix("\u{feff}".as_bytes()) {
+                Some(rest) => rest == name.as_bytes() || rest == format!("\"{name}\"").as_bytes(),
+                None => cell.bytes == name.as_bytes(),
+            };
+        let repeats_header =
+            cells.len() >= self.names.len() && self.names.iter().zip(cells).all(is_name);
         if repeats_header {
             return Err(Invalid::at(record.line, "the row repeats the header"));
         }

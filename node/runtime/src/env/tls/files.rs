@@ -13,7 +13,7 @@ use flower_api::{
     tls::{Mode, TlsStatus, file},
 };
 use rustls::{
-    ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, WantsVerifier,
+    ClientConfig, ConfigBuilder, NamedGroup, RootCertStore, ServerConfig, WantsVerifier,
     client::{Resumption, WebPkiServerVerifier, danger::ServerCertVerifier},
     crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
@@ -42,7 +42,21 @@ pub(super) struct Loaded {
     pub status: TlsStatus,
     pub client: Arc<ClientConfig>,
     pub peer_server: Arc<ServerConfig>,
+    /// Without P-384, which rustls would prefer to X25519 at twice the cost and a round trip.
     pub http_server: Arc<ServerConfig>,
+    /// For a client that offers no other key exchange.
+    pub http_server_with_p384: Arc<ServerConfig>,
+}
+
+impl Loaded {
+    /// The configuration for an HTTP client that offers these key exchanges.
+    pub fn http_server_for(&self, offered: &[NamedGroup]) -> Arc<ServerConfig> {
+        let cheap = &self.http_server.crypto_provider().kx_groups;
+        match cheap.iter().any(|group| offered.contains(&group.name())) {
+            true => self.http_server.clone(),
+            false => self.http_server_with_p384.clone(),
+        }
+    }
 }
 
 /// Begins a client's configuration.
@@ -53,8 +67,10 @@ pub fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
         .expect(VERSIONS)
 }
 
-fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
-    let builder = ServerConfig::builder_with_provider(default_provider().into());
+fn server_builder(with_p384: bool) -> ConfigBuilder<ServerConfig, WantsVerifier> {
+    let mut provider = default_provider();
+    (provider.kx_groups).retain(|group| with_p384 || group.name() != NamedGroup::secp384r1);
+    let builder = ServerConfig::builder_with_provider(provider.into());
     builder
         .with_safe_default_protocol_versions()
         .expect(VERSIONS)
@@ -143,21 +159,25 @@ impl Files {
         let mut client = client_builder()
             .with_webpki_verifier(servers)
             .with_client_cert_resolver(identity.clone());
-        let mut peer_server = server_builder()
+        let mut peer_server = server_builder(true)
             .with_client_cert_verifier(clients)
             .with_cert_resolver(identity.clone());
         // A resumed session would skip the check for expiry.
         client.resumption = Resumption::disabled();
         peer_server.session_storage = Arc::new(NoServerSessionStorage {});
-        let mut http_server = server_builder()
-            .with_no_client_auth()
-            .with_cert_resolver(identity);
-        http_server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        let http_server = |with_p384| {
+            let mut server = server_builder(with_p384)
+                .with_no_client_auth()
+                .with_cert_resolver(identity.clone());
+            server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+            Arc::new(server)
+        };
         Ok(Loaded {
             status,
             client: client.into(),
             peer_server: peer_server.into(),
-            http_server: http_server.into(),
+            http_server: http_server(false),
+            http_server_with_p384: http_server(true),
         })
     }
 
@@ -233,10 +253,45 @@ mod tests {
             .is_ok()
     }
 
+    /// The key exchange that a client with these gets from the HTTP server.
+    fn negotiated(offered: &[NamedGroup]) -> NamedGroup {
+        let (files, mut provider) = (self_signed(), default_provider());
+        let loaded = files
+            .load(&"db".try_into().unwrap(), 1_800_000_000_000)
+            .unwrap();
+        provider
+            .kx_groups
+            .retain(|group| offered.contains(&group.name()));
+        provider
+            .kx_groups
+            .sort_by_key(|group| offered.iter().position(|name| *name == group.name()));
+        let config = ClientConfig::builder_with_provider(provider.into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots(&certificates(&files.ca).unwrap()).unwrap())
+            .with_no_client_auth();
+        let mut client =
+            rustls::ClientConnection::new(config.into(), "db".try_into().unwrap()).unwrap();
+        let mut server = rustls::ServerConnection::new(loaded.http_server_for(offered)).unwrap();
+        let mut hello = Vec::new();
+        client.write_tls(&mut hello).unwrap();
+        server.read_tls(&mut &hello[..]).unwrap();
+        server.process_new_packets().unwrap();
+        assert_eq!(server.handshake_kind(), Some(rustls::HandshakeKind::Full));
+        server.negotiated_key_exchange_group().unwrap().name()
+    }
+
     #[test]
-    fn a_handshake_starts_with_a_fast_key_exchange() {
-        let preferred = client_builder().crypto_provider().kx_groups[0].name();
-        assert_eq!(preferred, rustls::NamedGroup::X25519MLKEM768);
+    fn a_client_gets_its_first_key_exchange_without_a_retry() {
+        use NamedGroup::{X25519, X25519MLKEM768, secp256r1, secp384r1};
+        for offered in [
+            &[X25519MLKEM768, X25519, secp384r1][..],
+            &[X25519, secp256r1, secp384r1],
+            &[secp256r1, secp384r1],
+            &[secp384r1],
+        ] {
+            assert_eq!(negotiated(offered), offered[0]);
+        }
     }
 
     #[test]
