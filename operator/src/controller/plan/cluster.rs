@@ -277,7 +277,7 @@ fn remaining_work(
     group: &Group,
     planned: &GroupPlan,
     last: Option<ValidatedCluster>,
-) -> Vec<work::PendingChange> {
+) -> Vec<PendingChange> {
     let last = last.map(|wanted| with_hash(wanted, group, &planned.limits));
     let facts = match &last {
         Some(HashedSpec {
