@@ -330,14 +330,7 @@ impl Group {
                 .clone()
                 .filter(|_| member)
                 .map(|(uid, generation)| StoredOwner { uid, generation }),
-            deployment: node.bundle.as_ref().map(|bundle| DeploymentInfo {
-                hash: hash(bundle),
-                revision: Revision(1),
-                managed_by: node.managed_by.clone(),
-                functions: Vec::new(),
-                build: None,
-                failed_build: None,
-            }),
+            deployment: deployment(node),
             ready: member && node.refused_seconds.is_none(),
             not_ready: None,
             images_received: node.images,
@@ -522,4 +515,15 @@ pub fn hash(bundle: &str) -> String {
 
 pub(super) fn refuse(code: &str, detail: &str) -> AdminError {
     AdminError::Refused(Box::new(Problem::new(409, code, "refused", detail)))
+}
+
+fn deployment(node: &Node) -> Option<DeploymentInfo> {
+    node.bundle.as_ref().map(|bundle| DeploymentInfo {
+        hash: hash(bundle),
+        revision: Revision(1),
+        managed_by: node.managed_by.clone(),
+        functions: Vec::new(),
+        build: None,
+        failed_build: None,
+    })
 }
