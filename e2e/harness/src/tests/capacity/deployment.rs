@@ -31,8 +31,9 @@ fn indexes() -> String {
 }
 
 /// [`BULK`] with unrelated texts, so that the state file cannot store one as a delta of another.
+/// They stay below 1 KiB, beyond which the manual says that the disk figure can be low.
 fn unrelated_rows() -> String {
-    let random = r#"Array.from({ length: 150 }, noise).join("")"#;
+    let random = r#"Array.from({ length: 50 }, noise).join("")"#;
     BULK.replace("text.slice(i * 10, i * 10 + 1500)", random)
 }
 
@@ -40,7 +41,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     let spec = json!({"replicas": 1, "storage": {"size": "300Mi", "storageClassName": "flower-expandable"}});
     let load = Load::extended(&flower, 2, spec, &unrelated_rows()).await?;
-    batches(&flower, "fill", 50).await?;
+    batches(&flower, "fill", 150).await?;
     let next = loaded::app(&unrelated_rows().replace(r#"byN: ["n"]"#, &indexes())).await?;
     let folder = tempfile::tempdir()?;
     let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "ledger"}, "data": {"app.js": next}});
