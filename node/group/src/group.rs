@@ -195,8 +195,8 @@ impl Group {
     pub fn takes_part(&self) -> Result<(), Box<Problem>> {
         let why = match self.consensus.lifecycle() {
             _ if self.consensus.damage().is_withdrawn() => {
-                let detail = "this node's state file is damaged; use another node. If there is none, \
-                    restore a backup, or run `flower export --salvage`";
+                let detail = "this node's state file is damaged; use another node. If this is the \
+                    only node, restore a backup or run `flower export --salvage`";
                 return Err(Box::new(errors::NOT_READY.problem(detail).retryable()));
             }
             Lifecycle::Joining | Lifecycle::Member => return Ok(()),

@@ -193,7 +193,7 @@ impl PageFile {
     }
 }
 
-/// What errors say of a page that fails verification.
+/// The error text for a checksum mismatch.
 pub(crate) const MISMATCH: &str = "does not match its checksum";
 
 impl StorageBackend for PageFile {

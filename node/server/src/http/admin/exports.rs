@@ -13,7 +13,7 @@ use flower_api::{
     limits, requests,
 };
 use flower_cluster::coordinator::admission;
-use flower_engine::partition::catalog::{List, Tenancy};
+use flower_engine::partition::catalog::{self, List, Tenancy};
 use flower_group::group::{Contents, Group};
 use futures::FutureExt;
 use http::header::CONTENT_TYPE;
@@ -71,7 +71,7 @@ async fn export(call: AdminCall) -> Result<Response> {
         Query::try_from_uri(&call.parts.uri).map_err(|e| malformed(e.to_string()))?;
     let class = explain::class(wanted.read.as_deref()).map_err(malformed)?;
     let node = call.node()?;
-    if call.scope()?.is_none() && node.group.consensus.damage().is_withdrawn() {
+    if wanted.salvage && call.scope()?.is_none() && node.group.consensus.damage().is_withdrawn() {
         require_salvage_scope(&node.group)?;
     }
     require_scope(&call).await?;
@@ -105,20 +105,19 @@ async fn import(call: AdminCall, body: Import) -> Result<Imported> {
 /// A member that takes no calls cannot list partitions, so this names the ones that it holds.
 fn require_salvage_scope(group: &Group) -> Result<()> {
     const NAMED: usize = 1_000;
-    let page = List::Tenancies.page::<Tenancy>(&*group.consensus.view(), "", NAMED);
-    let page = group.stored(page)?;
+    let view = group.consensus.view();
+    if group.stored(catalog::config(&*view))?.is_none() {
+        return Ok(());
+    }
+    let page = group.stored(List::Tenancies.page::<Tenancy>(&*view, "", NAMED))?;
     let held = page
         .iter()
         .filter(|(_, tenancy)| !tenancy.state.is_tombstone());
     let names: String = held.map(|(name, _)| format!(", {name}")).collect();
     let more = if page.len() < NAMED { "" } else { " and more" };
-    match names.is_empty() {
-        true => Ok(()),
-        false => Err(malformed(format!(
-            "this node's state file is damaged. Export from another node, or else add --salvage \
-             and choose each partition with --partition NAME: _{names}{more}"
-        ))),
-    }
+    Err(malformed(format!(
+        "a salvage export holds one partition; choose each with --partition NAME: _{names}{more}"
+    )))
 }
 
 /// Once named partitions exist, defaulting to `_` would make an export omit them, and an import
