@@ -92,8 +92,6 @@ export interface FlowerOptions {
   mailLimit?: Limit;
   /** Gives each organization of the `organization` plugin a partition, and its members tokens for it. */
   tenants?: boolean | TenantOptions;
-  /** Ends tokens, watches and file links within two seconds of a sign-out, ban or other change. On with `tenants`. */
-  revocation?: boolean;
 }
 
 export type Options = LibraryOptions & FlowerOptions;

@@ -103,7 +103,7 @@ export function flowerAuth(given = {}) {
   const schema = getAuthTables({ ...options.library, plugins: [...pluginsOf(options).values()] });
   const counters = declareCounters();
   const authMail = declareMail(secretsOf, options);
-  const revocations = options.revocation ? declareRevocations(options.tokenExpiresIn) : undefined;
+  const revocations = declareRevocations(options.tokenExpiresIn);
   /** @type {Unchecked} */
   const authTenants = options.tenants && declareTenantAction(options.tenants, (ctx, partition) => storeFor(ctx, store, partition));
   const store = declareStore(schema, (rows) => {
@@ -112,7 +112,7 @@ export function flowerAuth(given = {}) {
     const extensions = [{ filter: notes.filter }, secretExtension(notes), credentialExtension(rows, notes), sessionExtension(rows, notes)];
     extensions.push({ writes: { ...counters, mail: (tx, args) => counters.attempt(tx, args) === 0 && Boolean(authMail.schedule(tx, { sealed: args.sealed })) } });
     if (schema.session.fields.activeOrganizationId) extensions.push(activeOrganizationExtension(rows));
-    if (revocations) extensions.push(revocations.extension);
+    extensions.push(revocations.extension);
     const hasTenants = Boolean(options.tenants);
     const organizations = pluginsOf(options).get("organization");
     if (rows.has("apikey", "referenceId")) extensions.push(keyExtension(rows, hasTenants));
@@ -120,7 +120,7 @@ export function flowerAuth(given = {}) {
     if (organizations) extensions.push(seatExtension(rows, rolesOfPlugin(organizations)), invitationExtension(rows, rolesOfPlugin(organizations), hasTenants));
     if (organizations && rows.has("apikey", "referenceId")) extensions.push(keyCreatorExtension(rows, notes, rolesOfPlugin(organizations)));
     if (organizations && rows.has("teamMember")) extensions.push(teamExtension(rows));
-    if (revocations && options.tenants) extensions.push(tenantExtension(rows, options.tenants, authTenants, deletionsIn(rows, notes, revocations.revoke)));
+    if (options.tenants) extensions.push(tenantExtension(rows, options.tenants, authTenants, deletionsIn(rows, notes, revocations.revoke)));
     if (options.tenants?.members) extensions.push(memberCopyExtension(rows, authTenants));
     return extensions;
   });

@@ -54,9 +54,10 @@ function merge(...layers) {
   return merged;
 }
 
-/** @type {(options: BetterAuthOptions, revocation: boolean) => void} */
-function checkLibraryOptions(options, revocation) {
-  if (revocation && options.session?.cookieCache?.enabled) {
+/** @type {(options: BetterAuthOptions & { revocation?: unknown }) => void} */
+function checkLibraryOptions(options) {
+  if (options.revocation === false) throw new TypeError("flowerAuth(): a sign-out or a ban always ends the user's tokens; remove revocation: false");
+  if (options.session?.cookieCache?.enabled) {
     throw new TypeError("flowerAuth(): a cached session would outlast its revocation; remove session.cookieCache");
   }
   for (const [name, instead] of Object.entries(REFUSED)) {
@@ -76,18 +77,17 @@ function checkedLimit(name, limit) {
  * @param {Options} options
  */
 export function parseOptions(options) {
-  const { path = "/api/auth", tokenExpiresIn = 300, claims, sendMail, configure, tenants, revocation = Boolean(tenants), ...rest } = options;
+  const { path = "/api/auth", tokenExpiresIn = 300, claims, sendMail, configure, tenants, ...rest } = options;
   const { accountLimit = { window: 900, max: 10 }, mailLimit = { window: 3_600, max: 5 }, ...library } = rest;
   if (!Number.isInteger(tokenExpiresIn) || tokenExpiresIn < 1 || tokenExpiresIn > 86_400) {
     throw new TypeError("flowerAuth(): tokenExpiresIn must be from 1 to 86400 seconds");
   }
-  checkLibraryOptions(library, revocation);
+  checkLibraryOptions(library);
   if (tenants && !library.plugins?.some(({ id }) => id === "organization")) {
     throw new TypeError('flowerAuth(): tenants need plugins: [organization()], from "better-auth/plugins/organization"');
   }
-  if (tenants && !revocation) throw new TypeError("flowerAuth(): tenants need revocation; remove revocation: false");
   const limits = { accountLimit: checkedLimit("accountLimit", accountLimit), mailLimit: checkedLimit("mailLimit", mailLimit) };
-  return { path, tokenExpiresIn, claims, sendMail, configure, revocation, tenants: tenants ? parseTenantOptions(tenants) : undefined, ...limits, library };
+  return { path, tokenExpiresIn, claims, sendMail, configure, tenants: tenants ? parseTenantOptions(tenants) : undefined, ...limits, library };
 }
 
 /**
@@ -124,7 +124,7 @@ export async function optionsFor(options, { ctx, route, secrets, node }) {
   /** @type {typeof schedule} */
   const mail = (message) => waitUntil(schedule(message));
   const configured = (await options.configure?.(ctx, { mail })) ?? {};
-  checkLibraryOptions(configured, options.revocation);
+  checkLibraryOptions(configured);
   const own = merge(options.library, configured);
   const passwords = passwordsFor(node, options.accountLimit, own.emailAndPassword?.password);
   const { hash, verify, unlock } = passwords;

@@ -68,12 +68,11 @@ async function isAccepted(ctx, token) {
  * @param {SigningKey} key
  * @param {ReturnType<typeof import("./options.js").parseOptions>} options
  */
-export const tokenPlugin = (ctx, store, key, { claims, tokenExpiresIn, revocation, tenants }) => ({
+export const tokenPlugin = (ctx, store, key, { claims, tokenExpiresIn, tenants }) => ({
   id: "flower-token",
   endpoints: {
-    // This middleware reads the session's row even if there is a cookie cache.
     flowerToken: createAuthEndpoint("/token", { method: "GET", use: [sensitiveSessionMiddleware] }, async (call) => {
-      const { user, session, lastRevocation } = revocation ? await revocableLogin(store, call.context) : call.context.session;
+      const { user, session, lastRevocation } = await revocableLogin(store, call.context);
       const roles = tenants && (await rolesOf(store, session));
       const name = isDevKey(key) ? DEV : NAME;
       const iat = Math.floor(Date.now() / 1_000);

@@ -72,10 +72,9 @@ test("logins", async (t) => {
     await until(() => seen.length === 1);
     assert.equal(await app.client.mutate("revoke", { user: bob.id }), 1);
     await until(() => seen.length > 1);
-    assert.deepEqual(seen.slice(0, 2), ["signed in", "forbidden"]);
+    assert.match(seen.slice(0, 2).join(), /^signed in,(forbidden|token-expired)$/);
     assert.equal(await bob.userToken(), null);
-    assert.equal((await old.query("me")).id, bob.id);
-    await app.advance(301_000);
+    await app.advance(0);
     await assert.rejects(old.query("me"), { code: "token-expired" });
   });
 
@@ -252,6 +251,17 @@ test("logins", async (t) => {
 test("without flower dev's defaults, a deployment needs the secrets", async (t) => {
   const files = authProject(t, { "app.js": source("auth-app.js") });
   await assert.rejects(start(files.path("app.js"), { env: { ...ENV, FLOWER_DEV_SECRETS: "off" } }), /BETTER_AUTH_SECRET, BETTER_AUTH_SIGNING_KEY/);
+});
+
+test("no option turns revocation off", (t) => {
+  const { run } = authProject(t, {
+    "check.js": `import assert from "node:assert/strict";
+      import { parseOptions } from "./node_modules/@flower/auth/options.js";
+      parseOptions({ revocation: true });
+      assert.throws(() => parseOptions({ revocation: false }), /remove revocation: false/);
+      assert.throws(() => parseOptions({ session: { cookieCache: { enabled: true } } }), /remove session.cookieCache/);`,
+  });
+  run("node check.js");
 });
 
 test("the client shares and keeps tokens, but neither errors nor a missing session", async () => {
