@@ -46,12 +46,10 @@ export function sessionToken(url = "/api/auth", options = {}) {
     return entry;
   }
 
-  const userToken = ({ refresh = false } = {}) => {
+  return ({ refresh = false } = {}) => {
     // Calls share a request that is under way.
     const isLoading = current?.renewAt === Number.POSITIVE_INFINITY;
     if (!current || (!isLoading && (refresh || Date.now() >= current.renewAt))) current = renew();
     return current.token;
   };
-  // All tabs share the cookie, so another user can sign in while this page still shows the first.
-  return Object.assign(userToken, { singleUser: true });
 }

@@ -12,9 +12,8 @@ export interface Options {
   token?: string | (() => string | Promise<string>);
   /**
    * Calls as an end user, or anonymously if there is no token. A function is called for every
-   * request; with `refresh`, it should renew the token. Use a new client when the user changes.
-   * A pending write is never sent as another user. If the function has the property
-   * `singleUser: true`, no call is sent as any user but the client's first.
+   * request; with `refresh`, it should renew the token. A client belongs to its first user: with
+   * another's token, its calls and watches fail with `user-changed`, so create a new one.
    */
   userToken?: UserToken | ((request: { refresh: boolean }) => UserToken | Promise<UserToken>);
   /** Replaces the global `fetch`. */
@@ -103,7 +102,7 @@ export class FlowerError extends Error {
    * - `unreachable`: no node responded, or a proxy responded instead.
    * - `aborted`, `closed`: cancelled by the signal or by `close()`.
    * - `not-sent`: the arguments or the key are invalid, or the token function threw or hung.
-   * - `user-changed`: the token function now returns the token of another user.
+   * - `user-changed`: the token function now returns the token of another user. Create a new client.
    * - `result-not-kept`: the mutation committed, but its response was lost and the result is too
    * large (over 64 KiB) to replay.
    */

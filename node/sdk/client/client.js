@@ -445,6 +445,8 @@ class Router {
   }
 }
 
+const NOT_A_USER = "service";
+
 /**
  * Identifies the user of a token: "" for an anonymous caller, and one value for all that are not JWTs.
  * @param {unknown} token
@@ -454,7 +456,7 @@ function userOf(token) {
   try {
     return `user ${JSON.parse(atob(token.split(".")[1].replaceAll("-", "+").replaceAll("_", "/"))).sub}`;
   } catch {
-    return "service";
+    return NOT_A_USER;
   }
 }
 
@@ -465,7 +467,7 @@ function userOf(token) {
  * @property {Promise<unknown>} [token] The token for an attempt that starts at once.
  */
 
-/** Follows the users that a token function returns, and keeps each write with the one who made it. */
+/** Follows the users that a token function returns, and keeps all calls with the first, and each write with the one who made it. */
 class Users {
   #ask;
   #onChange;
@@ -473,8 +475,7 @@ class Users {
   #last;
   /** @type {{ id?: string }} Receives the user of the next token. */
   #next = {};
-  #isSingle;
-  /** @type {string | undefined} The first user of a function with `singleUser`. */
+  /** @type {string | undefined} The first user who was signed in. */
   #only;
   /** Whether the function had to wait for the last write's token, and how many such calls are under way. */
   #isSlow = false;
@@ -484,12 +485,10 @@ class Users {
 
   /**
    * @param {() => unknown} ask
-   * @param {boolean} isSingle
    * @param {(user: string) => void} onChange
    */
-  constructor(ask, isSingle, onChange) {
+  constructor(ask, onChange) {
     this.#ask = ask;
-    this.#isSingle = isSingle;
     this.#onChange = onChange;
   }
 
@@ -563,7 +562,7 @@ class Users {
     this.#last = user;
     this.#next.id = user;
     this.#next = {};
-    if (this.#isSingle) this.#only ||= user;
+    if (user && user !== NOT_A_USER) this.#only ??= user;
     if (before !== undefined && before !== user) this.#onChange(user);
   }
 }
@@ -617,7 +616,7 @@ class Client {
     if ("userToken" in options) this.#userToken = typeof userToken === "function" ? userToken : () => userToken;
     if (typeof (userToken ?? token) === "function") {
       const ask = () => (userToken ? (this.#refreshing?.token ?? this.#userToken({ refresh: false })) : this.#token());
-      this.#users = new Users(ask, userToken?.singleUser === true, (user) => this.#userChanged(user));
+      this.#users = new Users(ask, (user) => this.#userChanged(user));
     }
     this.#fetch = (...request) => fetch(...request);
     this.#watcher = new Watcher({
@@ -671,7 +670,7 @@ class Client {
   #userChanged(user) {
     for (const client of [this, ...this.#others.values()]) {
       client.#overlay.keepUser(user);
-      client.#watcher.reopen();
+      client.#watcher.userChanged();
     }
   }
 
@@ -1666,6 +1665,12 @@ class Watcher {
   /** Replaces an idle stream with one that starts at the client's revision. */
   reopen() {
     this.#open?.yield(0);
+  }
+
+  /** Opens the stream again, without waiting out a refusal of the previous user. */
+  userChanged() {
+    this.reopen();
+    this.#wake();
   }
 
   /** What a page ends and begins at a time goes together, once it is done with it. */

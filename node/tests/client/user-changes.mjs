@@ -5,7 +5,6 @@ import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
-import { sessionToken } from "../../sdk/auth/client.js";
 import { connect } from "../../sdk/client/client.js";
 import { data, until } from "./dev-cluster.mjs";
 import { cluster } from "./secure-cluster.mjs";
@@ -54,7 +53,7 @@ await test("pending writes never run as another user, or anonymously", async (t)
     page.user = next;
     assert.deepEqual(new Set(await ended), new Set([next ? "user-changed" : "unauthenticated"]));
     page.fetch = fetch;
-    assert.equal((await db.mutate("stamp")).id, next);
+    assert.equal(await db.mutate("stamp").then(({ id }) => id, ({ code }) => code), next && "user-changed");
   }
   await Promise.all(providers.flatMap((provider) => [false, true].flatMap((ordered) => ["bob", null].map((next) => check(provider, ordered, next)))));
 });
@@ -70,11 +69,11 @@ await test("a token that arrives before the next timer does not change a write's
 
 await test("a batch has the calls of one user", async (t) => {
   const page = open(t, (current) => ({ userToken: async () => current(), ordered: true }));
-  const calls = ["ann", "ann", "bob", "bob"].map((user) => {
+  const calls = [null, null, "bob", "bob"].map((user) => {
     page.user = user;
     return page.db.mutate("stamp");
   });
-  assert.equal((await Promise.all(calls)).map(({ id }) => id).join(), "ann,ann,bob,bob");
+  assert.equal((await Promise.all(calls)).map(({ id }) => id).join(), ",,bob,bob");
 });
 
 await test("a mutation whose response was lost is not repeated for the next user", async (t) => {
@@ -89,12 +88,11 @@ await test("a mutation whose response was lost is not repeated for the next user
     const { code, outcome, key } = await page.db.mutate("add", { text: "private" }).catch((error) => error);
     assert.deepEqual([code, outcome], ["user-changed", "unknown"]);
     await assert.rejects(page.db.mutate("add", { text: "private" }, { key }), { code });
-    await page.db.mutate("add", { text: "own" });
-    assert.deepEqual([await notesOf(first), await notesOf(page.user)], [["private"], ["own"]]);
+    assert.deepEqual([await notesOf(first), await notesOf(page.user)], [["private"], []]);
   }
 });
 
-await test("watches follow the user, without the optimistic updates of the one before", async (t) => {
+await test("watches end when the user changes, and optimistic updates with them", async (t) => {
   const page = open(t);
   const seen = watch(page.db, "mine");
   await page.db.mutate("add", { text: "first" });
@@ -102,20 +100,31 @@ await test("watches follow the user, without the optimistic updates of the one b
   page.fetch = (url, init) => (init.body.includes("draft") ? offline() : fetch(url, init));
   const draft = codes([page.db.mutate("add", { text: "draft" }, { optimistic: { mine: (texts) => [...texts, "draft"] } })]);
   page.user = randomUUID();
-  await page.db.mutate("add", { text: "second" });
-  await until(() => seen.at(-1) === "second");
   assert.deepEqual(await draft, ["user-changed"]);
+  await until(() => seen.at(-1) === "user-changed");
   assert.deepEqual(seen.filter((texts) => texts.includes("draft")), ["first,draft"]);
 });
 
-await test("a client with a session cookie stays with its first user", async (t) => {
-  const page = open(t, (current) => ({ userToken: sessionToken("", { fetch: async () => Response.json({ token: current(), expiresIn: 0 }) }) }));
+await test("a client follows its user's sign-in and sign-out", async (t) => {
+  const page = open(t);
+  const { db, user } = page;
+  page.user = null;
+  const seen = watch(db, "mine");
+  for (const [next, shown] of [[null, "unauthenticated"], [user, ""], [null, "unauthenticated"], [user, ""]]) {
+    page.user = next;
+    assert.equal((await db.mutate("stamp")).id, next);
+    await until(() => seen.at(-1) === shown);
+  }
+});
+
+await test("a client stays with its first user", async (t) => {
+  const page = open(t);
   const { db, user } = page;
   const seen = watch(db, "mine");
   await until(() => seen.length > 0);
   page.user = "bob";
   for (const call of [() => db.query("me"), () => db.mutate("stamp"), () => db.partition("gone").action("who")]) {
-    await assert.rejects(call(), { code: "user-changed", outcome: "not-applied" });
+    await assert.rejects(call(), { code: "user-changed", outcome: "not-applied", message: /create a new client/ });
   }
   await until(() => seen.at(-1) === "user-changed");
   page.user = user;
