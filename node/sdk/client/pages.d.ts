@@ -7,7 +7,7 @@ export type AnyClient = Pick<Client, "close" | "revision">;
 export interface List<Row> {
   /** The rows of all loaded pages, at one revision. */
   rows: readonly Row[];
-  /** Whether a page is still being fetched. */
+  /** Whether a page is still being fetched, or the list is loading its rows again after an invalid cursor. */
   loading: boolean;
   hasMore: boolean;
   /** During an outage, `rows` keeps its last value. While a page is denied or fails, it is empty. */

@@ -14,6 +14,13 @@
  * @property {boolean} [isHalf] Whether it replaces a page that was up to date.
  * @property {() => void} stop
  */
+/**
+ * The state of a list that has lost its cursors. It shows its old rows until it has the new ones.
+ * @typedef {object} Reload
+ * @property {number} wanted The number of rows to load.
+ * @property {number} attempts
+ * @property {ReturnType<typeof setTimeout>} [pause]
+ */
 
 /** A page is split at this many rows, or at twice its first size. */
 const SPLIT_ROWS = 500;
@@ -21,6 +28,8 @@ const SPLIT_ROWS = 500;
 const ROW_CHARACTERS = 2_000;
 /** The most pages of the query's own size that are read to find a place for a split. */
 const SPLIT_STEPS = 16;
+/** The pause before each attempt to load a list's rows again, in milliseconds. After the last, it stays at its first page. */
+const RELOAD_PAUSES = [0, 250, 500, 1_000, 2_000];
 
 /**
  * Whether an error comes from an outage and says nothing about the data or the right to see it.
@@ -29,7 +38,7 @@ const SPLIT_STEPS = 16;
 export const isTemporary = ({ code, problem }) => (problem ? problem.retryable : code !== "user-changed");
 
 /**
- * Whether a cursor belongs to another range than the one that the query now reads.
+ * Whether the node cannot read a cursor, or it belongs to another range than the one that the query now reads.
  * @param {FlowerError} error
  */
 const isStaleCursor = ({ code, problem }) => code === "invalid-args" && Boolean(problem?.detail.includes("invalid cursor"));
@@ -78,6 +87,12 @@ export function watchPages(client, name, args, onChange) {
   let scheduled = false;
   /** Whether an optimistic update has changed a page during an outage. */
   let edited = false;
+  /** Whether the last page was asked for, and its rows have not been shown. */
+  let isGrowing = false;
+  /** @type {Reload | undefined} */
+  let reload;
+  /** Whether the last reload has failed, so that only `loadMore` asks for another page. */
+  let hasGivenUp = false;
   const pages = [open()];
 
   /** @type {(cursor?: string, endCursor?: string, most?: number) => Page} */
@@ -131,26 +146,58 @@ export function watchPages(client, name, args, onChange) {
     scheduled = true;
   }
 
+  /** Goes back to the first page, which needs no cursor. */
+  function restart() {
+    for (const page of pages.splice(0, pages.length, open())) page.stop();
+    const current = reload ?? { wanted: rows.length + Number(isGrowing), attempts: 0 };
+    const resume = () => {
+      current.pause = undefined;
+      schedule();
+    };
+    const ms = RELOAD_PAUSES[current.attempts++];
+    hasGivenUp = ms === undefined;
+    reload = hasGivenUp ? undefined : Object.assign(current, { pause: setTimeout(resume, ms) });
+  }
+
+  /** Takes the next step of a reload, and ends it once there are enough rows. */
+  function continueReload() {
+    if (!reload || !pages.every(({ result, error }) => result && !error)) return;
+    const count = pages.reduce((sum, { result }) => sum + (result?.rows.length ?? 0), 0);
+    if (count < reload.wanted && pages.at(-1)?.result?.cursor) {
+      if (!reload.pause) appendPage();
+      return;
+    }
+    clearTimeout(reload.pause);
+    reload = undefined;
+  }
+
   function publish() {
     scheduled = false;
     if (pages.length === 0) return;
-    if (pages.length > 1 && pages.some(({ error }) => error && isStaleCursor(error))) {
-      for (const page of pages.splice(0, pages.length, open())) page.stop();
-    }
+    if (pages.length > 1 && pages.some(({ error }) => error && isStaleCursor(error))) restart();
+    continueReload();
     // A filter or a search can end a page before its first row.
-    if (pages.at(-1)?.result?.rows.length === 0) loadMore();
+    if (!hasGivenUp && pages.at(-1)?.result?.rows.length === 0) loadMore();
     const errors = pages.flatMap(({ error, split }) => (error && !(split === "running" && isTooLarge(error)) ? error : []));
     const failure = errors.find((error) => !isTemporary(error));
     const error = failure ?? errors[0];
-    const complete = pages.every((page) => page.result);
-    const loading = !error && pages.some(({ result, isHalf }) => !result && !isHalf);
+    const complete = !reload && pages.every((page) => page.result);
+    const loading = !error && (Boolean(reload) || pages.some(({ result, isHalf }) => !result && !isHalf));
     if (failure) rows = [];
     else if (complete && (!error || edited)) rows = pages.flatMap((page) => page.result?.rows ?? []);
     edited = false;
+    if (complete) isGrowing = false;
     onChange({ rows, loading, error, hasMore: loading || Boolean(pages.at(-1)?.result?.cursor), loadMore });
   }
 
   function loadMore() {
+    if (reload || !pages.at(-1)?.result?.cursor) return;
+    hasGivenUp = false;
+    isGrowing = true;
+    appendPage();
+  }
+
+  function appendPage() {
     const last = pages.at(-1);
     const end = last?.result?.cursor;
     if (!end) return;
@@ -160,6 +207,7 @@ export function watchPages(client, name, args, onChange) {
   }
 
   return () => {
+    clearTimeout(reload?.pause);
     for (const page of pages.splice(0)) page.stop();
   };
 }

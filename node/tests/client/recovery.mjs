@@ -83,8 +83,6 @@ await test("a list restarts when its range changes, outlasts an outage and clear
   list.loadMore();
   await shows("x1,x2,x3");
   await service.mutate("select", { doc: "y" });
-  await shows("y1,y2");
-  list.loadMore();
   await shows("y1,y2,y3");
 
   token = () => Promise.reject(new Error("offline"));
@@ -146,3 +144,37 @@ await test("a watch on a closed client reports that", async (t) => {
 });
 
 service.close();
+
+await test("a list reloads its rows after an unreadable cursor, and stops trying if none works", async (t) => {
+  const db = client(t, { token: secret("client") });
+  for (const text of "abcdefghi") await db.mutate("save", { doc: "long", text });
+  await db.mutate("select", { doc: "long" });
+  // Stands in for a node that cannot read the cursors that the list has so far.
+  const unreadable = new Set();
+  const cursors = [];
+  let readsNone = false;
+  const watch = (name, args, ...rest) => {
+    cursors.push(args.cursor);
+    const isBad = args.cursor && (readsNone || unreadable.delete(args.cursor));
+    return db.watch(name, isBad ? { ...args, cursor: "unreadable" } : args, ...rest);
+  };
+  const seen = [];
+  t.after(watchPages({ watch }, "selected", {}, (list) => seen.push(list)));
+  const textOf = ({ rows }) => rows.map(({ text }) => text).join("");
+  const shows = (text) => until(() => seen.at(-1)?.loading === false && textOf(seen.at(-1)) === text);
+  for (const text of ["ab", "abcd"]) await shows(text).then(() => seen.at(-1).loadMore());
+  await shows("abcdef");
+
+  const before = seen.length;
+  unreadable.add(cursors.at(-1));
+  seen.at(-1).loadMore();
+  await shows("abcdefgh");
+  assert.equal(unreadable.size, 0);
+  assert.ok(seen.slice(before).every((list) => !list.error && textOf(list).startsWith("abcdef")));
+
+  readsNone = true;
+  cursors.length = 0;
+  seen.at(-1).loadMore();
+  await shows("ab");
+  assert.ok(seen.at(-1).hasMore && cursors.length <= 20, `${cursors.length} watches`);
+});
