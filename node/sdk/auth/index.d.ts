@@ -82,7 +82,7 @@ export interface FlowerOptions {
   configure?(ctx: Context, tools: { mail(mail: Mail): Promise<void> }): LibraryOptions | Promise<LibraryOptions>;
   /** Delivers a mail, in a scheduled action. It is retried if it throws. */
   sendMail?(ctx: Context, mail: Mail): unknown;
-  /** Further claims of a user's tokens, such as `partition`. Never use a field that users can edit. */
+  /** Further claims of a user's tokens, such as `partition`. Users choose their name, and fields with `input: true`. */
   claims?(ctx: Context, login: { user: User & Record<string, unknown>; session: Session & Record<string, unknown> }): object | Promise<object>;
   /** The lifetime of a token in seconds; 300 by default. */
   tokenExpiresIn?: number;

@@ -4,6 +4,7 @@
 import { APIError, createAuthMiddleware } from "better-auth/api";
 import { signJWT, verifyJWT } from "better-auth/crypto";
 import { parseUserInput } from "better-auth/db";
+import { guardedFields } from "./tokens.js";
 
 /** @import { BetterAuthOptions, BetterAuthPlugin } from "better-auth" */
 /** @import { Store } from "./adapter.js" */
@@ -13,13 +14,14 @@ const SIGN_UP = "/sign-up/email";
 const DEFAULT_LIFETIME = 3_600;
 
 /**
- * The fields of a user that a sign-up sets. Those that it omits are cleared.
+ * The fields of a user that a sign-up sets. Those that it omits are cleared, if users may set them.
  * @param {Unchecked} call
  */
 function profileOf({ body, context }) {
   const given = { ...parseUserInput(context.options, body, "create"), name: body.name, image: body.image };
   const isChosen = (/** @type {Unchecked} */ [name, { input, required }]) => input !== false && (name in given || required === false);
-  const names = Object.entries(context.tables.user.fields).filter(isChosen);
+  const kept = guardedFields(context.options.user).flatMap(([name]) => (name in body ? [] : name));
+  const names = Object.entries(context.tables.user.fields).filter((field) => isChosen(field) && !kept.includes(field[0]));
   return Object.fromEntries(names.map(([name]) => [name, /** @type {Unchecked} */ (given)[name] ?? null]));
 }
 

@@ -8,7 +8,7 @@ import { memberRulesFor, rolesOfPlugin } from "./member-rules.js";
 import { tenantPlugin, withTenantFields } from "./organizations.js";
 import { passwordsFor } from "./passwords.js";
 import { parseTenantOptions } from "./tenants.js";
-import { tokenPlugin } from "./tokens.js";
+import { inputGuard, tokenPlugin } from "./tokens.js";
 
 /** @import { BetterAuthOptions, BetterAuthPlugin } from "better-auth" */
 /** @import { Context } from "@flower/sdk" */
@@ -155,7 +155,8 @@ export async function optionsFor(options, { ctx, route, secrets, node }) {
   };
   const chosen = merge(defaults, own);
   const links = linksFor(node, chosen, passwords);
-  const ownPlugins = [redirectLimit, passwords.plugin, links.plugin, tokenPlugin(ctx, node, secrets.key, options)];
+  const input = inputGuard(own, organizations);
+  const ownPlugins = [input.plugin, redirectLimit, passwords.plugin, links.plugin, tokenPlugin(ctx, node, secrets.key, options)];
   const { trustedOrigins = [], rateLimit, emailAndPassword } = own;
   const inBackground = own.advanced?.backgroundTasks?.handler;
   /** @type {BetterAuthOptions} */
@@ -182,5 +183,5 @@ export async function optionsFor(options, { ctx, route, secrets, node }) {
       backgroundTasks: inBackground ? { handler: (task) => inBackground(waitUntil(task)) } : undefined,
     },
   };
-  return merge(chosen, links.options, fixed);
+  return merge(chosen, links.options, input.options, fixed);
 }

@@ -1,7 +1,7 @@
 // An application with logins, for auth.mjs.
 
 import { flowerAuth } from "@flower/auth";
-import { mutation, query, t, variable } from "@flower/sdk";
+import { action, mutation, query, t, variable } from "@flower/sdk";
 import { genericOAuth } from "better-auth/plugins/generic-oauth";
 import { magicLink } from "better-auth/plugins/magic-link";
 import { username } from "better-auth/plugins/username";
@@ -25,7 +25,15 @@ const customOptions = (ctx, mail) => ({
 
 const logins = flowerAuth({
   emailAndPassword: { enabled: true },
-  user: { additionalFields: { team: { type: "string", required: false, input: false } }, deleteUser: { enabled: true } },
+  user: {
+    additionalFields: {
+      team: { type: "string", required: false },
+      level: { type: "string", defaultValue: "member" },
+      language: { type: "string", required: false, input: true },
+    },
+    deleteUser: { enabled: true },
+  },
+  session: { additionalFields: { isElevated: { type: "boolean", required: false } } },
   plugins: [username()],
   trustedOrigins: ["https://app.example"],
   accountLimit: { window: 900, max: 3 },
@@ -34,7 +42,7 @@ const logins = flowerAuth({
   configure: (ctx, { mail }) => ({
     // Too large for a job. better-auth catches the error.
     emailAndPassword: { onExistingUserSignUp: ({ user }) => mail({ kind: "large", to: user.email, subject: "", text: "x".repeat(40_000) }) },
-    socialProviders: { github: { clientId: "github-id", clientSecret: "github-secret" } },
+    socialProviders: { github: { clientId: "github-id", clientSecret: "github-secret", mapProfileToUser: () => ({ level: "developer" }) } },
     plugins: [genericOAuth({ config: [{ providerId: "sso", clientId: "app", discoveryUrl: "https://sso.example/discovery", disableProviderLogout: true }] })],
     ...(customized.get(ctx) && customOptions(ctx, mail)),
   }),
@@ -49,4 +57,5 @@ export const me = query({ allow: "users" }, (db) => db.caller);
 export const live = query({ allow: logins.hasSession }, () => "signed in");
 export const rows = query((db, { table }) => db[table].all());
 export const revoke = mutation({ args: { user: t.text() } }, (tx, { user }) => logins.revokeSessions(tx, user));
+export const enrol = action((ctx, body) => logins.authApi(ctx, async (api) => (await api.signUpEmail({ body })).user.id));
 export const setTeam = mutation((tx, { user, team }) => tx.authUser.patch(tx.authUser.byAuthId.range({ authId: user }).first().id, { team }));

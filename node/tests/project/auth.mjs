@@ -45,7 +45,6 @@ test("logins", async (t) => {
 
   await t.test("a user verifies their address, and gets tokens for rules and partitions", async () => {
     const [ann, email] = [visitor(), "ann@example.com"];
-    assert.equal((await ann.request("/sign-up/email", { email, password: PASSWORD, name: "Ann", team: "acme" })).status, 400);
     await ann.request("/sign-up/email", { email, password: PASSWORD, name: "Ann" });
     assert.equal((await signIn(ann, email, PASSWORD)).status, 403);
     assert.equal(await ann.userToken(), null);
@@ -62,6 +61,28 @@ test("logins", async (t) => {
     assert.equal((await client(ann, "acme").query("me")).id, id);
     await assert.rejects(client(ann).query("authRead", { op: "find", model: "session" }), { code: "forbidden" });
     for (const partition of ["_", "acme"]) assert.equal((await app.endpoint("auth/api/auth/ok", { partition })).status, 404);
+  });
+
+  await t.test("a user sets only the fields with input: true", async () => {
+    const ida = await user("ida", { language: "de" });
+    const signUp = { email: "ivo@example.com", password: PASSWORD, name: "Ivo" };
+    const fieldsOf = async (id) => (await rows("authUser")).filter(({ authId }) => authId === id).map(({ level, team, language }) => [level, team, language]);
+    for (const [route, body] of [
+      ["/sign-up/email", { ...signUp, level: "staff" }],
+      ["/update-user", { team: "acme" }],
+      ["/update-user", { name: "Ida", team: null }],
+      ["/update-session", { isElevated: true }],
+    ]) {
+      await assert.rejects(ida.call(route, body), /400.*write input: true/);
+    }
+    await ida.call("/update-user", JSON.parse('{ "language": "fr", "__proto__": { "level": "staff" } }'));
+    assert.deepEqual(await fieldsOf(ida.id), [["member", undefined, "fr"]]);
+
+    // The server API sets them, and a second sign-up does not clear them.
+    const id = await app.client.action("enrol", { ...signUp, level: "limited", team: "acme" });
+    await visitor().request("/sign-up/email", { ...signUp, language: "it" });
+    await visitor().request(await lastLink());
+    assert.deepEqual(await fieldsOf(id), [["limited", "acme", "it"]]);
   });
 
   await t.test("revoking a session ends its watches and tokens", async () => {
@@ -166,6 +187,7 @@ test("logins", async (t) => {
     const callback = async () => (await gus.request(`${redirect_uri}?code=c&state=${state}`)).headers.get("location");
     assert.equal(await callback(), "/home");
     assert.equal((await client(gus).query("me")).claims.email, profile.email);
+    assert.equal((await gus.call("/get-session")).user.level, "developer");
     assert.match(await callback(), /error=/);
     assert.doesNotMatch(JSON.stringify(await rows("authAccount")), /the-access-token/);
   });

@@ -10,6 +10,8 @@ import { defaultRoles, defaultStatements } from "better-auth/plugins/organizatio
 
 const ac = createAccessControl({ ...defaultStatements, apiKey: ["create"] });
 const roles = { ...defaultRoles, developer: ac.newRole({ apiKey: ["create"] }) };
+const withPlan = { additionalFields: { plan: { type: "string", required: false }, color: { type: "string", required: false, input: true } } };
+const schema = { organization: withPlan, invitation: withPlan, team: withPlan, organizationRole: withPlan };
 
 async function welcome(ctx, { id, name }) {
   if (name === "founder") await authApi(ctx, (methods) => methods.createOrganization({ body: { name: "Own", slug: id, userId: id } }));
@@ -19,7 +21,7 @@ const { authApi, manageOrganization, ...logins } = flowerAuth({
   emailAndPassword: { enabled: true, requireEmailVerification: false },
   rateLimit: { enabled: false },
   plugins: [
-    organization({ membershipLimit: 3, teams: { enabled: true }, ac, roles, dynamicAccessControl: { enabled: true } }),
+    organization({ membershipLimit: 3, teams: { enabled: true }, ac, roles, dynamicAccessControl: { enabled: true }, schema }),
     admin(),
     apiKey([{ configId: "default" }, { configId: "shared", references: "organization" }]),
   ],

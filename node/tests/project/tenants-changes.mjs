@@ -34,6 +34,21 @@ test("changes of a tenant", async (t) => {
     await manage("setRole", bob.id, "member");
   });
 
+  await t.test("an owner sets only the fields with input: true", async () => {
+    const plan = { plan: "gold" };
+    const bodies = {
+      create: { name: "Gold", slug: "gold", ...plan },
+      update: { data: plan },
+      "invite-member": { email: cat.email, role: "member", ...plan },
+      "create-team": { name: "Gold", ...plan },
+      "update-team": { teamId: "any", data: plan },
+      "create-role": { role: "gold", permission: {}, additionalFields: plan },
+      "update-role": { roleName: "recruiter", data: plan },
+    };
+    for (const [route, body] of Object.entries(bodies)) await assert.rejects(ann.call(`/organization/${route}`, body), /400.*write input: true/);
+    assert.equal((await ann.call("/organization/update", { data: { color: "red" } })).color, "red");
+  });
+
   await t.test("an action cannot break an organization", async () => {
     assert.equal(await manage("setRole", bob.id, "amdin"), "ROLE_NOT_FOUND");
     assert.equal(await manage("setRole", cat.id, "admin"), "MEMBER_NOT_FOUND");
