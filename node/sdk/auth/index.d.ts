@@ -110,7 +110,7 @@ export interface Logins<Api = Auth["api"]> {
   manageOrganization(ctx: Context, which: { id: string } | { partition: string }): Promise<ManagedOrganization>;
   /** Returns a rule that holds for a member with one of these roles in the partition of the call. */
   hasRole(...roles: string[]): (caller: Caller | null) => boolean;
-  /** An `allow` rule for partition `_`, which stops holding as soon as the token's session is revoked. */
+  /** An `allow` rule for partition `_`, which stops holding as soon as the token's session is revoked. It refuses guests. */
   hasSession(caller: Caller, args: unknown, db: Db): boolean;
   /** Deletes all sessions of a user, in partition `_`, and returns their number. */
   revokeSessions(tx: Tx, userId: string): number;

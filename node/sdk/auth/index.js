@@ -24,7 +24,7 @@ import { ADDRESS_HEADER, optionsFor, parseOptions, pluginsOf } from "./options.j
 import { hasRole } from "./organizations.js";
 import { declareRevocations } from "./revocations.js";
 import { declareSecrets, secretExtension } from "./secrets.js";
-import { keepNewSession, sessionExtension } from "./sessions.js";
+import { guestExtension, keepNewSession, sessionExtension } from "./sessions.js";
 import { declareStore } from "./store.js";
 import { declareTenantAction, tenantExtension } from "./tenants.js";
 
@@ -113,6 +113,7 @@ export function flowerAuth(given = {}) {
     extensions.push({ writes: { ...counters, mail: (tx, args) => counters.attempt(tx, args) === 0 && Boolean(authMail.schedule(tx, { sealed: args.sealed })) } });
     if (schema.session.fields.activeOrganizationId) extensions.push(activeOrganizationExtension(rows));
     extensions.push(revocations.extension);
+    if (rows.has("user", "isAnonymous")) extensions.push(guestExtension(rows));
     const hasTenants = Boolean(options.tenants);
     const organizations = pluginsOf(options).get("organization");
     if (rows.has("apikey", "referenceId")) extensions.push(keyExtension(rows, hasTenants));
@@ -176,7 +177,7 @@ export function flowerAuth(given = {}) {
       return node;
     }),
     hasRole,
-    hasSession: (caller, _args, db) => sessions.find(db, { id: caller.claims.sid ?? null }).length > 0,
+    hasSession: (caller, _args, db) => caller.claims.is_anonymous !== true && sessions.find(db, { id: caller.claims.sid ?? null }).length > 0,
     revokeSessions(tx, userId) {
       const rows = sessions.find(tx, { userId });
       for (const row of rows) sessions.remove(tx, row, {});

@@ -1,5 +1,7 @@
 // Sessions that end because of something else: a new session that replaces them, or a change of the
-// administrator who impersonates their user.
+// administrator who impersonates their user. Also what the session of a guest cannot do.
+
+import { refusal } from "./rows.js";
 
 /** @import { Node } from "./node.js" */
 /** @import { Notes } from "./notes.js" */
@@ -10,6 +12,8 @@
 const REPLACING = /^\/(change-password$|two-factor\/)/;
 /** The new cookie reaches the browser within this time, or not at all. */
 const REPLACEMENT_MS = 60_000;
+/** The models whose rows grant rights that no access rule ties to a guest's token. */
+const GRANTING = ["organization", "member", "apikey"];
 
 /** @type {(db: { now: number }, user: Entity) => boolean} */
 export const isBanned = (db, { banned, banExpires }) => Boolean(banned) && !(banExpires && banExpires < db.now);
@@ -25,6 +29,23 @@ export function sessionExtension(rows, notes) {
       }
       if (key === "user" && before && rows.has("session", "impersonatedBy") && (!after || isBanned(tx, after) || after.role !== before.role)) {
         for (const session of sessions.find(tx, { impersonatedBy: before.id })) sessions.remove(tx, session, origin);
+      }
+    },
+  };
+}
+
+/**
+ * A guest of the anonymous plugin gets no organization, membership or API key by asking. A hook could not
+ * check that, because it does not see the session that the bearer plugin finds.
+ * @type {(rows: Rows) => Extension}
+ */
+export function guestExtension(rows) {
+  const [sessions, users] = ["session", "user"].map(rows.entities);
+  return {
+    observe(tx, { key, before, origin: { token } }) {
+      if (before || !token || !GRANTING.includes(key)) return;
+      if (sessions.find(tx, { token }).some(({ userId }) => users.find(tx, { id: userId })[0]?.isAnonymous)) {
+        throw refusal("FORBIDDEN", "GUEST_NOT_ALLOWED", "A guest cannot do this. Sign up first, or let an action do it for the guest through authApi.");
       }
     },
   };

@@ -84,10 +84,12 @@ export const tokenPlugin = (ctx, store, key, { claims, tokenExpiresIn, tenants }
       /** @type {Unchecked} */
       const own = await claims?.(ctx, { user, session });
       const memberships = roles && { partition: [own?.partition ?? [], Object.keys(roles)].flat(), tenant_roles: roles };
-      const all = { ...profile, ...own, ...memberships, iss: name, aud: name, sub: user.id, sid: session.id, iat, exp };
+      // The node refuses a guest wherever a function allows "users". `flower check` looks for this name in a bundle.
+      const guest = { is_anonymous: user.isAnonymous || own?.is_anonymous === true ? true : undefined };
+      const all = { ...profile, ...own, ...memberships, ...guest, iss: name, aud: name, sub: user.id, sid: session.id, iat, exp };
       const token = await sign(key, { ...all, flower_revocation: lastRevocation });
-      // A token that has been revoked already is no sign of a wrong setting.
-      if (!(await isAccepted(ctx, token)) && !(await isAccepted(ctx, await sign(key, all)))) {
+      // A token that has been revoked already, or is a guest's, is no sign of a wrong setting.
+      if (!(await isAccepted(ctx, token)) && !(await isAccepted(ctx, await sign(key, { ...all, is_anonymous: undefined })))) {
         throw new Error(
           `the node rejects its own login token. In spec.endUsers.jwt, set issuer and audience to ${NAME}, and keysSecretName ` +
             "to a Secret with BETTER_AUTH_SIGNING_KEY in its keys. The token must fit 16 KiB, and its partition claim must be text or a list",

@@ -2,7 +2,7 @@
 
 import { apiKey } from "@better-auth/api-key";
 import { flowerAuth } from "@flower/auth";
-import { action, endpoint, mutation } from "@flower/sdk";
+import { action, endpoint, mutation, query } from "@flower/sdk";
 import { captcha, lastLoginMethod } from "better-auth/plugins";
 import { admin } from "better-auth/plugins/admin";
 import { anonymous } from "better-auth/plugins/anonymous";
@@ -13,12 +13,14 @@ import { emailOTP } from "better-auth/plugins/email-otp";
 import { haveIBeenPwned } from "better-auth/plugins/haveibeenpwned";
 import { multiSession } from "better-auth/plugins/multi-session";
 import { oneTimeToken } from "better-auth/plugins/one-time-token";
+import { organization } from "better-auth/plugins/organization";
 import { phoneNumber } from "better-auth/plugins/phone-number";
 import { twoFactor } from "better-auth/plugins/two-factor";
 
 const logins = flowerAuth({
   emailAndPassword: { enabled: true },
   rateLimit: { enabled: false },
+  claims: () => ({ is_anonymous: false }),
   plugins: [
     admin(),
     anonymous(),
@@ -32,6 +34,7 @@ const logins = flowerAuth({
     lastLoginMethod({ storeInDatabase: true }),
     multiSession(),
     oneTimeToken(),
+    organization(),
     phoneNumber(),
   ],
   configure: (_ctx, { mail }) => ({
@@ -43,6 +46,8 @@ const logins = flowerAuth({
 });
 export const { auth, authRead, authWrite, authMail } = logins;
 
+export const isGuest = query({ args: {}, allow: () => true }, (db) => db.caller.claims.is_anonymous ?? null);
+export const live = query({ args: {}, allow: logins.hasSession }, () => "signed in");
 export const promote = mutation((tx, { authId }) => tx.authUser.patch(tx.authUser.byAuthId.range({ authId }).first().id, { role: "admin" }));
 export const call = action((ctx, { method, body }) => logins.authApi(ctx, async (api) => JSON.parse(JSON.stringify(await api[method]({ body })))));
 export const owner = endpoint(async (ctx, request) => {

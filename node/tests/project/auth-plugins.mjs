@@ -5,6 +5,7 @@ import { createHash, createHmac } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { browser, mails } from "../../sdk/auth/testing.js";
+import { connect } from "../../sdk/client/client.js";
 import { authProject } from "./auth-support.mjs";
 import { start } from "./project.mjs";
 
@@ -80,10 +81,26 @@ test("plugins", async (t) => {
 
   await t.test("anonymous", async () => {
     const guest = browser(app);
-    const { user } = await ok(guest, "/sign-in/anonymous", {});
-    assert.equal(await subject(guest), user.id);
-    await guest.signIn(bob);
-    assert.equal(await subject(guest), bob.id);
+    const response = await guest.request("/sign-in/anonymous", {});
+    const { user } = await response.json();
+    async function rights() {
+      const db = connect(app.url, { userToken: await guest.userToken() });
+      return Promise.all(["isGuest", "live"].map((name) => db.query(name).catch(({ code }) => code))).finally(() => db.close());
+    }
+    assert.deepEqual([await subject(guest), await rights()], [user.id, [true, "forbidden"]]);
+
+    const acme = { name: "Acme", slug: "acme" };
+    for (const from of [guest, withBearer(response.headers.get("set-auth-token"))]) {
+      await assert.rejects(from.call("/organization/create", acme), /403.*GUEST_NOT_ALLOWED/);
+      await assert.rejects(from.call("/api-key/create", {}), /403.*GUEST_NOT_ALLOWED/);
+    }
+    await bob.call("/organization/create", acme);
+    const invitation = await bob.call("/organization/invite-member", { email: user.email, role: "member" });
+    await assert.rejects(guest.call("/organization/accept-invitation", { invitationId: invitation.id }), /403.*GUEST_NOT_ALLOWED/);
+    assert.ok((await app.client.action("call", { method: "createApiKey", body: { userId: user.id } })).key);
+
+    const id = await guest.signUp({ email: "gil@example.com" });
+    assert.deepEqual([await subject(guest), await rights()], [id, [null, "signed in"]]);
   });
 
   await t.test("bearer", async () => {
