@@ -11,6 +11,7 @@ import { hookContext, serverApi } from "./api.js";
 import { backendExtension, organizationManager } from "./backend.js";
 import { credentialExtension } from "./credentials.js";
 import { deletionsIn } from "./deletions.js";
+import { capitalsExtension, editExtension } from "./edits.js";
 import { invitationExtension } from "./invitations.js";
 import { keyCreatorExtension, keyExtension } from "./keys.js";
 import { declareCounters } from "./limits.js";
@@ -112,7 +113,7 @@ export function flowerAuth(given = {}) {
     const extensions = [{ filter: notes.filter }, secretExtension(notes), credentialExtension(rows, notes), sessionExtension(rows, notes)];
     extensions.push({ writes: { ...counters, mail: (tx, args) => counters.attempt(tx, args) === 0 && Boolean(authMail.schedule(tx, { sealed: args.sealed })) } });
     if (schema.session.fields.activeOrganizationId) extensions.push(activeOrganizationExtension(rows));
-    extensions.push(revocations.extension);
+    extensions.push(revocations.extension, editExtension(rows, schema, pluginsOf(options)), capitalsExtension(rows, schema, pluginsOf(options)));
     if (rows.has("user", "isAnonymous")) extensions.push(guestExtension(rows));
     const hasTenants = Boolean(options.tenants);
     const organizations = pluginsOf(options).get("organization");

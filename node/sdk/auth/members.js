@@ -82,16 +82,17 @@ export function seatExtension(rows, declaredRoles) {
     if (isOver()) throw refusal("FORBIDDEN", "ORGANIZATION_MEMBERSHIP_LIMIT_REACHED", "Organization membership limit reached");
   }
 
-  /** @type {(tx: Tx, former: Entity, owner: string) => void} */
-  function checkOwner(tx, former, owner) {
+  /** @type {(tx: Tx, former: Entity, owner: string, isEdit?: boolean) => void} */
+  function checkOwner(tx, former, owner, isEdit) {
     const { organizationId, role } = former;
-    // An organization outlasts the accounts of its owners.
-    if (!roleList(role).includes(owner) || !hasUser(tx, former) || organizations.find(tx, { id: organizationId }).length === 0) return;
+    const [organization] = roleList(role).includes(owner) ? organizations.find(tx, { id: organizationId }) : [];
+    // A route has deleted a user's sessions and accounts before their row, so it is too late to refuse.
+    if (!organization || (!hasUser(tx, former) && (!isEdit || organization.deleteAt))) return;
     const field = members.field("role");
     for (const row of members.range(tx, { organizationId })) {
       if (row[field].includes(owner) && roleList(row[field]).includes(owner) && hasUser(tx, members.of(row))) return;
     }
-    throw refusal("BAD_REQUEST", "YOU_CANNOT_LEAVE_THE_ORGANIZATION_WITHOUT_AN_OWNER", "The organization would have no owner. Make another member an owner first.");
+    throw refusal("BAD_REQUEST", "YOU_CANNOT_LEAVE_THE_ORGANIZATION_WITHOUT_AN_OWNER", `The organization '${organization.slug}' would have no owner. Make another member an owner first, or delete it.`);
   }
 
   return {
@@ -105,9 +106,9 @@ export function seatExtension(rows, declaredRoles) {
       const isChecked = key === "member" && found.length <= MAX_CHECKED.list;
       return isChecked ? found.filter((row) => hasUser(db, { userId: row[members.field("userId")] })) : found;
     },
-    observe(tx, { key, before, after, origin: { id, path, membershipLimit, roles = declaredRoles } }) {
+    observe(tx, { key, before, after, origin: { id, path, isEdit, membershipLimit, roles = declaredRoles } }) {
       if (key !== "member" || !id || path === "/organization/delete") return;
-      if (before) checkOwner(tx, before, roles.owner);
+      if (before) checkOwner(tx, before, roles.owner, isEdit);
       else if (after && typeof membershipLimit === "number") checkLimit(tx, after, membershipLimit);
     },
   };

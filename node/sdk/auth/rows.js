@@ -12,6 +12,7 @@ import { checkField, find } from "./where.js";
  * What the store knows of the request that an operation belongs to.
  * @typedef {object} Origin
  * @property {string} [id]
+ * @property {boolean} [isEdit] Whether it is an administrator's edit of a table, and no request to better-auth.
  * @property {string} [path] The route, as better-auth names it.
  * @property {string} [email] The address in its body.
  * @property {string} [since] Rows with a higher id were created after it began.
@@ -173,5 +174,5 @@ export function declareRows(schema, observe) {
   const has = (key, field) => Boolean(field ? schema[key]?.fields[field] : schema[key]);
   const modelOfTable = (/** @type {string} */ name) => [...models.values()].find(({ table }) => table === name);
 
-  return { has, modelOf, modelOfTable, changed, insert, update, remove, entities };
+  return { models: [...models.values()], has, modelOf, modelOfTable, changed, insert, update, remove, entities };
 }

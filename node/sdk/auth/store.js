@@ -9,7 +9,7 @@ import { find } from "./where.js";
 /** @import { Row, Tx } from "@flower/sdk" */
 /** @import { Change, Origin, Rows } from "./rows.js" */
 /** @import { Model } from "./tables.js" */
-/** @import { Search, Unchecked } from "./where.js" */
+/** @import { Clause, Search, Unchecked } from "./where.js" */
 
 /**
  * What one of Flower's features adds to the store.
@@ -17,6 +17,8 @@ import { find } from "./where.js";
  * @property {Record<string, (db: Unchecked, args: Unchecked) => unknown>} [reads] Further operations of the query.
  * @property {Record<string, (tx: Tx, args: Unchecked) => unknown>} [writes] Further operations of the mutation.
  * @property {(tx: Tx, change: Change) => void} [observe] Follows each change of a row. It undoes the operation by throwing.
+ * @property {(tx: Tx, model: Model, before: Row) => void} [correctEdit] Corrects a row that an administrator has edited, or throws, before that is observed.
+ * @property {(db: Unchecked, model: Model, clause: Clause) => Clause} [rewrite] Replaces one of better-auth's conditions.
  * @property {(db: Unchecked, model: Model, origin: Origin) => Search["filter"]} [filter] Selects the rows that better-auth can see.
  * @property {(db: Unchecked, model: Model, found: Row[], search: Search, origin: Origin) => Row[]} [prune] Likewise, among the rows that the query has found.
  * @property {(db: Unchecked, model: Model, search: Search) => number | undefined} [count] Counts without reading the rows, where it can.
@@ -47,7 +49,8 @@ export function declareStore(schema, extend = () => []) {
   /** @type {(db: Unchecked, model: Model, search: Search, origin: Origin) => Row[]} */
   function visible(db, model, search, origin) {
     const filters = extensions.flatMap(({ filter }) => filter?.(db, model, origin) ?? []);
-    return find(db, model, { ...search, filter: (row) => filters.every((filter) => filter(row)) });
+    const where = search.where?.map((given) => extensions.reduce((clause, { rewrite }) => rewrite?.(db, model, clause) ?? clause, given));
+    return find(db, model, { ...search, where, filter: (row) => filters.every((filter) => filter(row)) });
   }
 
   /** @type {typeof visible} */
@@ -120,7 +123,7 @@ export function declareStore(schema, extend = () => []) {
   };
   // The console tells by the last code that its edits have the effects of the routes.
   const definition = { internal: true, retentionMs: RETENTION_MS, errors: { conflict: 409, refused: 403, "follows-edits": 500 } };
-  const authWrite = mutation(definition, Object.assign(write, { [Symbol.for("flower.edit")]: editor(rows, remove) }));
+  const authWrite = mutation(definition, Object.assign(write, { [Symbol.for("flower.edit")]: editor(rows, extensions, remove) }));
 
   return { authRead, authWrite, rows };
 }

@@ -1,6 +1,6 @@
 // Finds the rows that match better-auth's conditions, through an index where there is one.
 
-import { column } from "./tables.js";
+import { column, indexName } from "./tables.js";
 
 /** @import { Model } from "./tables.js" */
 /** @import { Range, Row } from "@flower/sdk" */
@@ -75,6 +75,40 @@ function ranges(rows, model, clauses) {
     if (score > best.score) best = { score, name, keys };
   }
   return best.score > 0 ? best.keys.map((key) => rows[best.name].range(key)) : null;
+}
+
+/**
+ * The first spelling of a lowercase text that sorts after another text, if there is one. Capitals sort first.
+ * @type {(text: string, other: string) => string | undefined}
+ */
+function nextSpelling(text, other) {
+  let shared = 0;
+  while (shared < text.length - 1 && [text[shared], text[shared].toUpperCase()].includes(other[shared])) shared++;
+  for (let at = shared; at >= 0; at--) {
+    const letter = [text[at].toUpperCase(), text[at]].find((candidate) => candidate > (other[at] ?? ""));
+    if (letter) return other.slice(0, at) + letter + text.slice(at + 1).toUpperCase();
+  }
+  return undefined;
+}
+
+/**
+ * For a lowercase value that no row has in an indexed field, the spelling with capitals that one has. Otherwise
+ * the value. Each read of the index skips all spellings before the row that it finds, so a few are enough.
+ * @type {(db: Unchecked, model: Model, clause: Clause) => unknown}
+ */
+export function findSpelling(db, model, { field, value }) {
+  if (typeof value !== "string" || !/^[!-~]{1,254}$/.test(value) || value !== value.toLowerCase()) return value;
+  /** @type {(bounds: unknown) => string | undefined} */
+  const first = (bounds) => db[model.table][indexName([field])].range({ [field]: bounds }).first()?.[field];
+  /** @type {string | undefined} */
+  let from = first(value) ? undefined : value.toUpperCase();
+  while (from && from !== value) {
+    const stored = first({ gte: from, lt: value });
+    // Some letters outside ASCII have a lowercase form within it.
+    if (stored?.replace(/[A-Z]/g, (letter) => letter.toLowerCase()) === value) return stored;
+    from = stored && nextSpelling(value, stored);
+  }
+  return value;
 }
 
 /** @type {(a: Unchecked, b: Unchecked) => number} */

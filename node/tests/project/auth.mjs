@@ -10,7 +10,7 @@ import { browser, mails } from "../../sdk/auth/testing.js";
 import { connect } from "../../sdk/client/client.js";
 import { until } from "../client/dev-cluster.mjs";
 import { source } from "./actions-support.mjs";
-import { authProject } from "./auth-support.mjs";
+import { authProject, editInConsole, insertInConsole } from "./auth-support.mjs";
 import { start } from "./project.mjs";
 
 const PASSWORD = "a password for tests";
@@ -83,6 +83,24 @@ test("logins", async (t) => {
     await visitor().request("/sign-up/email", { ...signUp, language: "it" });
     await visitor().request(await lastLink());
     assert.deepEqual(await fieldsOf(id), [["limited", "acme", "it"]]);
+  });
+
+  await t.test("capitals in an edited or inserted row lock nobody out", async () => {
+    const jo = await user("jo");
+    const rowOf = async (id) => (await rows("authUser")).find(({ authId }) => authId === id);
+    const spelling = (id) => rowOf(id).then(({ email, username }) => `${email} ${username}`);
+    await editInConsole(app, "authUser", jo.id, { email: "Joe@Example.com ", username: "Joe" });
+    assert.equal(await spelling(jo.id), "joe@example.com joe");
+
+    const { password } = (await rows("authAccount")).find(({ userId }) => userId === jo.id);
+    const times = { createdAt: app.now, updatedAt: app.now };
+    const names = ["JOEL", "Joey", "joE.b", "joe.B2", "jOel2"];
+    await insertInConsole(app, "authUser", names.map((name) => ({ authId: name, name, email: `${name}@example.Com`, username: name, emailVerified: true, ...times })));
+    await insertInConsole(app, "authAccount", names.map((id) => ({ authId: id, accountId: id, userId: id, providerId: "credential", password, ...times })));
+    assert.equal((await signIn(visitor(), "joel1@example.com", PASSWORD)).status, 401);
+    assert.equal((await visitor().call("/sign-in/username", { username: "Joey", password: PASSWORD })).user.id, "Joey");
+    for (const name of names.toReversed()) assert.equal(await visitor().signIn({ email: `${name}@example.com`, password: PASSWORD }), name);
+    assert.equal(await spelling("JOEL"), "joel@example.com joel");
   });
 
   await t.test("revoking a session ends its watches and tokens", async () => {

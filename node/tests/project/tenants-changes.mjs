@@ -58,6 +58,24 @@ test("changes of a tenant", async (t) => {
     assert.equal(await app.client.partition(partition).action("manage", { id: organizationId, method: "delete" }), "forbidden");
   });
 
+  await t.test("nor can the console", async () => {
+    const { members } = await ann.call("/organization/list-members");
+    const { id } = members.find(({ userId }) => userId === bob.id);
+    for (const [table, authId, row, message] of [
+      ["authUser", ann.id, undefined, /'acme' would have no owner/],
+      ["authUser", bob.id, { authId: "other" }, /authId cannot change/],
+      ["authUser", bob.id, { email: "bob" }, /not an email address/],
+      ["authUser", bob.id, { email: "Ann@example.com" }, /byEmail/],
+      ["authMember", id, { role: "Admin" }, /no role 'Admin'/],
+      ["authMember", id, { userId: "nobody" }, /authId of a row of authUser/],
+      ["authMember", id, { userId: ann.id }, /already a member/],
+    ]) {
+      await assert.rejects(editInConsole(app, table, authId, row), message);
+    }
+    await editInConsole(app, "authMember", id, { role: " member, recruiter" });
+    assert.equal((await bob.call("/organization/get-active-member")).role, "member,recruiter");
+  });
+
   await t.test("an action changes the limits that it names", async () => {
     const admin = (path, body) => fetch(`${app.adminUrl}/v1/admin/${path}`, body && { method: "POST", body: JSON.stringify(body) });
     const change = { storedBytes: 500_000, fileBytes: null };
