@@ -1,5 +1,5 @@
 //! The destinations that actions may connect to: those that are public or on the allow list, and
-//! not on the deny list.
+//! not on the deny list. The node's own networks are not public.
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
@@ -48,6 +48,9 @@ const RESERVED_V6: [Ipv6Net; 4] = [
     v6(0x3fff, 0, 20),
 ];
 const NAT64: Ipv6Net = v6(0x64, 0xff9b, 96);
+/// The prefix length of the IPv6 network that a cloud gives a VPC, and a provider a site. A pod's own
+/// prefix is far longer, and covers no other pod.
+const SITE_PREFIX: u8 = 56;
 /// Domains that exist only inside a cluster or a private network. Their addresses can look public,
 /// as those of IPv6 pods do.
 const PRIVATE_DOMAINS: [&str; 6] = [
@@ -106,9 +109,23 @@ impl Destinations {
 pub struct Policy {
     allowed: Destinations,
     denied: Destinations,
+    own: Destinations,
 }
 
 impl Policy {
+    /// Takes the networks around the node's own addresses for private.
+    #[must_use]
+    pub fn beside(mut self, addresses: impl IntoIterator<Item = IpNet>) -> Self {
+        let network = |address: IpNet| match address {
+            IpNet::V6(v6) => {
+                Ipv6Net::new_assert(v6.addr(), v6.prefix_len().min(SITE_PREFIX)).into()
+            }
+            IpNet::V4(_) => address,
+        };
+        self.own.networks = addresses.into_iter().map(network).collect();
+        self
+    }
+
     /// Sets the deny list, which has the same format as the allow list and takes precedence.
     ///
     /// # Errors
@@ -151,14 +168,19 @@ impl Policy {
                 host()
             ));
         }
-        if is_public(reached) && !names().any(|name| is_private_name(name))
+        let is_own = self.own.has_address(reached);
+        if is_public(reached) && !is_own && !names().any(|name| is_private_name(name))
             || self.allowed.has_address(reached)
             || name.iter().any(|name| self.allowed.has_name(name))
         {
             return Ok(());
         }
+        let what = match is_own && is_public(reached) {
+            true => "in one of this node's own networks",
+            false => "a private, loopback or link-local destination",
+        };
         Err(format!(
-            "{} is a private, loopback or link-local destination; to allow it, add it to \
+            "{} is {what}; to allow it, add it to \
              spec.app.egress.allow or FLOWER_EGRESS_ALLOW",
             host()
         ))
@@ -182,7 +204,7 @@ impl FromStr for Policy {
     fn from_str(list: &str) -> Result<Self, String> {
         Ok(Self {
             allowed: list.parse()?,
-            denied: Destinations::default(),
+            ..Self::default()
         })
     }
 }
@@ -307,6 +329,47 @@ mod tests {
         assert!(check("").unwrap_err().starts_with("mail.shop is a private"));
         assert!(check("*.cluster.local").is_err());
         assert_eq!(check("mail.shop"), Ok(()));
+    }
+
+    #[test]
+    fn the_networks_around_the_nodes_addresses_are_private() {
+        let own = [
+            "2600:1f14:a:b01:c::7/128",
+            "35.1.2.3/24",
+            "2a01:4f8:1::1/48",
+            "::1/128",
+        ];
+        let beside = |list: &str| {
+            let policy: Policy = list.parse().unwrap();
+            policy.beside(own.map(|address| address.parse().unwrap()))
+        };
+        for (address, is_allowed) in [
+            ("2600:1f14:a:b01:c::7", false),
+            ("2600:1f14:a:b01:d::1", false),
+            ("2600:1f14:a:bff::1", false),
+            ("2600:1f14:a:c00::1", true),
+            ("2a01:4f8:1:ff00::1", false),
+            ("2a01:4f8:2::1", true),
+            ("35.1.2.200", false),
+            ("::ffff:35.1.2.200", false),
+            ("64:ff9b::2301:2c8", false),
+            ("35.1.3.1", true),
+            ("2606:4700::1111", true),
+        ] {
+            let address = address.parse().unwrap();
+            let checked = beside("").check(Some("example.com"), None, address);
+            let names_the_cause = checked.map_err(|why| why.contains("own networks"));
+            assert_eq!(
+                names_the_cause,
+                if is_allowed { Ok(()) } else { Err(true) },
+                "{address}"
+            );
+            assert!(
+                beside("2000::/3, 35.0.0.0/8").allows(None, address),
+                "{address}"
+            );
+            assert!(beside("example.com").allows(Some("example.com"), address));
+        }
     }
 
     #[test]

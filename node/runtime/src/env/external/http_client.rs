@@ -13,6 +13,8 @@ use dns_lookup::{AddrInfoHints, SockType};
 use flower_api::egress::Policy;
 use futures::{StreamExt, TryStreamExt};
 use http_body_util::BodyExt;
+use if_addrs::IfAddr;
+use ipnet::IpNet;
 use reqwest::{Certificate, Client, dns};
 use tokio::sync::Mutex;
 
@@ -36,6 +38,8 @@ type CaFile = Option<Result<Vec<u8>, String>>;
 #[derive(Clone)]
 struct Pool {
     client: Client,
+    /// The configured policy, with the node's own networks.
+    policy: Arc<Policy>,
     ca_file: CaFile,
     /// Why the additional CAs are not in use.
     ca_error: Option<String>,
@@ -44,7 +48,7 @@ struct Pool {
 
 pub(super) struct HttpClient {
     env: Env,
-    policy: Arc<Policy>,
+    policy: Policy,
     ca_path: Option<PathBuf>,
     /// For `http` and for `https`, each created on first use.
     pools: [Mutex<Option<Arc<Pool>>>; 2],
@@ -54,7 +58,7 @@ impl HttpClient {
     pub fn new(env: &Env, options: &ActionSettings) -> Self {
         Self {
             env: env.clone(),
-            policy: Arc::new(options.egress.clone()),
+            policy: options.egress.clone(),
             ca_path: options.egress_ca.clone(),
             pools: Default::default(),
         }
@@ -69,11 +73,11 @@ impl HttpClient {
             RequestBody::Stream(chunks) => reqwest::Body::wrap_stream(chunks),
         });
         let request = reqwest::Request::try_from(request).map_err(cause)?;
+        let pool = self.pool(request.url().scheme() == "https").await?;
         let host = request.url().host_str().unwrap_or_default();
         if let Ok(address) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
-            self.policy.check(None, None, address)?;
+            pool.policy.check(None, None, address)?;
         }
-        let pool = self.pool(request.url().scheme() == "https").await?;
         let response = pool.client.execute(request).await.map_err(|error| {
             let why = cause(error);
             let is_untrusted = why.contains("UnknownIssuer") || why.contains("BadSignature");
@@ -121,17 +125,18 @@ impl HttpClient {
 
 impl Pool {
     /// An unusable CA file affects only the servers that need it.
-    fn new(policy: Arc<Policy>, secure: bool, ca_file: CaFile, now: Mono) -> Result<Self, String> {
+    fn new(policy: Policy, secure: bool, ca_file: CaFile, now: Mono) -> Result<Self, String> {
         let cas = ca_file.clone().map(|file| parse_cas(&file?)).transpose();
         let ca_error = cas.as_ref().err().cloned();
         if let Some(why) = &ca_error {
             warn!(why, "cannot use FLOWER_EGRESS_CA_FILE");
         }
+        let policy = Arc::new(policy.beside(own_addresses()));
         let builder = Client::builder()
             .user_agent("flower")
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
-            .dns_resolver(Arc::new(Resolver(policy)))
+            .dns_resolver(Arc::new(Resolver(policy.clone())))
             .pool_idle_timeout(IDLE_TIMEOUT)
             .pool_max_idle_per_host(16);
         let builder = match secure {
@@ -141,11 +146,28 @@ impl Pool {
         };
         Ok(Self {
             client: builder.build().map_err(cause)?,
+            policy,
             ca_file,
             ca_error,
             checked: now,
         })
     }
+}
+
+/// The addresses of this host's interfaces, with their prefix lengths.
+fn own_addresses() -> Vec<IpNet> {
+    let interfaces = if_addrs::get_if_addrs().inspect_err(|why| {
+        warn!(%why, "cannot list this node's addresses; add its networks to FLOWER_EGRESS_DENY");
+    });
+    let address = |interface: if_addrs::Interface| match interface.addr {
+        IfAddr::V4(v4) => IpNet::new(v4.ip.into(), v4.prefixlen).ok(),
+        IfAddr::V6(v6) => IpNet::new(v6.ip.into(), v6.prefixlen).ok(),
+    };
+    interfaces
+        .into_iter()
+        .flatten()
+        .filter_map(address)
+        .collect()
 }
 
 fn parse_cas(pem: &[u8]) -> Result<Vec<Certificate>, String> {
