@@ -1,6 +1,6 @@
 // Types of files. index.d.ts exports them.
 
-import type { Db, Fields, Id, Index, InputOf, ObjectOf, OptionalType, Row, Table, Type, User } from "./index.js";
+import type { CallOptions, Db, Fields, Id, Index, InputOf, ObjectOf, OptionalType, Row, Table, Type, User } from "./index.js";
 
 declare const files_: unique symbol;
 
@@ -55,18 +55,18 @@ export function files<
     /** Further fields of the row, which an upload provides. */
     fields?: F;
     indexes?: Indexes;
-    /** A time field. The file is deleted soon after that time. */
+    /** A time field. The file is not served after that time, and is deleted soon. */
     expires?: keyof F & string;
   },
 ): Files<Name, F, Indexes>;
 
-/** The methods of an action's `ctx` for files. They act as the service, so no rule applies. */
+/** The methods of an action's `ctx` for files. A kind's `upload` or `read` rule, if it has one, applies to the action's caller. */
 export interface FileMethods {
   /** Stores a new file and returns its id. In a scheduled action, wrap it in `ctx.step` so that retries skip it. */
   writeFile<Name extends string, F extends Fields>(
     kind: { readonly name: Name } & FileTable<F>,
     body: Exclude<RequestInit["body"], null | undefined> | Request | Response,
-    options?: {
+    options?: Pick<CallOptions, "as"> & {
       /** That of a `File` by default. */
       name?: string;
       /** That of a blob, a request or a response by default. */
@@ -78,11 +78,11 @@ export interface FileMethods {
   readFile(
     kind: FileTable,
     id: string,
-    options?: {
+    options?: Pick<CallOptions, "as"> & {
       /** The bytes from `start` up to, but not including, `end`; or a `Range` header. */
       range?: { start?: number; end?: number } | string | null;
     },
   ): Promise<Response | null>;
-  /** A URL with which anyone can read the file, for an hour by default; null if there is no such file. */
-  fileUrl(kind: FileTable, id: string, options?: { expiresInMs?: number; download?: boolean }): Promise<string | null>;
+  /** A URL with which anyone can read the file as that caller, for an hour by default; null if there is no such file. */
+  fileUrl(kind: FileTable, id: string, options?: Pick<CallOptions, "as"> & { expiresInMs?: number; download?: boolean }): Promise<string | null>;
 }

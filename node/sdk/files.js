@@ -51,7 +51,7 @@ export function fileDeclaration({ t, table, refuseUnknown, register }) {
     const lowercase = /** @type {string[] | undefined} */ (types)?.map((type) => type.toLowerCase());
     const spec = { maxBytes, types: lowercase, upload: allowOf("upload"), read: allowOf("read") };
     const declared = table(name, { ...own, ...fields }, tableOptions);
-    register({ name, spec, upload, read });
+    register({ name, spec, upload, read, expires: options.expires });
     return declared;
   };
 }

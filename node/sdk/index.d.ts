@@ -480,14 +480,14 @@ export type Tx = {
   readonly now: number;
   /** A random number in [0, 1), generated from the mutation's seed. */
   random(): number;
-  /** A random UUID, generated from the mutation's seed. */
+  /** A random UUID, from the same secure generator as `crypto`. */
   uuid(): string;
 } & SchemaWritableTables &
   SchemaValues;
 
 /** The signature of a query or mutation. */
 export interface Definition<A extends Fields, R> {
-  /** Argument types. If omitted, any JSON object is accepted. */
+  /** Argument types. If omitted, a function with `allow` takes none, and any other takes any JSON object. */
   args?: A;
   /** Result type. If omitted, any JSON value may be returned. */
   returns?: Type<R>;
@@ -551,12 +551,14 @@ export type StepResult<R> = R extends { toJSON(): infer J } ? J : R extends stri
 export interface CallOptions {
   /** Another partition, which needs `managesPartitions`. */
   partition?: string;
-  /** The user whose access rules apply; null for an anonymous caller. */
+  /** The user whose access rules apply, in place of the action's caller; null for an anonymous caller. */
   as?: Caller | { id: string; claims?: Record<string, unknown> } | null;
 }
 
-/** The context of an action or an endpoint. Without `as`, its calls run as the service, so no `allow` rule applies to them. */
+/** The context of an action or an endpoint. Its calls run as its caller, except those of internal functions. */
 export interface Context extends FileMethods {
+  /** The options with which a call runs as the service, so that no rule applies. Pass them, or spread them into others. */
+  readonly asService: { readonly as: Caller };
   /** The caller of an action. It is `service` for a scheduled one, and `anonymous` in an endpoint. */
   readonly caller: Caller;
   readonly partition: string;

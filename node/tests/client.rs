@@ -127,6 +127,11 @@ fn end_users_are_authenticated_and_isolated() {
 }
 
 #[test]
+fn every_caller_may_do_what_the_manual_says() {
+    cluster_script("who-may.mjs");
+}
+
+#[test]
 fn named_tokens_have_roles_and_are_audited() {
     cluster_script("roles.mjs");
 }

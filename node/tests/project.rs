@@ -83,6 +83,17 @@ fn nodes_give_memory_back() {
 }
 
 #[test]
+fn mistakes_in_an_application_give_nobody_access() {
+    node_test("access.mjs");
+}
+
+#[test]
+#[ignore = "needs the history of the repository; runs with --all"]
+fn users_sign_in_to_an_application_that_was_not_upgraded() {
+    node_test("old-logins.mjs");
+}
+
+#[test]
 fn actions_work_on_one_node() {
     node_test("actions.mjs");
 }

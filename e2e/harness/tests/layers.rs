@@ -15,7 +15,7 @@ const CRATES: &[(&str, &str)] = &[
     (
         "node/engine/src",
         "admin sequencer partition js jobs derived txn deploy data fair problem limits error \
-         log_scope",
+         log_scope sealing",
     ),
     ("node/runtime/src", "shares net env memory host config log"),
     (

@@ -64,8 +64,8 @@ pub struct Invocation {
     pub caller: Caller,
     /// Whether the caller has a named token that is limited to some partitions.
     pub is_confined: bool,
-    /// The issue time of the caller's token.
-    pub issued_ms: Option<u64>,
+    /// The token of an end user.
+    pub user: Option<Arc<User>>,
     /// Separates the idempotency keys of different callers.
     pub subject: String,
     /// JSON of the arguments, or of the request.

@@ -12,7 +12,10 @@ use flower_engine::{
     js::action::{Failed, Redactor},
     partition::catalog::{State, Tenancy},
 };
-use flower_group::workers::{Assignment, Isolates, Placement, StepRequest, Ticket};
+use flower_group::{
+    users::User,
+    workers::{Assignment, Isolates, Placement, StepRequest, Ticket},
+};
 use flower_runtime::env::Mono;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -39,8 +42,8 @@ pub(crate) struct Context {
     pub streams: Streams,
     /// Lines for the log of calls.
     pub warnings: Mutex<Vec<Line>>,
-    /// The issue time of the oldest user token that it has been given.
-    pub issued_ms: Mutex<Option<u64>>,
+    /// The user tokens that it has been given.
+    pub tokens: Mutex<Vec<Arc<User>>>,
     /// The epoch of its partition when it started.
     epoch: Option<u64>,
     manages_partitions: bool,
@@ -84,7 +87,7 @@ impl Context {
             link: link.clone(),
             streams,
             warnings: Mutex::default(),
-            issued_ms: Mutex::new(call.issued_ms),
+            tokens: Mutex::new(Vec::from_iter(call.user.clone())),
             manages_partitions: declared.manages_partitions,
             deadline,
             fetches: Semaphore::new(CONCURRENCY),
@@ -95,6 +98,12 @@ impl Context {
     /// The end of its time limit, which excludes waiting for memory.
     pub fn deadline(&self) -> Mono {
         self.deadline + self.memory.waited()
+    }
+
+    /// The issue time of the oldest user token that it has been given.
+    pub fn issued_ms(&self) -> Option<u64> {
+        let tokens = self.tokens.lock();
+        tokens.iter().filter_map(|user| user.issued_ms).min()
     }
 
     /// Awaits `future`; `None` once the time limit has passed.

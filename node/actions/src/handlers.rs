@@ -82,8 +82,7 @@ impl Context {
         let Some(user) = self.actions.gateway.user(header, partition).await? else {
             return Ok(Value::Null);
         };
-        let mut oldest = self.issued_ms.lock();
-        *oldest = oldest.iter().copied().chain(user.issued_ms).min();
+        self.tokens.lock().push(user.clone());
         Ok(json!(user.claims))
     }
 

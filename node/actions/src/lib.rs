@@ -21,6 +21,7 @@ mod fetch;
 mod handlers;
 mod memory;
 mod passwords;
+mod principal;
 mod problems;
 mod run;
 mod scheduled;

@@ -124,7 +124,10 @@ impl Actions {
             .as_ref()
             .err()
             .and_then(|failed| failed.thrown.clone());
-        if let Some(problem) = problem.as_ref().filter(|problem| problem.status >= 500) {
+        if let Some(problem) = problem
+            .as_ref()
+            .filter(|problem| problem.status >= 500 || report.thrown.is_some())
+        {
             let _span = call.scope.clone().run(LogScope::enter);
             let why = report.thrown.as_ref().unwrap_or(&problem.detail);
             tracing::warn!(target: "app", function = call.name, "{}", why.trim_end());
@@ -181,6 +184,11 @@ impl Actions {
         let (group, deployment) = (&self.node.group, self.deployment(&call.partition)?);
         let manifest = &deployment.manifest;
         let declared = call.declaration(&deployment)?;
+        if call.caller.is_end_user() {
+            let view = call.partition.view(group.consensus.view());
+            let outdated = group.stored(deploy::outdated_rules(&*view))?;
+            outdated.map_or(Ok(()), |problem| Err(Box::new(problem)))?;
+        }
         let variables = group.variables(&variables::declarations(manifest)).await;
         let start = Start {
             name: &call.name,

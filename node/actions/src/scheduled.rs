@@ -181,7 +181,7 @@ impl Actions {
             endpoint: false,
             caller: Caller::Admin,
             is_confined: false,
-            issued_ms: None,
+            user: None,
             subject: String::new(),
             input: message.body.get().to_owned(),
             job: Some(Attempt {

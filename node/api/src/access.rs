@@ -37,7 +37,7 @@ pub enum Caller {
 pub enum Allow {
     /// Signed-in users and anonymous callers.
     Anyone,
-    /// Signed-in users.
+    /// Signed-in users, except guests.
     Users,
     /// Signed-in users whom the function's rule accepts.
     Rule,
@@ -50,6 +50,16 @@ impl Caller {
             Self::User(claims) => Some(claims),
             _ => None,
         }
+    }
+
+    /// Whether the access rules apply to it.
+    pub fn is_end_user(&self) -> bool {
+        !matches!(self, Self::Service | Self::Admin | Self::Action)
+    }
+
+    /// Whether it is a [guest](is_guest).
+    pub fn is_guest(&self) -> bool {
+        self.claims().is_some_and(is_guest)
     }
 
     /// The error for a call that the declaration forbids. End users cannot tell a missing
@@ -67,12 +77,25 @@ impl Caller {
             (Self::Anonymous, _) => Some(unauthenticated(format!(
                 "no function '{name:.64}' allows anonymous callers; send a token in the header 'Authorization: Bearer <token>'"
             ))),
+            (_, Some(Allow::Users)) if self.is_guest() => Some(forbidden(format!(
+                "'{name:.64}' is for users who have signed up; to admit guests too, declare a rule such as `allow: () => true`"
+            ))),
             (Self::User(_) | Self::AnyUser, Some(Allow::Users | Allow::Rule)) => None,
             (Self::User(_) | Self::AnyUser, None) => Some(forbidden(format!(
                 "no function '{name:.64}' allows end users; check the name, and declare `allow` on the function"
             ))),
         }
     }
+}
+
+/// Whether claims are those of a visitor who has a token without having signed up. Flower's logins
+/// and Supabase say so in one way, and Firebase in another.
+pub fn is_guest(claims: &str) -> bool {
+    // Every call asks this, and few tokens need to be parsed.
+    claims.contains("anonymous")
+        && crate::plain::value(claims).is_ok_and(|claims| {
+            claims["is_anonymous"] == true || claims["firebase"]["sign_in_provider"] == "anonymous"
+        })
 }
 
 /// The error `forbidden`.

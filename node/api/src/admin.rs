@@ -88,7 +88,8 @@ pub struct Preconditions {
     pub configuration: Option<ConfigVersion>,
     /// For a deployment: the last one that the caller saw
     /// ([`newest`](crate::report::DeploymentInfo::newest)). The call never replaces a later
-    /// deployment, however long it is delayed.
+    /// deployment, however long it is delayed. For an import into `_`: the active one, which it may
+    /// replace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deployment: Option<Revision>,
     /// The FlowerCluster's uid; empty for calls from the CLI.
@@ -280,6 +281,8 @@ pub mod code {
     pub const NOT_CAUGHT_UP: &str = "not-caught-up";
     /// The bundle was refused.
     pub const BAD_BUNDLE: &str = "bad-bundle";
+    /// An import into `_` would replace the cluster's application, and its caller has not accepted that.
+    pub const REPLACES_APPLICATION: &str = "replaces-application";
     /// An import requires an empty database, but there are rows or receipts.
     pub const NOT_EMPTY: &str = "not-empty";
     /// The export is malformed or does not match its application.

@@ -85,6 +85,7 @@ table! {
     NOT_LEADER_CONFLICT = admin::NOT_LEADER, 409, "Not the leader";
     PARTITION_CONFLICT = partitions::CONFLICT, 409, "Conflict";
     PARTITIONS_REJECTED = partitions::REJECTED, 409, "Deployment rejected";
+    REPLACES_APPLICATION = admin::REPLACES_APPLICATION, 409, "The import would replace the application";
     ROW_REFERENCED = wire::ROW_REFERENCED, 409, "Row is referenced";
     STALE_CONFIGURATION = admin::STALE_CONFIGURATION, 409, "The configuration has changed";
     STALE_DEPLOYMENT = admin::STALE_DEPLOYMENT, 409, "Stale deployment request";

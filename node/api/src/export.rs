@@ -23,6 +23,15 @@ pub const FORMAT: u32 = 1;
 /// in one log entry.
 pub const PAGE_BYTES: usize = 256 << 10;
 
+/// The error for an export with the bundle `exported`, which would take the place of `active`.
+pub fn replaces_application(active: &str, exported: &str) -> Problem {
+    crate::errors::REPLACES_APPLICATION.problem(format!(
+        "the export has another application ({exported:.12}) than the cluster ({active:.12}), and \
+         would bring back its code and access rules for all partitions; nothing was written. To \
+         accept that, add --replace-application, and deploy yours again afterwards"
+    ))
+}
+
 /// One line.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -91,7 +91,7 @@ pub(crate) fn inspect_bundle(source: &str, limits: &CallLimits) -> Option<(Manif
     Some((manifest, found))
 }
 
-/// One line for each function or derived value that would always fail.
+/// One line for each function or derived value that would fail, and each check that would always pass.
 pub(crate) fn errors(found: &LintReport) -> Vec<String> {
     let misuses = found.misuses.iter().map(|misuse| {
         let line = misuse
@@ -100,12 +100,11 @@ pub(crate) fn errors(found: &LintReport) -> Vec<String> {
         let (name, line) = (&misuse.derived, line.unwrap_or_default());
         format!("error: derived value {name}{line}: {}", misuse.what)
     });
-    let missing = found.missing.iter();
-    let missing = missing.map(|missing| {
-        let place = lint::location(missing.file.as_deref(), missing.line);
-        format!("error: {place}: {}", missing.what)
-    });
-    misuses.chain(missing).collect()
+    let others = [&found.missing, &found.refused, &found.always_passing];
+    let others = others.into_iter().flatten();
+    misuses
+        .chain(others.map(|finding| format!("error: {finding}")))
+        .collect()
 }
 
 /// A human-readable summary of a deployment.

@@ -24,12 +24,14 @@ use super::{AdminTarget, Failure, Output, bundle, print};
 #[derive(Debug, Args)]
 pub(super) struct CheckArgs {
     /// The application's JavaScript or TypeScript entry module; - for a bundle on standard input.
-    app: PathBuf,
+    #[arg(required_unless_present = "deployed")]
+    app: Option<PathBuf>,
     /// If the check passes, write the bundle to this file, for a ConfigMap or `kubectl flower deploy`.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", requires = "app")]
     emit: Option<PathBuf>,
     /// Compare with the deployed application, predict the growth of the stored data, and exit with 3
-    /// if a change can lose data. Without this flag, no node is contacted.
+    /// if a change can lose data. Without an application, check the deployed one. Without this flag, no
+    /// node is contacted.
     #[arg(long)]
     deployed: bool,
     #[command(flatten)]
@@ -80,16 +82,14 @@ struct Comparison {
 }
 
 pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure> {
-    let source = bundle::given(&args.app).map_err(Failure::here)?;
+    let (source, origin) = match &args.app {
+        Some(app) => (bundle::given(app).map_err(Failure::here)?, js::Origin::New),
+        None => (deployed_source(&args.at).await?, js::Origin::Stored),
+    };
     let limits = CallLimits::default();
     let (reload_warning, manifest) = {
-        let inspected = js::inspect(
-            &source,
-            &limits.engine(),
-            &js::Deadline::never(),
-            js::Origin::New,
-        )
-        .map_err(|why| Failure::here(why.to_string()))?;
+        let inspected = js::inspect(&source, &limits.engine(), &js::Deadline::never(), origin)
+            .map_err(|why| Failure::here(why.to_string()))?;
         (inspected.reload_warning(), inspected.manifest)
     };
     let deployment = Deployment::fresh(&source, manifest.clone());
@@ -98,7 +98,7 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
         .map_err(|why| Failure::here(why.to_string()))?;
     let found = lint::run(&source, &manifest, &limits.engine())
         .map_err(|why| Failure::here(why.to_string()))?;
-    let against = match args.deployed {
+    let against = match args.deployed && args.app.is_some() {
         true => Some(differences(&args.at, &source, &manifest).await?),
         false => None,
     };
@@ -117,8 +117,9 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
         against,
     };
     let losses = report.against.as_ref().map_or(0, Comparison::losses);
-    if let (Some(file), 0, None) = (&args.emit, losses, wrong(&report.found)) {
-        emit(&args.app, &source, file).map_err(Failure::here)?;
+    if let (Some(app), Some(file), 0, None) = (&args.app, &args.emit, losses, wrong(&report.found))
+    {
+        emit(app, &source, file).map_err(Failure::here)?;
     }
     match output {
         Output::Json => print::json(&report)?,
@@ -135,6 +136,12 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
              rows do not match the new schema"
         ))),
     }
+}
+
+async fn deployed_source(at: &AdminTarget) -> Result<String, Failure> {
+    let (client, at) = at.client()?;
+    let source = requests::GetSource.send(&client, &at, &()).await?;
+    source.ok_or_else(|| Failure::here("nothing is deployed yet; name the application to check"))
 }
 
 fn packages(source: &str) -> Vec<Package> {
@@ -166,11 +173,20 @@ fn emit(app: &Path, source: &str, file: &Path) -> Result<(), String> {
 
 /// The reason why the bundle would fail regardless of the current deployment, if any.
 fn wrong(found: &LintReport) -> Option<&'static str> {
-    match (&found.misuses[..], &found.missing[..]) {
-        ([], []) => None,
-        ([], _) => Some("functions read undeclared tables or indexes"),
-        _ => Some("derived values use forbidden operations and would fail"),
-    }
+    let reasons = [
+        (
+            found.misuses.len(),
+            "derived values use forbidden operations and would fail",
+        ),
+        (
+            found.missing.len(),
+            "functions read undeclared tables or indexes",
+        ),
+        (found.always_passing.len(), "checks would always pass"),
+        (found.refused.len(), "calls would be refused"),
+    ];
+    let mut reasons = reasons.into_iter();
+    reasons.find_map(|(count, why)| (count > 0).then_some(why))
 }
 
 impl Comparison {
@@ -302,6 +318,9 @@ fn print_found(found: &LintReport) {
             place.text,
             place.table
         ));
+    }
+    for note in &found.access_notes {
+        print::line(format_args!("  note: {note}"));
     }
     for advice in &found.advice {
         print::line(format_args!("  {advice}"));

@@ -64,7 +64,11 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
     for error in looked.iter().flat_map(|(_, found)| bundle::errors(found)) {
         print::error_line(format_args!("{}: {error}", app.display()));
     }
-    if let Some((manifest, _)) = &looked {
+    if let Some((manifest, found)) = &looked {
+        if !found.always_passing.is_empty() {
+            let why = "nothing was deployed, because a check would always pass";
+            return Err(Failure::here(why));
+        }
         crate::versions::warn_of_edits(&client, &at, &call.source, manifest).await;
         show_growth(&client, &at, &call.source, manifest).await;
     }

@@ -16,8 +16,8 @@ use clap::Args;
 use flower_api::request::Request;
 use flower_api::requests;
 use flower_api::{
-    PartitionId,
-    admin::Endpoint,
+    PartitionId, Revision,
+    admin::{ActiveDeployment, Endpoint, Preconditions},
     export::{Import, Imported, PAGE_BYTES, Step},
     wire::code,
 };
@@ -28,7 +28,6 @@ use serde::Serialize;
 use super::{
     Failure, Output, PartitionTarget,
     admin_client::AdminClient,
-    bundle,
     expiry::ExpiryGuard,
     export::{
         Summary,
@@ -54,6 +53,10 @@ pub(super) struct ImportArgs {
     /// Timeout for each import step, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     timeout: u64,
+    /// Let an export that goes into the default partition replace the cluster's application, with
+    /// its access rules.
+    #[arg(long, conflicts_with = "table")]
+    replace_application: bool,
     #[command(flatten)]
     expiry: ExpiryGuard,
     #[command(flatten)]
@@ -80,7 +83,8 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
     let unchanged = Unchanged::since_now(&file).map_err(|why| bad(&args.file, why))?;
     let whole = look(&args.file, &mut file)?;
     let (client, at) = args.at.client()?;
-    let sender = Sender {
+    let mut sender = Sender {
+        replaces: None,
         client,
         at,
         import: whole.end.sha256.clone(),
@@ -88,35 +92,21 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
         retry_limit: Duration::from_secs(args.timeout),
         bar: ProgressBar::new_spinner().with_style(style()),
     };
-    let (client, at, partition) = (&sender.client, &sender.at, args.at.partition());
-    let expiry = expired::warning(&sender, &partition, &args.file, &file).await?;
+    let partition = args.at.partition();
+    let bundle = application::read_bundle(&file).map_err(|error| bad(&args.file, error))?;
+    let mut before = None;
+    if let Some(bundle) = bundle.as_ref().filter(|_| partition == PartitionId::ROOT) {
+        before = application::replaced(&sender, bundle, args.replace_application).await?;
+        sender.replaces = before.as_ref().map(|active| active.revision);
+    }
+    let (client, at) = (&sender.client, &sender.at);
+    let expiry = expired::warning(&sender, &partition, bundle, &args.file, &file).await?;
     args.expiry.check(expiry.as_deref())?;
-    let before = requests::GetDeployment
-        .send(client, at, &())
-        .await
-        .ok()
-        .flatten();
     sender.send_all(&args.file, file, &whole).await?;
     let unordered = application::unordered_migrations(client, at).await;
     sender.step(&Step::Finish(whole.end.counts), "").await?;
     sender.bar.finish_and_clear();
-    let imported = requests::GetDeployment
-        .send(client, at, &())
-        .await
-        .ok()
-        .flatten();
-    let files = match imported.is_none_or(|active| active.manifest.files.is_empty()) {
-        true => None,
-        false => crate::files::after_import(client, at, &partition).await,
-    };
-    let warning = if partition == PartitionId::ROOT {
-        application::after_root_import(client, at, before.map(|active| active.hash)).await
-    } else {
-        let switch = application::after_named_import(client, at, &partition, sender.retry_limit);
-        let warning = progress::with_spinner("deploying the cluster's application", switch).await;
-        application::join(warning, unordered)
-    };
-    let warning = application::join(warning, files);
+    let warning = after_import(&sender, &partition, before, unordered).await;
     if let Some(warning) = &warning {
         print::error_line(format_args!("warning: {warning}"));
     }
@@ -132,6 +122,33 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
         Output::Json => print::json(&ImportReport { summary, warning }),
         Output::Text => summary.show("imported", output),
     }
+}
+
+/// Waits for a named partition to catch up, and returns the warnings about the result.
+async fn after_import(
+    sender: &Sender,
+    partition: &str,
+    replaced: Option<ActiveDeployment>,
+    unordered: Option<String>,
+) -> Option<String> {
+    let (client, at) = (&sender.client, &sender.at);
+    let imported = requests::GetDeployment.send(client, at, &()).await;
+    let files = match imported
+        .ok()
+        .flatten()
+        .is_none_or(|active| active.manifest.files.is_empty())
+    {
+        true => None,
+        false => crate::files::after_import(client, at, partition).await,
+    };
+    let warning = if partition == PartitionId::ROOT {
+        application::after_root_import(client, at, replaced.map(|active| active.hash)).await
+    } else {
+        let switch = application::after_named_import(client, at, partition, sender.retry_limit);
+        let warning = progress::with_spinner("deploying the cluster's application", switch).await;
+        application::join(warning, unordered)
+    };
+    application::join(warning, files)
 }
 
 #[derive(Serialize)]
@@ -196,6 +213,8 @@ struct Sender {
     client: AdminClient,
     at: Endpoint,
     import: String,
+    /// The deployment that the user lets it replace.
+    replaces: Option<Revision>,
     unchanged: Unchanged,
     retry_limit: Duration,
     bar: ProgressBar,
@@ -332,7 +351,10 @@ impl Sender {
     /// Runs one step, retrying transient errors.
     async fn step(&self, step: &Step, lines: &str) -> Result<Imported, Failure> {
         let call = Import {
-            fence: bundle::no_preconditions(),
+            fence: Preconditions {
+                deployment: self.replaces,
+                ..Preconditions::default()
+            },
             import: self.import.clone(),
             step: step.clone(),
         };

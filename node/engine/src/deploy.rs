@@ -4,8 +4,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::{
-    Revision,
+    Revision, errors,
     manifest::{Manifest, Table},
+    wire::Problem,
 };
 
 use crate::{
@@ -219,6 +220,19 @@ pub fn is_catching_up(view: &dyn View) -> Result<bool, ViewError> {
     };
     let hashes = String::from_utf8_lossy(&hashes);
     Ok(active(view)?.is_some_and(|(hash, ..)| hashes.contains(&hash)))
+}
+
+/// The error for end users while a named partition runs the application that came with its data. That
+/// may lack an access rule which the cluster's has.
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn outdated_rules(view: &dyn View) -> Result<Option<Problem>, ViewError> {
+    let is_outdated = view.is_named_partition()
+        && (view.get(Space::Meta, meta::IMPORTING)?.is_some() || is_catching_up(view)?);
+    let detail = "the partition is being restored or imported, and serves end users once it runs \
+                  the cluster's application; if this lasts, see `flower partition list`";
+    Ok(is_outdated.then(|| errors::PARTITION_BUSY.problem(detail).retryable()))
 }
 
 /// Whether this bundle is active or is being backfilled.

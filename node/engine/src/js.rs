@@ -2,6 +2,7 @@
 //! against a view under limits. It holds no application state and has no clock.
 
 pub mod action;
+mod async_calls;
 pub mod attachments;
 mod builtin;
 mod bundle;
@@ -39,8 +40,8 @@ pub use bundle::Origin;
 pub use console::emit_held;
 pub use globals::multipart;
 pub use isolate::Isolate;
-pub(crate) use isolate::Loaded;
 pub use isolate::{Inspection, inspect};
+pub(crate) use isolate::{Loaded, Texts};
 
 #[cfg(test)]
 mod tests;

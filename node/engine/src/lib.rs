@@ -22,6 +22,7 @@ pub mod limits;
 mod log_scope;
 pub mod partition;
 mod problem;
+pub mod sealing;
 pub mod sequencer;
 pub mod txn;
 

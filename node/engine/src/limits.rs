@@ -179,7 +179,7 @@ pub struct Stamp {
     pub now_ms: u64,
     /// The revision that a mutation writes, or that a query reads.
     pub revision: Revision,
-    /// Seed of `tx.random()` and `tx.uuid()`.
+    /// Seed of `tx.random()` and `Math.random()`.
     pub seed: u64,
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod derived;
 mod files;
 pub(crate) mod indexes;
 pub mod memory;
+pub mod paging;
 pub mod receipt;
 pub(crate) mod references;
 pub(crate) mod search;

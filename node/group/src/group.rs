@@ -2,6 +2,7 @@
 //! involves no other group. Work on a single partition goes through a [`Tenant`].
 
 pub mod clock;
+mod cursors;
 mod explain;
 mod export;
 mod footprint;
@@ -44,6 +45,7 @@ use crate::{
     metrics::{FileMetrics, Metrics},
     quota::Gate,
     read::{Reader, query::Queries, watch},
+    users::tokens::Tokens,
     workers::{ActionWorkers, Workers, problems::unreadable},
     write::{
         Writer, WriterParts, backfill::Builder, relay, route::Router, scheduler::Scheduler, unknown,
@@ -96,9 +98,11 @@ impl Group {
         settings: ServeSettings,
         name: &str,
         metrics: &Arc<Metrics>,
+        tokens: Arc<Tokens>,
     ) -> Self {
         let workers = Workers::new(env, settings.limits, settings.workers, settings.queue);
         workers.set_error_details(settings.error_details);
+        workers.set_cursor_secrets(&tokens.peer_secrets());
         let tracer = Tracer::start(env, &settings.traces, name);
         workers.observer().start(name, metrics, tracer);
         let agreed_time = Env {
@@ -126,6 +130,8 @@ impl Group {
         let bounds = watch::bounds(&settings.watches);
         let cache_bytes = settings.query_cache_bytes;
         let queries = Queries::new(env, consensus, &workers, cache_bytes, bounds);
+        let keys = cursors::follow_secrets(env.clone(), tokens, workers.clone(), queries.clone());
+        env.tasks.spawn("cursor keys", keys);
         let forwarder = Forwarder::new(env, settings.response_bytes() as usize);
         let router = Router::new(env, consensus, writer, forwarder);
         relay::serve(env, consensus, &router, settings.unread_bytes);

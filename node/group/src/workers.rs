@@ -202,6 +202,14 @@ impl Workers {
         }
     }
 
+    /// Sets the secrets from which the keys of cursors are derived.
+    pub(crate) fn set_cursor_secrets(&self, secrets: &[Arc<str>]) {
+        // Each worker has its own, because it counts a reference to them in every call.
+        for state in &self.0.states {
+            *state.cursor_keys.lock() = flower_engine::txn::paging::CursorKeys::new(secrets);
+        }
+    }
+
     /// The load of each partition.
     pub fn meters(&self) -> &Meters {
         &self.0.meters

@@ -1,9 +1,20 @@
 //! The QuickJS that rquickjs calls. `build.rs` compiles it with the files in `patches`, and links it
 //! in place of the copy in rquickjs-sys. This file declares the functions that the patches add.
 
-use std::ffi::{c_char, c_int};
+use std::ffi::{c_char, c_int, c_void};
 
-use rquickjs_sys::{JSContext, JSRuntime};
+use rquickjs_sys::{JSAtom, JSContext, JSRuntime};
+
+/// Gets a position in a script: that of an async function that is about to be called, or that of a
+/// call whose result is a condition. Returns -1 after throwing, and otherwise 0.
+pub type AsyncCallHandler = unsafe extern "C" fn(
+    context: *mut JSContext,
+    opaque: *mut c_void,
+    file: JSAtom,
+    line: c_int,
+    column: c_int,
+    is_condition: bool,
+) -> c_int;
 
 unsafe extern "C" {
     /// Makes the existing values immortal, and keeps later ones on other pages. Call it once, while
@@ -21,6 +32,13 @@ unsafe extern "C" {
         script: *const c_char,
         wrappers: *const c_char,
     ) -> c_int;
+
+    /// Sets the function that precedes each call of an async function.
+    pub fn JS_SetAsyncCallHandler(
+        runtime: *mut JSRuntime,
+        handler: AsyncCallHandler,
+        opaque: *mut c_void,
+    );
 }
 
 #[cfg(test)]

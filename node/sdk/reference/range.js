@@ -27,6 +27,7 @@ function matcher(fields, where, name) {
       const at = tests.length;
       if (isOps(wanted)) {
         open = false;
+        if (Object.keys(wanted).length === 0) throw new TypeError(`${name}: '${field}' is an empty object`);
         for (const op of Object.keys(wanted)) {
           if (OPS[op] === undefined) throw new TypeError(`${name}: '${field}' does not know '${op}'`);
           tests.push((sort) => OPS[op](sort[at], wanted[op]));

@@ -10,7 +10,7 @@ export const save = mutation({ args: edit, allow: "users", errors: { empty: 422 
   tx.edits.insert(row);
   return row.text;
 });
-export const history = query({ allow: "users" }, (db, { doc }) => Array.from(db.edits.byDoc.range({ doc }), ({ text }) => text));
+export const history = query({ args: { doc: t.text() }, allow: "users" }, (db, { doc }) => Array.from(db.edits.byDoc.range({ doc }), ({ text }) => text));
 export const me = query({ allow: "users" }, (db) => db.caller.id);
 
 // The range of `selected` depends on a row.

@@ -26,7 +26,7 @@ files("photos", { maxBytes: 20_000_000, upload: "users", read: "users" });
 files("logos", { maxBytes: 100, read: "anyone" });
 files("ruled", { maxBytes: 100, upload: (caller, file) => fail(file) });
 
-const open = { allow: "anyone" };
+const open = { args: { name: t.text().optional(), suffix: t.text().optional(), read: t.bool().optional() }, allow: "anyone" };
 export const book = mutation(open, (tx, { name = "Error", read }) => {
   const id = tx.bookings.insert({ name });
   return read ? tx.get(booked, { id }) : id;

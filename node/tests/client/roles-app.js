@@ -8,7 +8,7 @@ files("scans", { maxBytes: 1_000, upload: "users", read: "users" });
 
 export const list = query({ allow: "users" }, (db) => db.authors.range().all());
 export const sessions = query({ internal: true }, (db) => db.authSession.range().all());
-export const add = mutation({ allow: "users" }, (tx, { name = "Ada" }) => tx.authors.insert({ name }));
+export const add = mutation({ args: { name: t.text().optional() }, allow: "users" }, (tx, { name = "Ada" }) => tx.authors.insert({ name }));
 export const signIn = mutation((tx) => tx.authSession.insert({ token: "private-session" }));
 export const addLater = action({ allow: "users" }, (ctx) => ctx.mutation(add, {}));
 export const tenants = action({ managesPartitions: true }, (ctx) => ctx.listPartitions());

@@ -17,9 +17,9 @@ export const turning = query({ allow: "users" }, (db) => {
     return "caught";
   }
 });
-export const add = mutation({ allow: "users" }, (tx, { text }) => tx.notes.insert({ owner: tx.caller.id, text }));
+export const add = mutation({ args: { text: t.text() }, allow: "users" }, (tx, { text }) => tx.notes.insert({ owner: tx.caller.id, text }));
 export const review = query(
-  { allow: (caller, { user }) => caller.claims.role === "editor" || caller.id === user },
+  { args: { user: t.text() }, allow: (caller, { user }) => caller.claims.role === "editor" || caller.id === user },
   (db, { user }) => own(db, user),
 );
 export const truthy = mutation({ allow: () => "yes" }, () => 1);

@@ -28,7 +28,7 @@ export const forNobody = action({ internal: true }, whoami);
 
 export const markAndRead = action({ args, allow: "users", errors: { refused: 409 } }, async (ctx, { tag }) => [
   await ctx.mutation(markInternally, { tag }),
-  await ctx.query(marks, { tag }),
+  await ctx.query(marks, { tag }, ctx.asService),
 ]);
 
 export const markIfOpen = mutation({ internal: true, errors: { closed: 409 } }, (tx) => {
@@ -79,10 +79,10 @@ export const job = query((db, { tag }) => deliver.get(db, tag));
 
 async function signUp(ctx, { team }) {
   const isNew = await ctx.createPartition(team, { quota: { watches: 7 } });
-  if (isNew) await ctx.mutation(mark, { tag: "owner" }, { partition: team });
+  if (isNew) await ctx.mutation(mark, { tag: "owner" }, { ...ctx.asService, partition: team });
   return isNew;
 }
-export const signUpWithRight = action({ allow: "users", managesPartitions: true }, signUp);
+export const signUpWithRight = action({ args: { team: t.text() }, allow: "users", managesPartitions: true }, signUp);
 export const signUpWithoutRight = action((ctx, given) => signUp(ctx, given).catch(({ name, code }) => [name, code]));
 export const peek = action((ctx, { partition }) => ctx.query(marks, { tag: "owner" }, { partition }).catch(({ code }) => code));
 
@@ -96,7 +96,7 @@ export const echo = endpoint(async (ctx, request) => {
 });
 export const page = endpoint(() => new Response("<script>1</script>", { headers: { "content-type": "text/html" } }));
 export const sized = endpoint((_, { method }) => new Response(method === "HEAD" ? null : "abc", { headers: { "content-length": "7" } }));
-export const hook = endpoint(async (ctx, request) => Response.json(await ctx.mutation(mark, { tag: "hook" }, { key: await request.text() })));
+export const hook = endpoint(async (ctx, request) => Response.json(await ctx.mutation(mark, { tag: "hook" }, { ...ctx.asService, key: await request.text() })));
 export const broken = endpoint(() => {
   throw new Error("broken on purpose");
 });

@@ -31,6 +31,7 @@ export async function startDev(t, source, { replicas = 1, groups = 1, data, port
     ...commands(t, files.path(""), adminUrl),
     stop: dev.stop,
     write: files.write,
+    read: files.read,
     /** Ends a single node without waiting for its calls. */
     kill: () => dev.child.kill("SIGKILL") && dev.closed,
     /** What the nodes have logged. */

@@ -333,7 +333,7 @@ await test("file rules and the queries of actions share no module state between 
     const isAda = (caller) => (first ??= caller.id) === "ada";
     files("payslips", { maxBytes: 100, upload: isAda, read: isAda });
     export const remember = query({ internal: true }, (db, { id }) => (first ??= id));
-    export const whoami = action({ allow: "users" }, (ctx, { round }) => ctx.query(remember, { id: ctx.caller.id, round }));`;
+    export const whoami = action({ args: { round: t.int() }, allow: "users" }, (ctx, { round }) => ctx.query(remember, { id: ctx.caller.id, round }));`;
   const dev = await start(project(t, { "app.js": source }).path("app.js"));
   t.after(dev.stop);
   const [ada, bob] = await Promise.all(["ada", "bob"].map((sub) => user(t, dev.url, sub)));

@@ -14,7 +14,7 @@ table("notes", { text: t.text() });
 const papers = files("papers", { maxBytes: 100, upload: "users", read: "users" });
 const manager = { managesPartitions: true };
 export const notes = query({ allow: "users" }, (db) => db.notes.all().map(({ text }) => text));
-export const add = mutation({ allow: "users" }, (tx, note) => tx.notes.insert(note));
+export const add = mutation({ args: { text: t.text() }, allow: "users" }, (tx, note) => tx.notes.insert(note));
 export const link = action((ctx, { id }) => ctx.fileUrl(papers, id));
 export const peek = action({ ...manager, allow: "users" }, (ctx) => ctx.query(notes, {}, { partition: "acme", as: ctx.caller }).catch(({ code }) => code));
 export const whoami = endpoint(async (ctx, request) => Response.json((await ctx.authenticate(request))?.id ?? null));

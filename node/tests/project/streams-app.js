@@ -7,7 +7,7 @@ const slow = { timeoutMs: 600_000 };
 const encode = (text) => new TextEncoder().encode(text);
 
 table("notes", { text: t.text(), by: t.text().optional() });
-export const note = mutation({ allow: (caller) => caller.id !== "banned" }, (tx, { text }) => {
+export const note = mutation({ args: { text: t.text() }, allow: (caller) => caller.id !== "banned" }, (tx, { text }) => {
   tx.notes.insert({ text, by: tx.caller.id ?? tx.caller.kind });
   return tx.caller.id ?? tx.caller.kind;
 });
@@ -25,7 +25,7 @@ export const shout = endpoint(slow, async (ctx, request) => {
 });
 export const ticks = endpoint(slow, (ctx, request) => {
   let timer;
-  request.signal.addEventListener("abort", () => ctx.mutation(note, { text: `aborted ${request.signal.reason.name}` }));
+  request.signal.addEventListener("abort", () => ctx.mutation(note, { text: `aborted ${request.signal.reason.name}` }, ctx.asService));
   const source = {
     start(controller) {
       timer = setInterval(() => controller.enqueue(encode("tick\n")), 5);
@@ -33,14 +33,14 @@ export const ticks = endpoint(slow, (ctx, request) => {
     async cancel() {
       clearInterval(timer);
       await ctx.query(notes);
-      await ctx.mutation(note, { text: "cancelled" });
+      await ctx.mutation(note, { text: "cancelled" }, ctx.asService);
     },
   };
   return new Response(new ReadableStream(source));
 });
 export const patient = endpoint(slow, async (ctx, request) => {
   const name = await upstream(ctx, request, { signal: request.signal }).catch(({ name }) => name);
-  await ctx.mutation(note, { text: `left early ${name}` });
+  await ctx.mutation(note, { text: `left early ${name}` }, ctx.asService);
   return new Response();
 });
 export const failing = endpoint((_, request) => {
@@ -60,7 +60,7 @@ export const endless = endpoint(slow, (ctx) => {
       bytes += 32_768;
       controller.enqueue(new Uint8Array(32_768));
     },
-    cancel: () => ctx.mutation(note, { text: `produced ${bytes}` }),
+    cancel: () => ctx.mutation(note, { text: `produced ${bytes}` }, ctx.asService),
   };
   return new Response(new ReadableStream(source));
 });
@@ -76,7 +76,7 @@ export const laborious = endpoint(slow, () => {
   return new Response(new ReadableStream({ pull }));
 });
 export const afterwards = endpoint((ctx, request) => {
-  ctx.waitUntil(upstream(ctx, request).then(() => ctx.mutation(note, { text: "afterwards" })));
+  ctx.waitUntil(upstream(ctx, request).then(() => ctx.mutation(note, { text: "afterwards" }, ctx.asService)));
   return new Response("at once");
 });
 

@@ -385,6 +385,13 @@ fn settings(
     wanted: &FlowerCluster,
     effects: &mut Effects,
 ) {
+    if old.image != new.image {
+        let name = &new.name;
+        let message = format!(
+            "upgrade the application before the nodes: with the new image's flower, `kubectl flower check {name} --deployed` names the lines that would break"
+        );
+        effects.add(Info, message);
+    }
     let is_dense = |one: &ValidatedCluster| one.capacity.format == Some(StorageFormat::Dense);
     if is_dense(new) && !is_dense(old) {
         let message =

@@ -11,12 +11,13 @@ export const api = endpoint(async (ctx, request) => {
   return respond(ctx, request).catch(refuseBadInput);
 });
 
+/** The key has been checked, and stands for no user. */
 async function respond(ctx: Context, request: Request) {
   if (request.method === "GET") {
     const { search, cursor } = Object.fromEntries(new URL(request.url).searchParams);
-    return Response.json(await ctx.query(issues, { search, cursor }));
+    return Response.json(await ctx.query(issues, { search, cursor }, ctx.asService));
   }
   if (request.method !== "POST") return new Response(null, { status: 405, headers: { allow: "GET, POST" } });
   const { title, description } = (await request.json()) ?? {};
-  return Response.json({ id: await ctx.mutation(openIssue, { title, description }) }, { status: 201 });
+  return Response.json({ id: await ctx.mutation(openIssue, { title, description }, ctx.asService) }, { status: 201 });
 }

@@ -29,6 +29,6 @@ export const webhook = endpoint(async (ctx, request) => {
 async function receive(ctx: Context, body: string) {
   const { id, title, description } = JSON.parse(body) ?? {};
   if (typeof id !== "string" || !id) return refuse(400, "An event needs an id");
-  // With the key, a repeated delivery gets the first one's issue.
-  return Response.json({ id: await ctx.mutation(openIssue, { title, description }, { key: id }) });
+  // The signature stands in for a user. With the key, a repeated delivery gets the first one's issue.
+  return Response.json({ id: await ctx.mutation(openIssue, { title, description }, { ...ctx.asService, key: id }) });
 }

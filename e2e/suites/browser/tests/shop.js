@@ -47,7 +47,7 @@ export const whoami = query({ args: {}, allow: "users" }, (db) => [db.caller.kin
 export const approve = mutation({ args: {}, allow: (caller) => caller.claims.role === "manager" }, (tx) => `approved by ${tx.caller.id}`);
 
 export const enrol = action({ args: { credit: t.int(0) }, allow: "users" }, async (ctx, { credit }) =>
-  ctx.mutation(addCustomer, { name: ctx.caller.id ?? "nobody", credit }),
+  ctx.mutation(addCustomer, { name: ctx.caller.id ?? "nobody", credit }, ctx.asService),
 );
 
 export const setCredit = mutation({ args: { customer: t.id(customers), credit: t.int(0) } }, (tx, { customer, credit }) => {

@@ -9,7 +9,7 @@ use std::{
 use axum::body::Body;
 use bytes::Bytes;
 use flower_api::{
-    access::{Caller, forbidden},
+    access::Caller,
     actions::DIFFERENT_ARGUMENTS,
     errors,
     wire::{Outcome, Problem, code, header},
@@ -25,6 +25,7 @@ use sha2::{Digest, Sha256};
 use crate::{
     actions::{Actions, ISSUED_MS, Invocation, LEASED_AT},
     context::Context,
+    principal::Principal,
 };
 
 /// How long a call is repeated after errors that may pass, such as an election.
@@ -33,7 +34,6 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_FAULTS: usize = 100;
 /// The calls in progress from all of a node's actions to one partition. Further ones take turns.
 pub(crate) const CONCURRENT_CALLS: usize = 256;
-const MAX_CLAIMS_BYTES: usize = 8 << 10;
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
@@ -46,19 +46,8 @@ pub(crate) struct Call {
     pub args: String,
     partition: Option<String>,
     pub key: Option<String>,
-    /// The end user to call it as, so that its access rule applies.
-    user: Option<EndUser>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct EndUser {
-    /// `None` for an anonymous caller.
-    id: Option<String>,
-    /// JSON.
-    claims: String,
-    /// Whether the claims are those of a token, which grants only some partitions.
-    has_token: bool,
+    #[serde(rename = "as")]
+    principal: Principal,
 }
 
 impl Call {
@@ -73,7 +62,8 @@ impl Call {
             self.name,
             self.key
         ]);
-        if let Some(user) = &self.user {
+        // The action's own caller is its subject.
+        if let Principal::User(user) = &self.principal {
             identity = json!([identity, user.id]);
         }
         Some(hex::encode(&Sha256::digest(identity.to_string())[..16]))
@@ -87,25 +77,9 @@ impl Call {
             }
             _ => context.call.partition.clone(),
         };
-        match &self.user {
-            Some(user) if user.claims.len() > MAX_CLAIMS_BYTES => Err(malformed(format!(
-                "the claims of the user exceed {MAX_CLAIMS_BYTES} bytes"
-            ))),
-            Some(user)
-                if user.has_token && !context.actions.gateway.grants(&user.claims, &partition) =>
-            {
-                let why = format!("the user's token does not grant partition '{partition}'");
-                Err(Box::new(forbidden(why)))
-            }
-            _ => Ok(partition),
-        }
-    }
-
-    fn caller(&self) -> Option<Caller> {
-        self.user.as_ref().map(|user| match user.id {
-            Some(_) => Caller::User(user.claims.as_str().into()),
-            None => Caller::Anonymous,
-        })
+        let granted = self.principal.check(context, &partition);
+        granted.map_err(|problem| self.principal.explain(problem))?;
+        Ok(partition)
     }
 }
 
@@ -113,6 +87,7 @@ pub(crate) async fn query(context: &Context, call: Call) -> Result<String> {
     let path = format!("/v1/p/{}/q/{}", call.partition(context)?, call.name);
     let (sender, headers) = (Sender::of(context, &call), [(header::READ, "fresh")]);
     let result = sender.send(&path, &headers, Some(call.args.into())).await;
+    let result = result.map_err(|problem| call.principal.explain(problem));
     // The read has brought this node up to date.
     context.check_partition().and(result)
 }
@@ -133,9 +108,10 @@ pub(crate) async fn mutation(
     };
     let Some(key) = call.lasting_key(&context.call) else {
         let key = context.actions.new_key();
-        return Ok(sender
+        let result = sender
             .mutate(&partition, (&call.name, &key), call.args)
-            .await);
+            .await;
+        return Ok(result.map_err(|problem| call.principal.explain(problem)));
     };
     let (mut faults, deadline) = (0, group.now() + RETRY_TIMEOUT);
     loop {
@@ -169,7 +145,7 @@ pub(crate) async fn mutation(
         };
         faults += 1;
         if !(is_old && is_fault(&result) && faults < MAX_FAULTS) {
-            return Ok(result);
+            return Ok(result.map_err(|problem| call.principal.explain(problem)));
         }
     }
 }
@@ -262,11 +238,11 @@ pub(crate) struct Sender<'a> {
 
 impl<'a> Sender<'a> {
     fn of(context: &'a Context, call: &Call) -> Self {
-        let has_token = call.user.as_ref().is_some_and(|user| user.has_token);
+        let has_token = call.principal.token_claims(context).is_some();
         Self {
             context: Some(context),
-            issued_ms: context.issued_ms.lock().filter(|_| has_token),
-            caller: call.caller(),
+            issued_ms: context.issued_ms().filter(|_| has_token),
+            caller: call.principal.caller(context),
             ..context.actions.sender()
         }
     }

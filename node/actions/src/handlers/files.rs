@@ -1,10 +1,15 @@
-//! `ctx.writeFile`, `ctx.readFile` and `ctx.fileUrl`. They act as the service, in the action's partition.
+//! `ctx.writeFile`, `ctx.readFile` and `ctx.fileUrl`. They work in the action's partition.
 
 use std::{sync::Arc, time::Duration};
 
 use axum::response::IntoResponse;
-use flower_api::{access::Caller, files::code, wire::Problem};
+use flower_api::{
+    access::{Allow, Caller, unauthenticated},
+    files::code,
+    wire::Problem,
+};
 use flower_cluster::files::{File, FileCaller, Files, Gateway, Rows, Upload, grant};
+use flower_group::users::revocations::Position;
 use flower_runtime::net::problem::malformed;
 use http::{HeaderValue, StatusCode, header};
 use serde::Deserialize;
@@ -12,6 +17,7 @@ use serde_json::{Value, json};
 
 use crate::{
     context::Context,
+    principal::Principal,
     streams::Source,
     wire::{WireBody, to_wire},
 };
@@ -21,6 +27,8 @@ type Result<T> = std::result::Result<T, Box<Problem>>;
 #[derive(Deserialize)]
 pub(crate) struct FileRequest {
     kind: String,
+    #[serde(rename = "as")]
+    principal: Principal,
     #[serde(flatten)]
     operation: Operation,
 }
@@ -54,6 +62,32 @@ impl FileRequest {
     pub fn is_independent_write(&self) -> bool {
         matches!(&self.operation, Operation::Write { body, .. } if !matches!(body, Some(WireBody::Pipe(_))))
     }
+
+    /// The caller whom the kind's rule applies to. Without a rule, only the application itself can
+    /// reach these files, as it can an internal function.
+    fn caller(&self, context: &Context) -> Result<Caller> {
+        let deployment = context.actions.deployment(&context.call.partition)?;
+        let kind = deployment.manifest.files.get(&self.kind);
+        let (name, rule) = match self.operation {
+            Operation::Write { .. } => ("upload", kind.and_then(|kind| kind.upload)),
+            _ => ("read", kind.and_then(|kind| kind.read)),
+        };
+        self.principal.check(context, &context.call.partition)?;
+        match self.principal.caller(context) {
+            None => Ok(Caller::Action),
+            Some(_) if rule.is_none() && matches!(self.principal, Principal::Caller) => {
+                Ok(Caller::Action)
+            }
+            Some(Caller::Anonymous) if rule != Some(Allow::Anyone) => {
+                let why = format!(
+                    "the {name} rule of '{:.64}' allows no anonymous caller",
+                    self.kind
+                );
+                Err(unauthenticated(why).into())
+            }
+            Some(caller) => Ok(caller),
+        }
+    }
 }
 
 /// The files of one kind, as an action reaches them.
@@ -63,10 +97,32 @@ struct Access<'a> {
     rows: Rows,
     kind: String,
     who: FileCaller,
+    /// The last revocation that the caller's token reflects.
+    seen: Option<Position>,
 }
 
 pub(crate) async fn perform(context: &Arc<Context>, request: FileRequest) -> Result<Value> {
-    let (actions, call, kind) = (&context.actions, &context.call, request.kind);
+    let caller = request.caller(context);
+    let FileRequest {
+        kind,
+        principal,
+        operation,
+    } = request;
+    let result = async { run(context, kind, &caller?, operation).await };
+    result.await.map_err(|problem| principal.explain(problem))
+}
+
+async fn run(
+    context: &Arc<Context>,
+    kind: String,
+    caller: &Caller,
+    operation: Operation,
+) -> Result<Value> {
+    let (actions, call, who) = (&context.actions, &context.call, FileCaller::of(caller));
+    let seen = who.user_id().and_then(|id| {
+        let tokens = context.tokens.lock();
+        tokens.iter().find(|user| user.id() == id)?.seen
+    });
     let access = Access {
         context,
         files: actions.node.files.as_ref().ok_or_else(Files::disabled)?,
@@ -77,9 +133,10 @@ pub(crate) async fn perform(context: &Arc<Context>, request: FileRequest) -> Res
             request_id: call.scope.request_id().map(Arc::from),
         },
         kind,
-        who: FileCaller::of(&Caller::Action),
+        who,
+        seen,
     };
-    match request.operation {
+    match operation {
         Operation::Write {
             name,
             media_type,
@@ -193,7 +250,7 @@ impl Access<'_> {
         let lifetime_ms = lifetime_ms.unwrap_or(grant::DEFAULT_LIFETIME_MS);
         let issue = grant::Issue {
             predecessor_ms: file.predecessor_ms,
-            seen: None,
+            seen: self.seen,
         };
         let link = self.files.link(&path, &self.who, issue, lifetime_ms)?;
         Ok(format!("{}{}", base.origin().ascii_serialization(), link.path).into())

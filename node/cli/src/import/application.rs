@@ -1,14 +1,59 @@
-//! Tells whether an import has left a partition on an application other than the cluster's, or
-//! without a migration that its data needs.
+//! The application in an export: whether it may replace the cluster's, and whether the import has left
+//! a partition on it, or without a migration that its data needs.
 
-use std::time::{Duration, Instant};
+use std::{
+    fs::File,
+    io::{self, BufRead, Seek},
+    time::{Duration, Instant},
+};
 
-use flower_api::{PartitionId, admin::Endpoint, migrations::Gaps, request::Request, requests};
+use flower_api::{
+    PartitionId,
+    admin::{ActiveDeployment, AdminError, Endpoint},
+    export::{Bundle, Line, replaces_application},
+    migrations::Gaps,
+    request::Request,
+    requests,
+};
+use flower_runtime::host::text;
 
-use crate::admin_client::AdminClient;
+use super::{REACH, Sender};
+use crate::{Failure, admin_client::AdminClient, poll};
 
 /// The delay between attempts.
 const PAUSE: Duration = Duration::from_millis(500);
+
+/// The bundle of a verified export, if it has one.
+pub(super) fn read_bundle(mut file: &File) -> io::Result<Option<Bundle>> {
+    let lines = text::stream(file)?.lines();
+    let is_blank = |line: &String| line.trim_ascii().is_empty();
+    let second = lines
+        .filter(|line| !line.as_ref().is_ok_and(is_blank))
+        .nth(1)
+        .transpose()?;
+    file.rewind()?;
+    Ok(match serde_json::from_str(&second.unwrap_or_default()) {
+        Ok(Line::Bundle(bundle)) => Some(bundle),
+        _ => None,
+    })
+}
+
+/// The deployment that importing `bundle` into `_` replaces, if any. Fails unless the user accepts that.
+pub(super) async fn replaced(
+    sender: &Sender,
+    bundle: &Bundle,
+    is_accepted: bool,
+) -> Result<Option<ActiveDeployment>, Failure> {
+    let get = || requests::GetDeployment.send(&sender.client, &sender.at, &());
+    let active = poll::retrying(REACH, sender.retry_limit, get).await?;
+    match active.filter(|active| active.hash != bundle.hash) {
+        Some(active) if !is_accepted && active.managed_by.is_none() => {
+            let problem = replaces_application(&active.hash, &bundle.hash);
+            Err(AdminError::Refused(problem.into()).into())
+        }
+        active => Ok(active),
+    }
+}
 
 /// Waits for a named partition to switch to the cluster's application, and says if it has not.
 pub(super) async fn after_named_import(
@@ -33,7 +78,7 @@ pub(super) async fn after_named_import(
             Some((own, _)) => match &own.failed_build {
                 Some(failed) => {
                     return Some(format!(
-                        "partition '{name}' stays on the export's application, and its jobs wait, \
+                        "partition '{name}' stays on the export's application, and its users and jobs wait, \
                          because it rejected the cluster's: {}. Once that is corrected, deploy the \
                          cluster's application again",
                         failed.why
@@ -52,24 +97,16 @@ pub(super) async fn after_named_import(
     }
 }
 
-/// Says if an import into `_` has replaced the application that was active before.
+/// Says if an import into `_` has replaced the application `before`, or lacks a migration.
 pub(super) async fn after_root_import(
     client: &AdminClient,
     at: &Endpoint,
     before: Option<String>,
 ) -> Option<String> {
-    let (before, now) = (
-        before?,
-        requests::GetDeployment
-            .send(client, at, &())
-            .await
-            .ok()??
-            .hash,
-    );
-    let replaced = (before != now).then(|| {
+    let replaced = before.map(|before| {
         format!(
-            "the cluster now runs the export's application ({now:.12}) instead of {before:.12}; \
-             deploy yours again if it is newer"
+            "the cluster now runs the export's application instead of {before:.12}; deploy yours \
+             again if it is newer"
         )
     });
     let missing = missing_migrations(client, at).await;

@@ -27,10 +27,11 @@ use crate::{Failure, expiry, export::check::kind, progress};
 pub(super) async fn warning(
     sender: &Sender,
     partition: &str,
+    bundle: Option<Bundle>,
     path: &Path,
     file: &File,
 ) -> Result<Option<String>, Failure> {
-    let Some(bundle) = read_bundle(file).map_err(|error| bad(path, error))? else {
+    let Some(bundle) = bundle else {
         return Ok(None);
     };
     let cluster = sender.client.clone().in_partition(None);
@@ -61,20 +62,6 @@ pub(super) async fn warning(
         expired.merge(count_rows(file, &rules).map_err(|error| bad(path, error))?);
     }
     Ok(expired.warning("the import has finished"))
-}
-
-fn read_bundle(mut file: &File) -> io::Result<Option<Bundle>> {
-    let lines = text::stream(file)?.lines();
-    let is_blank = |line: &String| line.trim_ascii().is_empty();
-    let second = lines
-        .filter(|line| !line.as_ref().is_ok_and(is_blank))
-        .nth(1)
-        .transpose()?;
-    file.rewind()?;
-    Ok(match serde_json::from_str(&second.unwrap_or_default()) {
-        Ok(Line::Bundle(bundle)) => Some(bundle),
-        _ => None,
-    })
 }
 
 /// Leaves it to the node to reject an invalid row.

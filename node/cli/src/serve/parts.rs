@@ -83,11 +83,6 @@ pub(crate) async fn parts(prepared: Prepared, lock_timeout: Duration) -> Result<
     {
         env.net = Arc::new(Tls::start(&env, dir.clone(), &config.advertise)?);
     }
-    if config.users.jwt.is_some() && tokens.are_off() {
-        warn!(
-            "requests without a user token have full access; set FLOWER_AUTH_DIR before exposing this node"
-        );
-    }
     follow_tokens(&env, tokens.clone());
     let at = |port| SocketAddr::new(config.listen, port);
     let advertised = &*config.advertise;

@@ -1,12 +1,10 @@
 //! Grants, which let a URL stand in for its caller's token when it reads one file.
 //!
-//! A grant holds the caller's claims, so it is encrypted. Its nonce is a hash of its contents: the
-//! same grant then gives the same URL, which a browser can cache.
+//! A grant holds the caller's claims, so it is encrypted. The same grant gives the same URL, which a
+//! browser can cache.
 
-use aws_lc_rs::{aead, hmac};
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use flower_api::{access::forbidden, wire::Problem};
-use flower_engine::{Space, View, data::key::meta, partition::Partition};
+use flower_engine::{Space, View, data::key::meta, partition::Partition, sealing::SealingKey};
 use flower_group::users::revocations::Position;
 use flower_runtime::net::problem::malformed;
 use percent_encoding::utf8_percent_encode;
@@ -59,48 +57,12 @@ pub fn path(partition: &Partition, kind: &str, id: &str) -> String {
     format!("/v1/p/{partition}/files/{kind}/{id}")
 }
 
-fn mac(secret: &str, parts: &[&[u8]]) -> hmac::Tag {
-    let mut mac = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()));
-    parts.iter().for_each(|part| mac.update(part));
-    mac.sign()
-}
-
-fn cipher(secret: &str) -> Option<aead::LessSafeKey> {
-    let key = mac(secret, &[b"file grant key"]);
-    let key = aead::UnboundKey::new(&aead::AES_256_GCM, key.as_ref()).ok()?;
-    Some(aead::LessSafeKey::new(key))
-}
-
-fn seal(secret: &str, scope: &str, mut contents: Vec<u8>) -> Option<String> {
-    let hash = mac(
-        secret,
-        &[b"file grant nonce", scope.as_bytes(), b"\0", &contents],
-    );
-    let nonce = *hash.as_ref().first_chunk::<{ aead::NONCE_LEN }>()?;
-    let (unique, scope) = (
-        aead::Nonce::assume_unique_for_key(nonce),
-        aead::Aad::from(scope),
-    );
-    let sealed = cipher(secret)?.seal_in_place_append_tag(unique, scope, &mut contents);
-    sealed.ok()?;
-    Some(URL_SAFE_NO_PAD.encode([&nonce[..], &contents].concat()))
-}
-
-fn unseal(secret: &str, scope: &str, grant: &str) -> Option<Contents> {
-    let mut bytes = URL_SAFE_NO_PAD.decode(grant).ok()?;
-    let (nonce, sealed) = bytes.split_first_chunk_mut::<{ aead::NONCE_LEN }>()?;
-    let nonce = aead::Nonce::assume_unique_for_key(*nonce);
-    let contents = cipher(secret)?.open_in_place(nonce, aead::Aad::from(scope), sealed);
-    serde_json::from_slice(contents.ok()?).ok()
-}
-
 impl Files {
-    /// The peer secrets. The first seals, and all unseal, so that URLs survive a rotation.
-    fn secrets(&self) -> Vec<std::sync::Arc<str>> {
+    /// The keys of the peer secrets. The first seals, and all open, so that URLs survive a rotation.
+    fn keys(&self) -> impl Iterator<Item = SealingKey> {
         let tokens = self.cluster.groups.tokens.get();
-        tokens
-            .map(|tokens| tokens.peer_secrets())
-            .unwrap_or_default()
+        let secrets = tokens.into_iter().flat_map(|tokens| tokens.peer_secrets());
+        secrets.map(|secret| SealingKey::new(&secret, "file grant"))
     }
 
     /// A link with which anyone reads the file at `path` as `who`, for nearly `lifetime_ms`.
@@ -121,11 +83,8 @@ impl Files {
         let scope = format!("{}{path}", self.own_folder()?);
         let contents =
             serde_json::to_vec(&Contents(expires_at, who.clone(), issue)).unwrap_or_default();
-        let secrets = self.secrets();
-        let grant = secrets
-            .first()
-            .and_then(|secret| seal(secret, &scope, contents));
-        let grant = grant.ok_or_else(Self::disabled)?;
+        let key = self.keys().next().ok_or_else(Self::disabled)?;
+        let grant = key.seal(&scope, contents);
         Ok(Link {
             path: format!("{path}?grant={grant}"),
             expires_at: Some(expires_at),
@@ -142,12 +101,10 @@ impl Files {
 
     /// The caller whom a grant for the file at `path` was issued to, by this cluster or its source.
     pub fn redeem(&self, path: &str, grant: &str) -> Result<(FileCaller, Issue)> {
-        let secrets = self.secrets();
         let open = |folder: String| {
             let scope = format!("{folder}{path}");
-            secrets
-                .iter()
-                .find_map(|secret| unseal(secret, &scope, grant))
+            let contents = self.keys().find_map(|key| key.open(&scope, grant))?;
+            serde_json::from_slice(&contents).ok()
         };
         match open(self.own_folder()?).or_else(|| open(self.source_scope()?)) {
             Some(Contents(expires_at, who, issue)) if self.now_ms() < expires_at => {

@@ -70,7 +70,9 @@ impl Upload {
         }
         let mut fields = flower_api::plain::object(fields)
             .map_err(|why| malformed(format!("'fields' is not a JSON object: {why}")))?;
-        let owner = (!who.is_service()).then_some(&"owner");
+        let is_own = |owner: &Value| owner.as_str() == who.user_id().as_deref();
+        let may_set_owner = who.is_service() || fields.get("owner").is_some_and(is_own);
+        let owner = (!may_set_owner).then_some(&"owner");
         let mut reserved = RESERVED.iter().chain(owner);
         if let Some(field) = reserved.find(|field| fields.contains_key(**field)) {
             let why = format!("the node sets a file's '{field}'; remove it from 'fields'");

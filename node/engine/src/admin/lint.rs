@@ -1,5 +1,6 @@
 //! Warnings about a bundle before it is deployed: forbidden operations in derived functions, full
-//! table scans, undeclared tables and indexes, and misleading declarations.
+//! table scans, undeclared tables and indexes, refused calls, checks that always pass, and misleading
+//! declarations.
 //!
 //! It analyzes the source text, which misses names computed at run time, and evaluates each derived
 //! value once. It only reports; callers decide what to reject.
@@ -8,17 +9,21 @@ use flower_api::manifest::{Manifest, Materialize, OnError};
 use serde::Serialize;
 
 use crate::js::{
-    BundleError, Isolate, Limits,
+    BundleError, Isolate, Limits, Texts,
     tokens::{Token, tokens},
 };
-use missing::{Function, Missing};
+use missing::Function;
+use outline::{Outline, Span};
 use source::Source;
 pub use source::location;
 
+mod access;
+mod checks;
 mod globals;
 mod intl;
 mod locales;
-pub mod missing;
+mod missing;
+mod outline;
 mod source;
 mod state;
 mod trial;
@@ -30,11 +35,124 @@ pub struct LintReport {
     /// Derived values that would evaluate to errors.
     pub misuses: Vec<Misuse>,
     /// Undeclared tables and indexes that functions read.
-    pub missing: Vec<Missing>,
+    pub missing: Vec<Finding>,
+    /// Calls that the node refuses.
+    pub refused: Vec<Finding>,
+    /// Conditions that test a promise or a function.
+    pub always_passing: Vec<Finding>,
+    /// Places where an access rule applies that the author may not expect.
+    pub access_notes: Vec<Finding>,
     /// Full table scans in functions that are allowed to make them.
     pub whole_tables: Vec<WholeTable>,
     /// Declarations that may not do what their author intends.
     pub advice: Vec<String>,
+}
+
+/// A place in the source, and what is wrong there.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    /// The source file, if the bundle has a source map.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+    /// The 1-based source line.
+    pub line: usize,
+    /// What is wrong, and what to write instead.
+    pub what: String,
+}
+
+impl std::fmt::Display for Finding {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "{}: {}",
+            location(self.file.as_deref(), self.line),
+            self.what
+        )
+    }
+}
+
+/// Collects findings by the positions of their tokens, each once.
+struct Findings<'a> {
+    source: &'a Source<'a>,
+    tokens: &'a [Token<'a>],
+    report: LintReport,
+}
+
+impl Findings<'_> {
+    fn add(&mut self, list: fn(&mut LintReport) -> &mut Vec<Finding>, at: usize, what: String) {
+        let (file, line) = self.source.position(self.tokens[at].at);
+        let (finding, list) = (Finding { file, line, what }, list(&mut self.report));
+        if !list.contains(&finding) {
+            list.push(finding);
+        }
+    }
+
+    fn error(&mut self, at: usize, what: String) {
+        self.add(|report| &mut report.refused, at, what);
+    }
+
+    fn always_passes(&mut self, at: usize, what: String) {
+        self.add(|report| &mut report.always_passing, at, what);
+    }
+
+    fn note(&mut self, at: usize, what: String) {
+        self.add(|report| &mut report.access_notes, at, what);
+    }
+}
+
+/// The declared functions that are in the application's own code, by name.
+struct Declared {
+    /// Queries, mutations and timers.
+    handlers: Vec<(String, Span)>,
+    rules: Vec<(String, Span)>,
+    /// Both of those, derived functions and migrations.
+    synchronous: Vec<(String, Span)>,
+    /// Actions and endpoints.
+    actions: Vec<(String, Span)>,
+}
+
+/// The findings about access.
+fn access_report(source: &Source, code: &str, manifest: &Manifest, texts: &Texts) -> LintReport {
+    let outline = Outline::new(code);
+    let find = |functions: &[(String, String)]| {
+        let found = functions.iter().filter_map(|(name, text)| {
+            let begin = place(code, name, text)?;
+            Some((name.clone(), outline.span_of(begin..begin + text.len())))
+        });
+        Vec::from_iter(found.filter(|(_, span)| !span.is_empty()))
+    };
+    let synchronous = [
+        &texts.handlers,
+        &texts.rules,
+        &texts.derived,
+        &texts.migrations,
+    ];
+    let declared = Declared {
+        handlers: find(&texts.handlers),
+        rules: find(&texts.rules),
+        synchronous: synchronous.into_iter().flat_map(|all| find(all)).collect(),
+        actions: find(&texts.actions),
+    };
+    let mut findings = Findings {
+        source,
+        tokens: &outline.tokens,
+        report: LintReport::default(),
+    };
+    access::find(&outline, manifest, &declared, &mut findings);
+    checks::find(&outline, &declared, &mut findings);
+    findings.report
+}
+
+/// Warns about a copy of `@flower/auth` whose tokens do not tell guests from users.
+fn outdated_logins(source: &Source, manifest: &Manifest) -> Option<String> {
+    let has_logins =
+        manifest.tables.contains_key("authCounter") && manifest.functions.contains_key("authRead");
+    (has_logins && !source.text.contains("is_anonymous")).then(|| {
+        "the bundle has an old @flower/auth, with which guests count as users, users can set their \
+         additional fields, and a ban may not end their access; run `flower init --sdk-only` and \
+         `npm install`, and deploy again"
+            .to_owned()
+    })
 }
 
 /// A forbidden operation in a derived function.
@@ -130,12 +248,13 @@ pub fn run(source: &str, manifest: &Manifest, limits: &Limits) -> Result<LintRep
             hidden(source, &texts.hidden),
             isolate.group_warnings(),
             advice(manifest),
-            Vec::from_iter(asynchronous(source, code).filter(|_| manifest.actions.is_empty())),
+            Vec::from_iter(outdated_logins(source, manifest)),
             globals::warnings(source, |name| isolate.has_global(name)),
             intl::warnings(source, limits)?,
             state::warnings(source, code, texts.derived.iter().chain(&texts.handlers)),
         ]
         .concat(),
+        ..access_report(source, code, manifest, &texts)
     })
 }
 
@@ -160,23 +279,6 @@ fn hidden(source: &Source, functions: &[(String, String)]) -> Vec<String> {
         format!("{line}{article} {kind} is not exported and cannot be called")
     });
     reported.collect()
-}
-
-/// Warns about the first async function. One without `await` passes the run-time checks, yet its
-/// result is truthy whatever it returns.
-fn asynchronous(source: &Source, code: &str) -> Option<String> {
-    let tokens = tokens(code);
-    let starts_function = |first: char| first == '(' || first == '_' || first.is_alphabetic();
-    let found = tokens
-        .windows(2)
-        .find(|pair| pair[0].text == "async" && pair[1].text.starts_with(starts_function));
-    found.map(|pair| {
-        format!(
-            "{}: an async function returns a promise, which cannot be awaited here and \
-             counts as true in any condition; remove async",
-            source.location(pair[0].at)
-        )
-    })
 }
 
 fn advice(manifest: &Manifest) -> Vec<String> {
@@ -489,11 +591,27 @@ mod tests {
         assert_eq!(found.advice, [reported]);
     }
 
+    /// The example marks each line that has a finding with its kind and a part of its text.
     #[test]
-    fn async_functions_get_a_warning() {
-        let advice = found("async function allowed() { return false }").advice;
-        assert!(advice[0].contains("remove async"), "{advice:?}");
-        assert!(found("const options = { async: false };").advice.is_empty());
+    fn refused_calls_and_checks_that_always_pass_are_named() {
+        let source = include_str!("lint/access-example.js");
+        let limits = Limits::default();
+        let inspected = js::inspect(source, &limits, &js::Deadline::never(), js::Origin::New);
+        let found = run(source, &inspected.unwrap().manifest, &limits).unwrap();
+        for (kind, findings) in [
+            ("// refused: ", found.refused),
+            ("// passes: ", found.always_passing),
+            ("// note: ", found.access_notes),
+        ] {
+            let marked = (1..).zip(source.lines());
+            let marked = marked.filter_map(|(line, text)| Some((line, text.split_once(kind)?.1)));
+            let marked = std::collections::BTreeMap::from_iter(marked);
+            let lines = std::collections::BTreeSet::from_iter(findings.iter().map(|one| one.line));
+            assert!(lines.iter().eq(marked.keys()), "{kind}{findings:#?}");
+            for one in findings {
+                assert!(one.what.contains(marked[&one.line]), "{one}");
+            }
+        }
     }
 
     #[test]

@@ -144,6 +144,18 @@ fn finish(
     })
 }
 
+/// Fails for a field whose value is an empty object. That can be a client's input where a value was
+/// expected, and must not select every row.
+pub(crate) fn refuse_empty_bounds(wanted: &Map<String, Value>) -> Result<(), String> {
+    let is_empty = |value: &Value| value.as_object().is_some_and(Map::is_empty);
+    match wanted.iter().find(|(_, value)| is_empty(value)) {
+        Some((field, _)) => Err(format!(
+            "'{field:.64}' is an empty object; give a value or a bound, or leave the field out"
+        )),
+        None => Ok(()),
+    }
+}
+
 /// `wanted` without the null bounds of fields that are never absent, if it has any.
 pub(crate) fn without_null_bounds(
     fields: &[(&str, &FieldType)],

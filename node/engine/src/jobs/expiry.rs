@@ -5,7 +5,7 @@
 //! the failure is down to a single one. Later batches start after that row, and a retry starts over
 //! from the oldest. Only such failures, and a restore that holds the expiry, store a record.
 //!
-//! Nothing expires while a migration is unfinished, because that may be about to change the times.
+//! A table does not expire while a migration of it is unfinished, because that may change the times.
 
 use std::ops::Bound;
 
@@ -202,7 +202,7 @@ pub fn next(
     deployment: &Deployment,
     table: &str,
 ) -> std::result::Result<Option<Due>, ViewError> {
-    if migration::next(view, deployment)?.is_some() {
+    if migration::holds(view, deployment, table)? {
         return Ok(None);
     }
     let progress = Progress::read(view, table)?;
@@ -259,7 +259,7 @@ impl<'a> Batch<'a> {
     /// `None` if the table's rows no longer expire, or a migration or a restore holds them.
     pub fn open(tx: &mut Transaction, table: &'a str) -> Result<Option<Self>> {
         if !tables(&tx.deployment.manifest).any(|name| name == table)
-            || migration::is_unfinished(tx)?
+            || migration::is_unfinished(tx, table)?
         {
             return Ok(None);
         }

@@ -146,9 +146,24 @@ impl Batch {
     }
 }
 
-/// Whether any migration has rows left.
-pub(super) fn is_unfinished(tx: &mut Transaction) -> Result<bool> {
-    for migration in &tx.deployment.clone().manifest.migrations {
+/// Whether a migration of this table has rows left.
+///
+/// # Errors
+/// If the state cannot be read.
+pub(super) fn holds(
+    view: &dyn View,
+    deployment: &Deployment,
+    table: &str,
+) -> std::result::Result<bool, ViewError> {
+    let mut statuses = statuses(view, deployment)?.into_iter();
+    Ok(statuses.any(|one| one.migration.table == table && one.progress.until.is_some()))
+}
+
+/// Like [`holds`], as a read of the transaction.
+pub(super) fn is_unfinished(tx: &mut Transaction, table: &str) -> Result<bool> {
+    let deployment = tx.deployment.clone();
+    let migrations = deployment.manifest.migrations.iter();
+    for migration in migrations.filter(|one| one.table == table) {
         if progress_of(tx, &migration.name)?.is_some_and(|progress| progress.until.is_some()) {
             return Ok(true);
         }

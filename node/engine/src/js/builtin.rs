@@ -59,3 +59,8 @@ pub(super) fn find(manifest: &Manifest, name: &str) -> Option<&'static Function>
     let function = name.starts_with("__").then(|| FUNCTIONS.get(name))?;
     function.filter(|_| !(name.starts_with("__files.") && manifest.files.is_empty()))
 }
+
+/// Whether a call applies a rule of files to an end user.
+pub(super) fn is_for_end_user(name: &str, args: &serde_json::Value) -> bool {
+    name.starts_with("__files.") && args["caller"].as_str().is_some_and(|who| who != "service")
+}

@@ -125,6 +125,11 @@ pub(super) fn parse_args<'a>(
     if let Some(declared) = &function.args {
         converted = types::normalize(declared, &mut value);
         types::check(declared, &value, "", &mut errors);
+    } else if function.allow.is_some()
+        && let Some(field) = value.as_object().and_then(|given| given.keys().next())
+    {
+        let advice = format!("declare it, as in args: {{ {field:.64}: t.text() }}");
+        errors.add("", format!("'{field:.64}' is not a declared argument, and a function with `allow` accepts no others; {advice}"));
     }
     if errors.0.is_empty()
         && let Some(integer) = integers::first_rounded(args)

@@ -78,6 +78,7 @@ pub(super) fn prepare(
     let begin: Function = stamp.get("begin")?;
 
     let host = host::functions(ctx, slot, meter)?;
+    host.set("uuid", globals.random.uuid(ctx, meter, slot)?)?;
     derived::add_functions(&host, slot, meter, blocks)?;
     let builtins = script(ctx, "builtin.js", BUILTIN)?;
     let ranges = script(ctx, "ranges.js", RANGES)?;

@@ -15,7 +15,7 @@ use rquickjs::{
 };
 
 use super::{
-    BundleError, Stamp,
+    BundleError, Stamp, async_calls,
     context::{Handles, prepare},
     globals::Globals,
     heap::{self, Blocks, Heap},
@@ -116,7 +116,10 @@ impl Engine {
             prepared.map_err(|e| BundleError::one(format!("the engine failed: {}", why(&ctx, &e))))
         })?;
         // SAFETY: the engine keeps the meter until its scripts have ended.
-        context.with(|ctx| unsafe { interrupt::install(&ctx, meter) });
+        context.with(|ctx| unsafe {
+            interrupt::install(&ctx, meter);
+            async_calls::install(&ctx, meter);
+        });
         if !meter.arm() {
             let (needed, refusal) = (2 * meter.heap(), meter.refusal(Stop::Heap));
             return Err(BundleError::one(format!(

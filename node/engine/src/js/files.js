@@ -3,7 +3,7 @@
 /** @typedef {Record<string, unknown>} Row */
 /** @typedef {{ kind: string, id: string | null, claims: object }} Caller */
 /** @typedef {"anyone" | "users" | ((caller: Caller, file: Row, db: object) => unknown) | undefined} Rule */
-/** @typedef {{ name: string, upload: Rule, read: Rule }} Kind */
+/** @typedef {{ name: string, upload: Rule, read: Rule, expires?: string }} Kind */
 /** @typedef {Record<string, { get(id: string): Row | null }> & { now: number }} Database */
 /** @typedef {{ kind: string, caller: string, file: Row }} Upload */
 /**
@@ -12,9 +12,10 @@
  * @property {Kind[]} declared
  * @property {(value: unknown, context: string) => string} encode
  * @property {(json: string) => Row} fromText Parses and freezes.
+ * @property {(rule: Function, ...args: unknown[]) => boolean} holds Runs a rule.
  * @property {(caller: Caller) => Database} actAs Sets `db.caller`, and returns a read-only database.
  */
-(/** @type {Runtime} */ { host, declared, encode, fromText, actAs }) => {
+(/** @type {Runtime} */ { host, declared, encode, fromText, holds, actAs }) => {
   /** The fields that describe the bytes. */
   const FIXED = ["type", "size", "sha256", "createdAt", "__object"];
   const kinds = new Map(declared.map((kind) => [kind.name, kind]));
@@ -32,9 +33,10 @@
     const [rule, db] = [kind[access], actAs(caller)];
     const deny = () => host.deny(`${kind.name}.${access}`);
     if (who !== "service" && rule !== "anyone" && !(claims && rule)) deny();
+    if (claims && rule === "users" && host.isGuest(who)) deny();
     /** @param {Row} file */
     const check = (file) => {
-      if (claims && typeof rule === "function" && rule(caller, Object.freeze(file), db) !== true) deny();
+      if (claims && typeof rule === "function" && !holds(rule, caller, Object.freeze(file), db)) deny();
     };
     return { caller, check };
   }
@@ -95,7 +97,9 @@
         if (!kind) return null;
         const { check } = authorize(kind, "read", caller);
         const file = db[name].get(id);
-        if (!file) return null;
+        // Its row may outlast its time, as when a rule restricts the deletion.
+        const expiresAt = kind.expires && file?.[kind.expires];
+        if (!file || (typeof expiresAt === "number" && expiresAt <= db.now)) return null;
         check(file);
         const { type, size, sha256, __object: object } = file;
         return { name: file.name, type, size, sha256, object, public: kind.read === "anyone" };

@@ -129,6 +129,8 @@ pub(super) fn functions<'js>(
         Ok((!is_known).then_some(CallerValue(caller)))
     });
     acts!(host, ctx, slot, "partition", |db| db.read_partition());
+    let is_guest = |claims: String| flower_api::access::is_guest(&claims);
+    host.set("isGuest", Function::new(ctx.clone(), is_guest)?)?;
     acts!(host, ctx, slot, "deny", |db, name: String| db.deny(&name));
     acts!(
         host,

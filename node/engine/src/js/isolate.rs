@@ -13,7 +13,7 @@ use std::{rc::Rc, sync::Arc};
 use flower_api::{access::Caller, logs::Line, manifest::FunctionKind, wire::code};
 
 use super::{
-    BundleError, Cost, Deadline, Evaluated, Limits, Stamp,
+    BundleError, Cost, Deadline, Evaluated, Limits, Stamp, builtin,
     calls::{self, Failure},
     engine::{Engine, JsOutcome},
     globals::Globals,
@@ -33,6 +33,7 @@ use crate::{
         cursor::BAD_CURSOR,
         derived::{Building, PAGE_ROWS, Roots},
         memory::WriteMemory,
+        paging::CursorKeys,
         transaction::{DbError, Transaction},
     },
 };
@@ -53,6 +54,7 @@ pub struct Isolate {
     wall_ms: Option<u64>,
     caller: Caller,
     write_memory: Option<Arc<dyn WriteMemory>>,
+    cursor_keys: CursorKeys,
     waiting: waiting::Actions,
     spent: bool,
     thrown: Option<String>,
@@ -104,6 +106,7 @@ impl Isolate {
             wall_ms: None,
             caller: Caller::Service,
             write_memory: None,
+            cursor_keys: CursorKeys::default(),
             waiting: waiting::Actions::default(),
             spent: false,
             thrown: None,
@@ -114,7 +117,7 @@ impl Isolate {
         })
     }
 
-    /// Seeds `crypto`, which throws until then. Every isolate needs its own secret seed.
+    /// Seeds `crypto` and `tx.uuid`, which throw until then. Every isolate needs its own secret seed.
     pub fn seed_crypto(&mut self, entropy: [u8; 32]) {
         self.engine.seed_crypto(entropy);
     }
@@ -154,6 +157,11 @@ impl Isolate {
     /// Makes all later calls ask `memory` before their writes grow large.
     pub fn set_write_memory(&mut self, memory: Arc<dyn WriteMemory>) {
         self.write_memory = Some(memory);
+    }
+
+    /// Makes all later calls encrypt their cursors.
+    pub fn set_cursor_keys(&mut self, keys: CursorKeys) {
+        self.cursor_keys = keys;
     }
 
     /// Evaluates a query. An empty string means no arguments.
@@ -205,7 +213,12 @@ impl Isolate {
         let args = if args.is_empty() { "{}" } else { args };
         let (args, parsed) = calls::parse_args(name, function, args, &self.limits)?;
         let writable = kind == FunctionKind::Mutation;
+        let is_for_end_user = caller.is_end_user() || builtin::is_for_end_user(name, &parsed);
         let mut transaction = self.begin(view, caller, stamp, deadline, writable)?;
+        transaction.has_client = true;
+        if is_for_end_user && let Some(problem) = deploy::outdated_rules(&*transaction.view)? {
+            return Err(CallError::Refused(problem));
+        }
         let inserted = insertions::run(&mut transaction, name, parsed);
         let (outcome, running) = self.run(transaction, deadline, |engine| match inserted {
             Some(inserted) => inserted.finish(engine, stamp),
@@ -274,6 +287,7 @@ impl Isolate {
         let mut tx = Transaction::new(view, deployment, self.limits, stamp, deadline, writable);
         tx.wall_ms = self.wall_ms.unwrap_or(stamp.now_ms);
         tx.caller = caller;
+        tx.cursor_keys = self.cursor_keys.clone();
         tx.memory = self.write_memory.clone().filter(|_| writable);
         Ok(tx)
     }
@@ -512,6 +526,12 @@ pub(crate) struct Texts {
     pub handlers: Vec<(String, String)>,
     /// Queries and mutations that the bundle does not export, by kind instead of name.
     pub hidden: Vec<(String, String)>,
+    /// Actions and endpoints.
+    pub actions: Vec<(String, String)>,
+    /// Migrations.
+    pub migrations: Vec<(String, String)>,
+    /// The access rules of functions and files.
+    pub rules: Vec<(String, String)>,
 }
 
 fn unbuilt(error: DbError) -> CallError {

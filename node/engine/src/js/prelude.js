@@ -111,15 +111,6 @@
     const high = next() >>> 5, low = next() >>> 6;
     return (high * 67_108_864 + low) / 9_007_199_254_740_992;
   }
-  function uuid() {
-    draw();
-    const words = [next(), next(), next(), next()];
-    words[1] = ((words[1] & 0xffff0fff) | 0x4000) >>> 0;
-    words[2] = ((words[2] & 0x3fffffff) | 0x80000000) >>> 0;
-    const hex = words.map((word) => word.toString(16).padStart(8, "0")).join("");
-    const cut = (from, to) => hex.substring(from, to);
-    return `${cut(0, 8)}-${cut(8, 12)}-${cut(12, 16)}-${cut(16, 20)}-${cut(20)}`;
-  }
   hide(Math, "random", random);
 
   let clock = 0;
@@ -497,7 +488,7 @@
     actions,
     now,
     random,
-    uuid,
+    note,
     // JSON.parse for text from the node: charged alike, without the argument handling.
     parse(text) {
       if (text.length > SMALL) cost(text.length);

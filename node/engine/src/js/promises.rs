@@ -14,7 +14,7 @@ use rquickjs::{Ctx, Error, Function, Persistent, Runtime, Value, promise::Promis
 
 use super::{
     meter::Meter,
-    scripts::{script, why},
+    scripts::{BUNDLE_NAME, script, why},
 };
 
 /// The promises of the running handler or derived function.
@@ -26,6 +26,10 @@ pub(super) struct Promises {
     is_awaited: Cell<bool>,
     /// The reason of the first rejection.
     rejection: RefCell<Option<Persistent<Value<'static>>>>,
+    /// Whether a function is running that must be synchronous.
+    is_tracking: Cell<bool>,
+    /// The line and column of the first async function that it has called.
+    async_call: Cell<Option<(u32, u32)>>,
 }
 
 impl Promises {
@@ -58,26 +62,50 @@ impl Promises {
         })));
     }
 
+    pub fn is_tracking(&self) -> bool {
+        self.is_tracking.get()
+    }
+
+    /// Fails the function that is being tracked.
+    pub fn note_async_call(&self, line: u32, column: u32) {
+        self.async_call
+            .update(|first| first.or(Some((line, column))));
+    }
+
     /// Runs a function. If it leaves asynchronous work behind, also returns the JSON of the error
     /// to report. Calls may nest: a derived function's promises are not charged to its reader.
     pub fn track<T>(&self, ctx: &Ctx<'_>, run: impl FnOnce() -> T) -> (T, Option<String>) {
         let outer = (self.unfulfilled.take(), self.rejection.take());
         let was_awaited = self.is_awaited.take();
+        let was_tracking = self.is_tracking.replace(true);
+        let outer_call = self.async_call.take();
         let result = run();
+        self.is_tracking.set(was_tracking);
+        let async_call = self.async_call.replace(outer_call);
         let is_awaited = self.is_awaited.replace(was_awaited);
         let unfulfilled = self.unfulfilled.replace(outer.0);
         let rejection = self.rejection.replace(outer.1);
         // A pending exception means that the script was interrupted, which takes precedence.
         let skips_code = unfulfilled != 0 && (is_awaited || has_jobs(ctx));
-        if (!skips_code && rejection.is_none()) || ctx.has_exception() {
+        if ctx.has_exception() {
             return (result, None);
         }
-        let cause = match rejection.and_then(|reason| reason.restore(ctx).ok()) {
-            Some(reason) => format!(
-                "unhandled promise rejection: {}",
-                why(ctx, &ctx.throw(reason))
+        let cause = match (rejection, async_call) {
+            (Some(reason), _) => {
+                let reason = reason
+                    .restore(ctx)
+                    .map(|reason| why(ctx, &ctx.throw(reason)));
+                format!(
+                    "unhandled promise rejection: {}",
+                    reason.unwrap_or_default()
+                )
+            }
+            _ if skips_code => "a promise was still pending when the function returned".to_owned(),
+            (None, Some((line, column))) => format!(
+                "it called an async function at {BUNDLE_NAME}:{line}:{column}, whose promise is \
+                 true in any condition"
             ),
-            None => "a promise was still pending when the function returned".to_owned(),
+            (None, None) => return (result, None),
         };
         // Reading the reason can itself throw.
         ctx.catch();

@@ -72,15 +72,19 @@
     // Plain data has no invalid bounds.
     const text = encode.plain(where);
     if (text !== undefined) return text;
+    let bounded = where;
     for (const [field, value] of Object.entries(where)) {
       checkBound(value, `${method}: '${field}'`);
       if (!isObject(value)) continue;
-      for (const op of keysOf(value)) {
+      const ops = keysOf(value);
+      // JSON would leave an empty object, which is no range.
+      if (ops.length > 0 && ops.every((op) => value[op] === undefined)) bounded = { ...bounded, [field]: undefined };
+      for (const op of ops) {
         if (value[op] !== undefined || !BOUNDS.includes(op)) checkBound(value[op], `${method}: '${field}.${op}'`);
         else if (write) throw new TypeError(`${method}: '${field}.${op}' is undefined; in a mutation, omit a bound that does not apply`);
       }
     }
-    return encode(where, method);
+    return encode(bounded, method);
   }
 
   /** @type {Scan} */

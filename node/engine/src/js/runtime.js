@@ -319,10 +319,20 @@
     return knownCaller;
   }
 
+  // A library that makes rules returns an error for one that was made but never called, since it was last asked.
+  let uncalledRule;
+  function holds(rule, who, subject, db) {
+    uncalledRule?.();
+    if (rule(who, subject, db) !== true) return false;
+    const error = uncalledRule?.();
+    if (error) throw error;
+    return true;
+  }
+
   // The node has checked the kind of caller; this applies the function's own rule to end users.
   const guarded = (name, rule, handler) => (db, args) => {
     const who = caller();
-    if (who.kind === "user" && rule(who, args, databases.query) !== true) host.deny(name);
+    if (who.kind === "user" && !holds(rule, who, args, databases.query)) host.deny(name);
     return handler(db, args);
   };
 
@@ -331,6 +341,11 @@
   function actAs(who) {
     knownCaller = deepFreeze(who.kind === "user" ? inPartition(who) : who);
     return databases.query;
+  }
+
+  function uuid() {
+    stamp.note("random numbers");
+    return host.uuid();
   }
 
   const now = { get: () => stamp.now(), enumerable: true };
@@ -349,7 +364,7 @@
     db[JOB] = job;
     if (write) {
       db.random = nullary("random", "no arguments", stamp.random);
-      db.uuid = nullary("uuid", "no arguments", stamp.uuid);
+      db.uuid = nullary("uuid", "no arguments", uuid);
     }
     return freeze(db);
   }
@@ -471,12 +486,19 @@
       const shown = new Set([...exported, ...actions(namespace)].map(([, made]) => made));
       const hidden = declared.functions.filter((made) => !shown.has(made));
       const texts = hidden.map((made) => [made[KIND], String(made.handler)]);
-      return stringify({ derived, handlers, hidden: texts });
+      const others = actions(namespace).map(([name, { handler }]) => [name, String(handler)]);
+      const migrations = declared.migrations.map(({ name, handler }) => [name, String(handler)]);
+      const rules = [
+        ...[...exported, ...actions(namespace)].map(([name, { allow }]) => [name, allow]),
+        ...declared.files.flatMap(({ name, upload, read }) => [[`${name}.upload`, upload], [`${name}.read`, read]]),
+      ].flatMap(([name, rule]) => (typeof rule === "function" ? [[name, String(rule)]] : []));
+      return stringify({ derived, handlers, hidden: texts, actions: others, migrations, rules });
     },
     // Keeps the handlers and builds the database for these tables (names to indexes, each true if it is a text index) and
     // derived values (names to the name of their index, or an empty text).
     load(namespace, sdk, tablesText, derivedText, searches, fileTables) {
       makeFault = sdk.fault;
+      uncalledRule = namespace.authRead?.handler?.[Symbol.for("flower.uncalledRule")];
       for (const value of sdk.declared().values) values.set(value.name, value);
       for (const [name, { handler, allow, clean }] of functions(namespace)) {
         const run = typeof allow === "function" ? guarded(name, allow, handler) : handler;
@@ -487,11 +509,12 @@
       const derived = parse(derivedText);
       Object.assign(handlers, builtins(keysOf(tables), makeFault, sdk.declared().migrations, functions(namespace)));
       searchMethods = searches?.({ host, fromText, encode, checkPageOptions, cursorText, wholeNumber });
-      files = fileTables?.({ host, declared: sdk.declared().files, encode, fromText, actAs });
+      files = fileTables?.({ host, declared: sdk.declared().files, encode, fromText, holds, actAs });
       Object.assign(handlers, files?.handlers);
       if (stamp.actions.load) {
         for (const [name, made] of [...functions(namespace), ...actions(namespace)]) names.set(made, name);
-        stamp.actions.load({ declared: new Map(actions(namespace)), nameOf, encode, thrown, deepFreeze, fault: makeFault });
+        const hasLogins = "authCounter" in tables && "authRead" in namespace;
+        stamp.actions.load({ declared: new Map(actions(namespace)), nameOf, encode, thrown, deepFreeze, holds, fault: makeFault, hasLogins });
       }
       databases = {
         query: database(tables, derived, "query"),

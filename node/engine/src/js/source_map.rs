@@ -18,9 +18,9 @@ pub(crate) fn split(bundle: &str) -> (&str, &str) {
         .map_or((bundle, ""), |url| (code, url))
 }
 
-/// Whether a source file belongs to an installed package.
+/// Whether a source file belongs to an installed package. npm links Flower's own from `vendor`.
 pub(crate) fn is_library(file: &str) -> bool {
-    file.contains("node_modules/")
+    file.contains("node_modules/") || file.contains("vendor/flower/")
 }
 
 /// The installed package that a source file belongs to.
@@ -80,7 +80,7 @@ pub fn compact(bundle: &str) -> Option<String> {
 #[derive(Default)]
 pub(super) struct Source {
     text: OnceCell<Arc<str>>,
-    /// Parsed for the first stack trace.
+    /// Parsed when it is first needed.
     map: OnceCell<SourceMap>,
 }
 
@@ -93,10 +93,22 @@ impl Source {
         self.text.get().map_or("", |text| text)
     }
 
+    fn map(&self) -> &SourceMap {
+        self.map.get_or_init(|| SourceMap::of(self.text()))
+    }
+
+    /// Whether a position is known to be outside libraries. A bundle without a map has none.
+    pub fn is_own(&self, line: u32, column: u32) -> bool {
+        match self.map().find(line, column) {
+            Some((file, ..)) => !is_library(file),
+            None => split(self.text()).1.is_empty(),
+        }
+    }
+
     /// Points the stack traces in a message at the source files.
     pub fn locate(&self, message: String) -> String {
         match message.contains(BUNDLE_NAME) {
-            true => (self.map.get_or_init(|| SourceMap::of(self.text()))).translate(&message),
+            true => self.map().translate(&message),
             false => message,
         }
     }

@@ -51,9 +51,11 @@ pub(super) fn database_with(source: &str, limits: Limits) -> TestDb {
 
 /// An empty database with a new isolate. It takes half the time of also inspecting the bundle.
 fn database_of(deployment: &Arc<Deployment>, limits: &Limits) -> TestDb {
+    let mut isolate = Isolate::new(Arc::clone(deployment), limits).unwrap();
+    isolate.seed_crypto([0; 32]);
     TestDb {
         view: MemoryView::default(),
-        isolate: Isolate::new(Arc::clone(deployment), limits).unwrap(),
+        isolate,
         deployment: Arc::clone(deployment),
         revision: 0,
         now_ms: 1_700_000_000_000,

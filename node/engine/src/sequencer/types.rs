@@ -100,6 +100,8 @@ pub struct Import {
     pub lines: Arc<str>,
     /// The inspected manifest of the export's bundle. Set only for the first step.
     pub manifest: Option<Arc<Manifest>>,
+    /// The revision of the deployment of `_` that the export's bundle may replace.
+    pub replaces: Option<Revision>,
 }
 
 /// A command for the sequencer.

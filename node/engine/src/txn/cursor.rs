@@ -6,7 +6,6 @@ mod totals;
 
 use std::{ops::Bound, sync::Arc};
 
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use flower_api::{manifest::FieldType, plain, wire::code};
 use serde_json::{Map, Value, json};
@@ -235,6 +234,7 @@ impl Transaction {
             "" => DbError::Wrong(format!("{}.range: {why}", wanted.table)),
             index => DbError::Wrong(format!("{}.{index}.range: {why}", wanted.table)),
         };
+        range::refuse_empty_bounds(ops).map_err(fail)?;
         // A mutation might delete what it finds. A derived value reads alike in every call.
         let may_omit_bounds = !self.writable || self.graph.evaluating();
         let bounds = |prefix: &[u8], fields: &[(&str, &FieldType)], tail| {
@@ -595,9 +595,11 @@ impl Transaction {
     /// A cursor between the client's cursors, of which an empty one is absent.
     fn paging_cursor(&mut self, wanted: &RangeRequest, after: &str, end: &str) -> Result<Cursor> {
         let mut cursor = self.cursor(wanted)?;
-        let bound = |text: &str, kind: fn(Vec<u8>) -> Bound<Vec<u8>>| match text {
-            "" => Ok(Bound::Unbounded),
-            text => position(&self.deployment, &cursor, text).map(kind),
+        let bound = |text: &str, kind: fn(Vec<u8>) -> Bound<Vec<u8>>| match self
+            .cursor_position(wanted.table, text)?
+        {
+            None => Ok(Bound::Unbounded),
+            Some(suffix) => position(&self.deployment, &cursor, suffix).map(kind),
         };
         let start = bound(after, Bound::Excluded)?;
         let end = bound(end, Bound::Included)?;
@@ -630,7 +632,7 @@ impl Transaction {
         })?;
         let next = last
             .filter(|_| further)
-            .map(|key| URL_SAFE_NO_PAD.encode(&key[cursor.prefix_bytes..]));
+            .map(|key| self.cursor_text(wanted.table, &key[cursor.prefix_bytes..]));
         let next = json!(next);
         Ok(format!("{{\"rows\":{},\"cursor\":{next}}}", list(&rows)))
     }
@@ -669,9 +671,8 @@ impl Transaction {
 }
 
 /// The key that a client's cursor names. It must lie within the range.
-fn position(deployment: &Deployment, cursor: &Cursor, text: &str) -> Result<Vec<u8>> {
+fn position(deployment: &Deployment, cursor: &Cursor, suffix: Vec<u8>) -> Result<Vec<u8>> {
     let wrong = || DbError::BadCursor;
-    let suffix = URL_SAFE_NO_PAD.decode(text).map_err(|_| wrong())?;
     if let Some(merge) = &cursor.merge {
         return merge.is_key(&suffix).then_some(suffix).ok_or_else(wrong);
     }

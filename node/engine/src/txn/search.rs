@@ -226,7 +226,8 @@ impl Transaction {
         let cursor = json!(match request.any {
             _ if query.words.is_empty() => None,
             true => self.fill_page_of_any(&query, request, &mut rows)?,
-            false => (self.fill_page(&query, request, &mut rows)?).map(|next| next.encode(&query)),
+            false =>
+                (self.fill_page(&query, request, &mut rows)?).map(|next| next.encode(self, &query)),
         });
         Ok(format!(
             "{{\"rows\":[{}],\"cursor\":{cursor}}}",
@@ -240,8 +241,8 @@ impl Transaction {
         request: &SearchRequest,
         rows: &mut Vec<String>,
     ) -> Result<Option<Position>> {
-        let from = Position::decode(request.cursor, query)?;
-        let until = Position::decode(request.end, query)?;
+        let from = Position::decode(self, request.cursor, query)?;
+        let until = Position::decode(self, request.end, query)?;
         let mut read_limit = self.cost.rows_read + PAGE_READS;
         let byte_limit = self.cost.bytes_read + self.limits.bytes_read / 4;
         let mut entries = self.probe(query)?;

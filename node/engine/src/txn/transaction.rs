@@ -11,6 +11,7 @@ use super::{
     derived::{BackfillWrites, Building, Graph},
     indexes,
     memory::{ORDINARY_WRITE_BYTES, WriteMemory},
+    paging::CursorKeys,
     versions::{NOW, Version, Versions},
 };
 use crate::{
@@ -88,6 +89,9 @@ pub(crate) struct Transaction {
     pub(crate) wall_ms: u64,
     pub caller: flower_api::access::Caller,
     pub(crate) has_read_caller: bool,
+    /// Whether its result goes to a client, unlike that of a timer or a migration.
+    pub(crate) has_client: bool,
+    pub(crate) cursor_keys: CursorKeys,
     /// The last message of a violated constraint or a derived fault. End users may see this one.
     pub(crate) public_message: Option<String>,
     /// Set if this transaction evaluates a backfill batch.
@@ -126,6 +130,8 @@ impl Transaction {
             wall_ms: stamp.now_ms,
             caller: Default::default(),
             has_read_caller: false,
+            has_client: false,
+            cursor_keys: CursorKeys::default(),
             public_message: None,
             building: None,
             backfill_writes: BackfillWrites::default(),
@@ -143,6 +149,8 @@ impl Transaction {
             wall_ms: self.wall_ms,
             caller: std::mem::take(&mut self.caller),
             memory: self.memory.take(),
+            has_client: self.has_client,
+            cursor_keys: self.cursor_keys.clone(),
             ..Self::new(
                 view,
                 deployment,

@@ -50,6 +50,7 @@ impl Tenant<'_> {
             step: call.step,
             lines,
             manifest: manifest.map(Arc::new),
+            replaces: call.fence.deployment,
         })
         .within(&self.partition);
         // After half the remaining time, report progress to the caller.

@@ -8,6 +8,7 @@ use arc_swap::ArcSwap;
 use flower_runtime::host::Host;
 use sha2::{Digest, Sha256};
 use subtle::{Choice, ConstantTimeEq};
+use tokio::sync::Notify;
 
 pub use flower_api::tokens::parse as tokens;
 
@@ -82,6 +83,7 @@ pub struct Tokens {
     dir: Option<PathBuf>,
     sets: ArcSwap<Sets>,
     grants: Grants,
+    peers_changed: Notify,
 }
 
 impl Tokens {
@@ -96,6 +98,7 @@ impl Tokens {
             host: Host::default(),
             dir: None,
             grants: Grants::default(),
+            peers_changed: Notify::new(),
             sets,
         }
     }
@@ -113,6 +116,7 @@ impl Tokens {
             host,
             dir: Some(dir),
             grants,
+            peers_changed: Notify::new(),
             sets,
         })
     }
@@ -134,8 +138,8 @@ impl Tokens {
         self.grants.reload(&self.host, dir);
         let sets = read(&self.host, dir)?;
         let changed = sets != **self.sets.load();
-        if changed {
-            self.sets.store(Arc::new(sets));
+        if changed && self.sets.swap(Arc::new(sets)).peer != self.sets.load().peer {
+            self.peers_changed.notify_one();
         }
         Ok(changed)
     }
@@ -198,6 +202,11 @@ impl Tokens {
     /// The accepted peer secrets. This node authenticates with the first.
     pub fn peer_secrets(&self) -> Vec<Arc<str>> {
         self.sets.load().peer.clone()
+    }
+
+    /// Resolves if they have changed since this last did. Only one task may wait.
+    pub(crate) async fn peer_secrets_changed(&self) {
+        self.peers_changed.notified().await;
     }
 }
 

@@ -16,6 +16,7 @@ use flower_engine::{
     deploy::{self, ActiveCache, BatchTask, Layout},
     jobs::{Due, Executed},
     js,
+    txn::paging::CursorKeys,
 };
 use flower_runtime::{
     env::{Clock, Mono},
@@ -53,6 +54,8 @@ pub(super) struct WorkerState {
     pub stopped: Mutex<Option<String>>,
     /// Whether responses include uncaught exceptions.
     pub error_details: AtomicBool,
+    /// The keys of cursors.
+    pub cursor_keys: Mutex<CursorKeys>,
     /// The isolates to drop before the next call.
     pub unload: Mutex<Option<Unload>>,
     /// Whether the worker is loading a bundle, and when that last changed.
@@ -422,6 +425,7 @@ impl Isolates {
         let isolate = self.kept.as_mut().expect("it was just loaded");
         isolate.set_layout(layout)?;
         isolate.set_wall_clock(self.wall_ms);
+        isolate.set_cursor_keys(self.state.cursor_keys.lock().clone());
         Ok(isolate)
     }
 

@@ -10,6 +10,7 @@ pub(super) mod pages;
 pub(super) mod policy;
 pub(super) mod revocations;
 pub(super) mod rules;
+pub(super) mod visitors;
 
 use std::sync::Arc;
 

@@ -22,7 +22,7 @@ use http::{Method, request::Parts};
 use tower::ServiceExt;
 
 use super::{
-    access::{callers, cors, pages, policy::Policy},
+    access::{callers, cors, pages, policy::Policy, visitors},
     admin::{self, AdminPort},
     client::{
         ClientPort,
@@ -91,7 +91,7 @@ fn router(api: Api, admin: &Arc<AdminPort>) -> Router {
         Api::Client => {
             let (mut router, _) = Table::build(client_routes);
             if context.tokens.are_off() {
-                router = router.route("/v1/dev/token", routing::post(dev_token));
+                router = router.route(visitors::TOKEN_PATH, routing::post(dev_token));
             }
             let hint = "this is the client port; use the admin port (7702 by default)";
             (router.with_state(admin.client.clone()), "/v1/admin/", hint)
@@ -147,7 +147,15 @@ pub(super) fn handler(admin: &Arc<AdminPort>, api: Api, bound: SocketAddr) -> Ha
             let id = context.request_id(&request.into_parts().0);
             return Box::pin(std::future::ready(respond(problem, &id)));
         }
-        if let Some(Err(problem)) = gate.as_ref().map(|gate| gate.check(&request)) {
+        // Never on the admin port, which is the console's origin.
+        let endpoint = match api {
+            Api::Client => endpoints::route(&client, request.uri().path()),
+            Api::Admin => None,
+        };
+        if let Some(gate) = &gate
+            && let Err(problem) = (gate.check(&request))
+                .and_then(|()| visitors::restrict(&mut request, api, endpoint.is_some()))
+        {
             let id = context.request_id(&request.into_parts().0);
             return Box::pin(std::future::ready(respond(*problem, &id)));
         }
@@ -158,8 +166,7 @@ pub(super) fn handler(admin: &Arc<AdminPort>, api: Api, bound: SocketAddr) -> Ha
                 access.guard(Api::Client, request, peer, serve)
             }
             Some(_) => access.guard(api, request, peer, serve),
-            // Never on the admin port, which is the console's origin.
-            None if let Some(route) = endpoints::route(&client, request.uri().path()) => {
+            None if let Some(route) = endpoint => {
                 Box::pin(endpoints::serve(client.clone(), route, request, peer))
             }
             None => {

@@ -81,7 +81,7 @@ impl Running {
         let env = &parts.env.clone();
         let frontend = Frontend::new(
             env,
-            parts.tokens,
+            parts.tokens.clone(),
             parts.metrics.clone(),
             parts.serve.clone(),
         );
@@ -102,7 +102,14 @@ impl Running {
             consensus
                 .retained_log()
                 .set_limit(parts.serve.log_retention_bytes);
-            let group = Group::start(env, consensus, parts.serve, &name, &parts.metrics);
+            let group = Group::start(
+                env,
+                consensus,
+                parts.serve,
+                &name,
+                &parts.metrics,
+                parts.tokens,
+            );
             Arc::new(Service::start(group, parts.meter, parts.plan))
         });
         if let Some(copied) = node.copied() {

@@ -4,28 +4,14 @@
 use std::ops::Range;
 
 use flower_api::manifest::Manifest;
-use serde::Serialize;
 
-use super::{first_parameter, is, source::Source};
+use super::{Finding, first_parameter, is, source::Source};
 use crate::js::tokens::tokens;
 
 /// Methods of tables.
 const METHODS: [&str; 8] = [
     "get", "range", "all", "count", "insert", "patch", "replace", "delete",
 ];
-
-/// A reference to an undeclared table or index.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Missing {
-    /// The source file, if the bundle has a source map.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub file: Option<String>,
-    /// The 1-based source line.
-    pub line: usize,
-    /// A message that names the missing item and the existing ones.
-    pub what: String,
-}
 
 /// A function that receives the database.
 pub(super) struct Function<'a> {
@@ -53,7 +39,7 @@ pub(super) fn find(
     code: &str,
     functions: &[Function],
     manifest: &Manifest,
-) -> Vec<Missing> {
+) -> Vec<Finding> {
     let tokens = tokens(code);
     let mut out = Vec::new();
     for (n, five) in tokens.windows(5).enumerate() {
@@ -84,7 +70,7 @@ pub(super) fn find(
             _ => continue,
         };
         let (file, line) = source.position(db.at);
-        out.push(Missing { file, line, what });
+        out.push(Finding { file, line, what });
     }
     out
 }

@@ -8,14 +8,18 @@
   const ENV = Symbol.for("flower.env");
   const MAX_STEP_NAME = 200;
   const SERVICE = Object.freeze({ kind: "service", id: null, claims: Object.freeze({}) });
+  const AS_SERVICE = Object.freeze({ as: SERVICE });
 
   /** @type {import("./tools").Bundle} */
   let bundle;
   /**
-   * A letter and JSON, as for a mutation, or "d" if the allow rule has denied the call.
+   * A letter and JSON, as for a mutation. "d" means that the action's allow rule has denied the call,
+   * and "p" or "u" before an error that one of its own calls was forbidden or unauthenticated.
    * @type {string | undefined}
    */
   let outcome;
+  /** Whether this is the endpoint of logins, which has no caller until it has signed one in. */
+  let signsIn = false;
   /**
    * The steps of a job whose functions are running.
    * @type {Set<string>}
@@ -54,19 +58,21 @@
   }
 
   /**
-   * The user of the option `as`, for the node; undefined for the service. A missing user never
-   * stands for the service, because that would skip the access rule.
-   * @type {(method: string, as: Unchecked) => object | undefined}
+   * Tells the node whose access rules apply to a request. A missing user never stands for the service,
+   * because that would skip them.
+   * @type {(method: string, options: Unchecked, isInternal?: boolean) => object | string}
    */
-  function endUser(method, as) {
-    if (as === null || as?.kind === "anonymous") return { id: null, claims: "{}", hasToken: false };
-    if (as === SERVICE) return undefined;
+  function principal(method, options, isInternal = false) {
+    if (!Object.hasOwn(options, "as")) return isInternal || signsIn ? "service" : "caller";
+    const { as } = options;
+    if (as === null || as?.kind === "anonymous") return { user: { id: null, claims: "{}", hasToken: false } };
+    if (as === SERVICE) return "service";
     const { id, claims = {} } = as ?? {};
     if (typeof id !== "string" || id === "" || !id.isWellFormed() || typeof claims !== "object" || Array.isArray(claims)) {
-      throw new TypeError(`ctx.${method}(): as must be a user, { id, claims }, or null for an anonymous caller`);
+      throw new TypeError(`ctx.${method}(): as must be a user, { id, claims }, or null for an anonymous caller; to call as the service, pass ctx.asService as the options`);
     }
     // A copy of an authenticated user keeps its kind, and so the limits of its token.
-    return { id, claims: bundle.encode({ ...claims, sub: id }, "the claims of as"), hasToken: as.kind === "user" };
+    return { user: { id, claims: bundle.encode({ ...claims, sub: id }, "the claims of as"), hasToken: as.kind === "user" } };
   }
 
   /** @type {(kind: string) => (declaration: Unchecked, args?: unknown, options?: unknown) => Promise<unknown>} */
@@ -74,8 +80,8 @@
     (kind) =>
     async (declaration, args = {}, options = {}) => {
       if (declaration?.[KIND] !== kind) throw new TypeError(`ctx.${kind}() takes a ${kind} itself, as in ctx.${kind}(save, args)`);
-      const { as, ...given } = checked(kind, options, kind === "query" ? ["partition", "as"] : ["partition", "key", "as"]);
-      const user = Object.hasOwn(/** @type {object} */ (options), "as") ? endUser(kind, as) : undefined;
+      const { as: _, ...given } = checked(kind, options, kind === "query" ? ["partition", "as"] : ["partition", "key", "as"]);
+      const as = principal(kind, options, declaration.spec.internal);
       for (const [option, value] of Object.entries(given)) {
         if (typeof value !== "string") throw new TypeError(`ctx.${kind}(): ${option} must be a string, not ${typeof value}`);
         if (value === "" || !value.isWellFormed()) throw new TypeError(`ctx.${kind}(): ${option} must be valid, non-empty text`);
@@ -86,7 +92,7 @@
         const [step] = [...running].slice(-1);
         throw new TypeError(`${name} needs a key while step '${step}' runs, as in ctx.mutation(${name}, args, { key: ${JSON.stringify(step)} })`);
       }
-      return JSON.parse(await ask({ op: kind, name, args: bundle.encode(args, `the arguments of ${name}`), ...given, user }));
+      return JSON.parse(await ask({ op: kind, name, args: bundle.encode(args, `the arguments of ${name}`), ...given, as }));
     };
 
   /** @type {(claims: Unchecked, partition: string) => object} */
@@ -153,6 +159,7 @@
       ...actions.methods,
       [ENV]: Object.freeze(variables),
       caller: typeof who !== "string" ? user(who, partition) : who === "service" ? SERVICE : Object.freeze({ ...SERVICE, kind: who }),
+      asService: AS_SERVICE,
       publicUrl: publicUrl ?? null,
       partition,
       job: job && Object.freeze({ ...job, idempotencyKey: stored?.idempotencyKey ?? undefined }),
@@ -194,18 +201,21 @@
   async function run(start) {
     const { handler, allow, spec, clean } = /** @type {Unchecked} */ (bundle.declared.get(start.name));
     const ctx = context(start);
+    signsIn = bundle.hasLogins && start.name === "auth";
     if (spec.endpoint) return `r${JSON.stringify(await actions.serve(handler, ctx, start.input))}`;
     const args = clean ? clean(start.input) : start.input;
-    const isDenied = typeof allow === "function" && typeof start.caller !== "string" && allow(ctx.caller, args) !== true;
+    const isDenied = typeof allow === "function" && typeof start.caller !== "string" && !bundle.holds(allow, ctx.caller, args);
     return isDenied ? "d" : `r${bundle.encode(await handler(ctx, args), "invalid result")}`;
   }
 
   /** @param {unknown} error */
   function fail(error) {
-    outcome ??= bundle.thrown(error);
+    const isDenial = error instanceof CallError && (error.code === "forbidden" || error.code === "unauthenticated");
+    outcome ??= isDenial ? `${error.status === 401 ? "u" : "p"}${bundle.thrown(error)}` : bundle.thrown(error);
   }
 
   actions.ask = ask;
+  actions.principal = principal;
   actions.encode = (value, what) => bundle.encode(value, what);
   actions.methods = {};
   actions.load = (loaded) => {

@@ -31,7 +31,7 @@
   }
 
   actions.methods.writeFile = async (declaration, body, options = {}) => {
-    const kind = checked("writeFile", declaration, options, ["name", "type", "fields"]);
+    const kind = checked("writeFile", declaration, options, ["name", "type", "fields", "as"]);
     if (body === undefined || body === null) throw new TypeError("ctx.writeFile() takes the file's bytes; pass '' for an empty file");
     // Neither an error page nor a part must become the file.
     if (body instanceof Response && (!body.ok || body.status === 206)) throw new TypeError(`ctx.writeFile(): the response has status ${body.status}`);
@@ -42,6 +42,7 @@
       op: "file",
       method: "write",
       kind,
+      as: actions.principal("writeFile", options),
       name: text("writeFile", "name", name),
       mediaType: text("writeFile", "type", type),
       fields: actions.encode(fields, "the fields of a file"),
@@ -50,21 +51,23 @@
   };
 
   actions.methods.readFile = async (declaration, id, options = {}) => {
-    const kind = checked("readFile", declaration, options, ["range"]);
+    const kind = checked("readFile", declaration, options, ["range", "as"]);
     const range = rangeHeader(options.range ?? null);
-    const response = await actions.ask({ op: "file", method: "read", kind, file: text("readFile", "the id", id), range });
+    const as = actions.principal("readFile", options);
+    const response = await actions.ask({ op: "file", method: "read", kind, as, file: text("readFile", "the id", id), range });
     // Only a client's header gets a response that says so, because that of a mistake would read as an empty file.
     if (response?.status === 416 && typeof options.range !== "string") throw new RangeError("ctx.readFile(): the range lies outside the file");
     return response && actions.responseFrom(response);
   };
 
   actions.methods.fileUrl = async (declaration, id, options = {}) => {
-    const kind = checked("fileUrl", declaration, options, ["expiresInMs", "download"]);
+    const kind = checked("fileUrl", declaration, options, ["expiresInMs", "download", "as"]);
     const { expiresInMs, download } = options;
     if (expiresInMs !== undefined && !(Number.isSafeInteger(expiresInMs) && expiresInMs > 0)) {
       throw new TypeError("ctx.fileUrl(): expiresInMs must be a positive integer");
     }
-    const url = await actions.ask({ op: "file", method: "link", kind, file: text("fileUrl", "the id", id), expiresInMs });
+    const as = actions.principal("fileUrl", options);
+    const url = await actions.ask({ op: "file", method: "link", kind, as, file: text("fileUrl", "the id", id), expiresInMs });
     return url && download ? `${url}&download=1` : url;
   };
 };

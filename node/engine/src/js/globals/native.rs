@@ -14,7 +14,7 @@ use url::{Url, form_urlencoded, quirks};
 use super::{Globals, INTL, LATE_INTL, locales, multipart, zones};
 use crate::js::{collation, host::Slot, meter::Meter};
 
-/// The generator behind `crypto`. It is independent of the 64-bit seed of a call.
+/// The generator behind `crypto` and `tx.uuid`. It is independent of the 64-bit seed of a call.
 #[derive(Clone, Default)]
 pub struct Random(Rc<RefCell<Option<ChaCha20Rng>>>);
 
@@ -26,6 +26,22 @@ impl Random {
     /// Exchanges the generator's state for another.
     pub fn exchange(&self, other: Option<ChaCha20Rng>) -> Option<ChaCha20Rng> {
         self.0.replace(other)
+    }
+
+    /// `uuid()`: a random UUID.
+    pub(in crate::js) fn uuid<'js>(
+        &self,
+        ctx: &Ctx<'js>,
+        meter: &Rc<Meter>,
+        slot: &Slot,
+    ) -> Result<Function<'js>, Error> {
+        let (random, meter, slot) = (self.clone(), Rc::clone(meter), Rc::clone(slot));
+        Function::new(ctx.clone(), move |ctx: Ctx<'js>| {
+            let bytes = random.bytes(&slot, &meter, size_of::<uuid::Bytes>());
+            let bytes = bytes.map_err(|why| Exception::throw_type(&ctx, why))?;
+            let uuid = uuid::Builder::from_random_bytes(bytes.try_into().unwrap_or_default());
+            Ok::<_, Error>(uuid.into_uuid().to_string())
+        })
     }
 
     fn bytes(&self, slot: &Slot, meter: &Meter, length: usize) -> Result<Vec<u8>, &'static str> {

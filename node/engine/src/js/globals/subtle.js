@@ -111,8 +111,8 @@
     return [name === "keyData" ? "data" : name, bytes ?? refuse("expected bytes; convert a string with new TextEncoder().encode()")];
   }
 
-  /** @type {(method: string, parameters: string, args: unknown[]) => Promise<unknown>} */
-  async function call(method, parameters, args) {
+  /** @type {(method: string, parameters: string) => (...args: unknown[]) => Promise<unknown>} */
+  const methodOf = (method, parameters) => async (...args) => {
     const names = parameters.split(" ");
     if (args.length < names.length && method !== "deriveBits") refuse(`crypto.subtle.${method}() takes ${names.length} arguments`);
     const operation = Object.fromEntries(names.map((name, at) => argument(name, args[at], `${names[0] === "format" && args[0]}`)));
@@ -123,7 +123,7 @@
     if (result.warning) console.warn(result.warning);
     if (result.key) return new CryptoKey(TOKEN, result);
     return result.publicKey ? { privateKey: new CryptoKey(TOKEN, result.privateKey), publicKey: new CryptoKey(TOKEN, result.publicKey) } : result;
-  }
+  };
 
   class SubtleCrypto {
     constructor() {
@@ -131,7 +131,7 @@
     }
   }
   for (const [method, parameters] of Object.entries(METHODS)) {
-    hide(SubtleCrypto.prototype, method, (/** @type {unknown[]} */ ...args) => call(method, parameters, args));
+    hide(SubtleCrypto.prototype, method, methodOf(method, parameters));
   }
   for (const type of [CryptoKey, SubtleCrypto]) {
     hide(type.prototype, Symbol.toStringTag, type.name);

@@ -203,6 +203,10 @@ export interface Bundle {
   thrown(error: unknown): string;
   deepFreeze<T>(value: T): T;
   fault(code: string, options: object): Error;
+  /** Runs an access rule. */
+  holds(rule: unknown, caller: object, args: unknown): boolean;
+  /** Whether `@flower/auth` serves the endpoint `auth`. */
+  hasLogins: boolean;
 }
 
 /** Bytes that reach the node beside the JSON of the requests. */
@@ -248,6 +252,8 @@ export interface Actions {
   // actions.js
   /** Like `request`, but rejects with a `CallError` or a declared fault. */
   ask(what: object): Promise<Unchecked>;
+  /** Whose access rules apply to a request with these options. */
+  principal(method: string, options: object): object | string;
   encode: Bundle["encode"];
   /** Further methods of `ctx`, from the scripts that follow. */
   methods: Record<string, Method>;

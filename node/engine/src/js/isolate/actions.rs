@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use flower_api::{Revision, access::forbidden};
+use flower_api::{
+    Revision,
+    access::{forbidden, unauthenticated},
+};
 use serde::Deserialize;
 use serde_json::Value;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -134,7 +137,7 @@ impl Isolate {
         }
     }
 
-    fn conclude(&self, run: &Run, outcome: String) -> Result<String, Failure> {
+    fn conclude(&self, run: &Run, mut outcome: String) -> Result<String, Failure> {
         let name = &run.name;
         if outcome == "d" {
             let why = format!(
@@ -142,6 +145,11 @@ impl Isolate {
             );
             return Err(crate::CallError::Refused(forbidden(why)).into());
         }
+        // A client repeats an action that was unauthenticated, so only an endpoint passes that on.
+        let denial = match outcome.starts_with(['p', 'u']).then(|| outcome.remove(0)) {
+            Some('u') if run.endpoint => Some(unauthenticated(denied_call(name))),
+            letter => letter.map(|_| forbidden(denied_call(name))),
+        };
         let outcome = match engine::outcome(outcome) {
             // The server limits the body of a response.
             JsOutcome::Result(json) if run.endpoint => return Ok(json),
@@ -155,7 +163,7 @@ impl Isolate {
                 log: failure
                     .log
                     .map(|text| run.redactor().apply(&text).into_owned()),
-                ..failure
+                error: denial.map_or(failure.error, crate::CallError::Refused),
             }
         })
     }
@@ -167,4 +175,11 @@ impl Isolate {
             ..error.into()
         }
     }
+}
+
+fn denied_call(name: &str) -> String {
+    format!(
+        "{name} made a call that its caller may not make; `flower logs --failed` shows which. To \
+         make it as the service, pass ctx.asService"
+    )
 }

@@ -30,6 +30,16 @@ fn clock_and_random_numbers_come_from_the_stamp() {
 }
 
 #[test]
+fn a_uuid_does_not_follow_from_the_stamp() {
+    let uuid = |entropy| {
+        let mut db = function("return tx.uuid()");
+        db.isolate.seed_crypto([entropy; 32]);
+        db.f()
+    };
+    assert_ne!(uuid(1), uuid(2));
+}
+
+#[test]
 fn dates_ignore_the_local_time_zone() {
     let mut db = function(
         "const d = new Date(2024, 1, 29, 12, 30);

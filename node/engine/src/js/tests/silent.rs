@@ -73,6 +73,32 @@ fn unfinished_asynchronous_work_fails_the_call() {
 }
 
 #[test]
+fn an_async_helper_fails_the_call_even_if_it_never_waits() {
+    for body in [
+        "const isOwner = async () => false; if (!isOwner()) throw fault('no')",
+        "const isOwner = async () => false, ok = isOwner(); if (!ok) throw fault('no')",
+        "try { ({ async save() { tx.notes.delete(id) } }).save() } catch {}",
+        "[id].forEach(async (one) => tx.notes.delete(one)); throw fault('no')",
+    ] {
+        assert_fails(body, "it called an async function at app.js:");
+    }
+}
+
+#[test]
+fn an_empty_object_is_no_range() {
+    for read in [
+        "range({ text: {} }).first()",
+        "merge([{ text: {} }]).all()",
+        "range({ text: 'é', id: {} }).count()",
+    ] {
+        assert_fails(
+            &format!("return tx.notes.byText.{read}"),
+            "is an empty object",
+        );
+    }
+}
+
+#[test]
 fn async_predicates_and_indexing_a_range_fail_the_call() {
     for method in ["filter", "find", "some", "every", "sort"] {
         assert_fails(
@@ -91,6 +117,7 @@ fn a_derived_function_gets_the_error_instead_of_its_reader() {
             "(async () => { throw new Error('lost') })(); return 1",
             "Error: lost",
         ),
+        ("return (async () => false)() ? 1 : 2", "an async function"),
         ("return { mean: 0 / 0 }", "'mean' is NaN"),
         ("throw fault('no', { data: new Set() })", "a Set"),
         ("return db.notes.find(1)", "db.notes.find is not a function"),
@@ -172,10 +199,6 @@ fn correct_code_keeps_working() {
         ("['a'].map(tx.uuid)[0].length", json!(36)),
         ("range.page({ ...args, size: 5 }).rows.length", json!(1)),
         ("Array.from(range).length", json!(1)),
-        (
-            "(async () => tx.notes.delete(id))(), range.count()",
-            json!(0),
-        ),
         ("new Date(0)", json!("1970-01-01T00:00:00.000Z")),
         ("new (class { x = 1; m() {} })()", json!({ "x": 1 })),
         (

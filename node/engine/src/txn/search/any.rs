@@ -12,7 +12,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use flower_api::plain;
 use serde::{Deserialize, Serialize};
 
@@ -57,15 +56,14 @@ struct Position {
 
 impl Position {
     /// The fingerprint is inverted, so that the cursors of the two kinds of search differ.
-    fn encode(&self, query: &Query) -> String {
+    fn encode(&self, tx: &Transaction, query: &Query) -> String {
         let bytes = postcard::to_vec(&(!query.fingerprint(), self));
-        URL_SAFE_NO_PAD.encode(bytes.unwrap_or_default())
+        tx.cursor_text(query.index.table, &bytes.unwrap_or_default())
     }
 
     /// Parses a client's cursor; `None` if it is empty. It must come from the same search.
-    fn decode(text: &str, query: &Query) -> Result<Option<Self>> {
-        let parse = || {
-            let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
+    fn decode(tx: &Transaction, text: &str, query: &Query) -> Result<Option<Self>> {
+        let parse = |bytes: Vec<u8>| {
             let (fingerprint, position): (u32, Self) = postcard::from_bytes(&bytes).ok()?;
             let words = query.words.len();
             let belongs = |word, key: &[u8]| word < words && key.starts_with(&query.prefix(word));
@@ -76,10 +74,10 @@ impl Position {
                 && !matches!(&position.last, Some(ResultPosition::Unranked(word, key)) if !belongs(*word, key));
             valid.then_some(position)
         };
-        match text.is_empty() {
-            true => Ok(None),
-            false => parse().map(Some).ok_or(DbError::BadCursor),
-        }
+        let bytes = tx.cursor_position(query.index.table, text)?;
+        bytes
+            .map(|bytes| parse(bytes).ok_or(DbError::BadCursor))
+            .transpose()
     }
 }
 
@@ -143,8 +141,8 @@ impl Transaction {
         request: &SearchRequest,
         rows: &mut Vec<String>,
     ) -> Result<Option<String>> {
-        let from = Position::decode(request.cursor, query)?;
-        let until = Position::decode(request.end, query)?;
+        let from = Position::decode(self, request.cursor, query)?;
+        let until = Position::decode(self, request.end, query)?;
         let (terms, postings) = match (&from, &until) {
             (Some(from), Some(until)) if from.terms != until.terms => {
                 return Err(DbError::BadCursor);
@@ -166,7 +164,7 @@ impl Transaction {
         let is_full = self.add_ranked(query, &scores, &mut page)?
             || self.add_unranked(query, &scores, &mut page)?;
         let next = page.until.or(is_full.then_some(page.at));
-        Ok(next.map(|next| next.encode(query)))
+        Ok(next.map(|next| next.encode(self, query)))
     }
 
     /// Reads the entries to rank, and counts them. The words share an eighth of the call's rows, and

@@ -3,11 +3,10 @@
 
 use std::cmp::Reverse;
 
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::{Deserialize, Serialize};
 
 use super::Query;
-use crate::txn::transaction::{DbError, Result};
+use crate::txn::transaction::{DbError, Result, Transaction};
 
 /// The order of results within a block: by score, and then by the key of the driver's entry.
 pub(super) type Rank = (Reverse<u32>, Vec<u8>);
@@ -35,15 +34,14 @@ impl Position {
         }
     }
 
-    pub fn encode(&self, query: &Query) -> String {
+    pub fn encode(&self, tx: &Transaction, query: &Query) -> String {
         let bytes = postcard::to_vec(&(query.fingerprint(), self));
-        URL_SAFE_NO_PAD.encode(bytes.unwrap_or_default())
+        tx.cursor_text(query.index.table, &bytes.unwrap_or_default())
     }
 
     /// Parses a client's cursor; `None` if it is empty. It must come from the same search.
-    pub fn decode(text: &str, query: &Query) -> Result<Option<Self>> {
-        let parse = || {
-            let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
+    pub fn decode(tx: &Transaction, text: &str, query: &Query) -> Result<Option<Self>> {
+        let parse = |bytes: Vec<u8>| {
             let (fingerprint, position): (u32, Self) = postcard::from_bytes(&bytes).ok()?;
             let is_same = fingerprint == query.fingerprint() && position.driver < query.words.len();
             let prefix = is_same.then(|| query.prefix(position.driver))?;
@@ -53,9 +51,9 @@ impl Position {
                 (keys.into_iter().flatten()).all(|key| key.is_empty() || key.starts_with(&prefix));
             valid.then_some(position)
         };
-        match text.is_empty() {
-            true => Ok(None),
-            false => parse().map(Some).ok_or(DbError::BadCursor),
-        }
+        let bytes = tx.cursor_position(query.index.table, text)?;
+        bytes
+            .map(|bytes| parse(bytes).ok_or(DbError::BadCursor))
+            .transpose()
     }
 }

@@ -41,12 +41,11 @@ impl Key {
         Self { caller, ..self }
     }
 
-    /// For an end user's query, the key that all users share. It is tried first, and its outcome
+    /// For a user's query, the key that all users but guests share. It is tried first, and its outcome
     /// holds for all of them unless it [needs the identity](Outcome::needs_identity).
     pub(crate) fn shared(&self) -> Option<Self> {
-        self.caller
-            .claims()
-            .map(|_| self.clone().for_caller(Caller::AnyUser))
+        let is_user = self.caller.claims().is_some() && !self.caller.is_guest();
+        is_user.then(|| self.clone().for_caller(Caller::AnyUser))
     }
 
     /// The partition and the function.
@@ -58,11 +57,7 @@ impl Key {
 
     /// The partition toward whose share of memory it counts. Only the queries of end users do.
     pub(crate) fn share(&self) -> Option<Partition> {
-        let is_user = !matches!(
-            self.caller,
-            Caller::Service | Caller::Admin | Caller::Action
-        );
-        is_user.then(|| self.split().0)
+        self.caller.is_end_user().then(|| self.split().0)
     }
 
     /// Its size without the caller's claims, which the queries of a watch share.

@@ -284,6 +284,11 @@ impl QueryRegistry {
         }
     }
 
+    /// Drops all cached results.
+    pub(crate) fn clear_cache(&mut self) {
+        self.cache.clear();
+    }
+
     /// Resizes the query cache.
     pub(crate) fn resize_cache(&mut self, bytes: u64) {
         self.cache.resize(bytes);

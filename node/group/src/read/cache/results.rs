@@ -193,6 +193,13 @@ impl Cache {
         self.evict();
     }
 
+    /// Drops all results.
+    pub fn clear(&mut self) {
+        self.entries.clear();
+        self.order.clear();
+        self.stats.bytes = 0;
+    }
+
     /// Changes the size limit.
     pub fn resize(&mut self, limit: u64) {
         self.limit = limit;

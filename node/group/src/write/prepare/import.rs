@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flower_api::{
     errors,
-    export::{Counts, Header, Imported, Step},
+    export::{Counts, Header, Imported, Step, replaces_application},
     wire::Problem,
 };
 use flower_engine::{
@@ -140,10 +140,17 @@ fn begin(
             return Ok(refuse(bad_export("the bundle is missing")));
         };
         let active = deploy::active(view)?;
-        let same = active.is_some_and(|(hash, ..)| hash == bundle.hash);
+        let same = active
+            .as_ref()
+            .is_some_and(|(hash, ..)| *hash == bundle.hash);
         if !same {
             if let Some(problem) = owned_by_another(view, None)? {
                 return Ok(refuse(problem));
+            }
+            if let Some((hash, revision, _)) = active.filter(|_| !view.is_named_partition())
+                && call.replaces != Some(revision)
+            {
+                return Ok(refuse(replaces_application(&hash, &bundle.hash)));
             }
             let manifest = (**manifest).clone();
             let planned =

@@ -34,7 +34,7 @@ use crate::http::{
 /// The admin port serves the client routes under this prefix.
 const ADMIN_PREFIX: &str = "/v1/admin/call";
 /// An `Authorization` value that is anonymous even on a node without authentication.
-const ANONYMOUS: &str = "Anonymous";
+pub(super) const ANONYMOUS: &str = "Anonymous";
 /// The credentials of an action. They count only if a node has wrapped them.
 const ACTION: &str = "Action";
 /// Marks the claims, in base64, of the user as whom an action calls. None stand for an anonymous caller.
@@ -114,7 +114,7 @@ impl Identity {
     }
 
     /// The contents of an end user's token.
-    pub fn user(&self) -> Option<&User> {
+    pub fn user(&self) -> Option<&Arc<User>> {
         match self.0.as_deref()? {
             (Role::User(_, user), _) => Some(user),
             _ => None,
@@ -469,7 +469,7 @@ fn is_jwt(token: &[u8]) -> bool {
 
 /// Whether a header was meant to carry a user token, even one that is cut short, quoted or lacks
 /// its scheme. `eyJ` is how a JSON object starts in Base64.
-fn resembles_jwt(header: &[u8]) -> bool {
+pub(super) fn resembles_jwt(header: &[u8]) -> bool {
     let mut words = header.split(|byte| b" \"'.".contains(byte));
     bearer(header).is_some_and(is_jwt) || words.any(|word| word.starts_with(b"eyJ"))
 }

@@ -63,8 +63,21 @@ fn reported(headers: &HeaderMap, name: &HeaderName, hops: usize) -> Option<IpAdd
     let values = lines.flat_map(|line| split_from_end(line.as_bytes(), b','));
     // An escaped quote would move the boundaries of the values.
     let mut values = values.take_while(|value| !value.contains(&b'\\'));
-    let value = values.nth(hops.saturating_sub(1))?;
-    let text = match name == FORWARDED && value.contains(&b'=') {
+    address(name.as_str(), values.nth(hops.saturating_sub(1))?)
+}
+
+/// Every value of a header; `None` for one that is not an address.
+pub(super) fn all<'a>(
+    headers: &'a HeaderMap,
+    name: &'a str,
+) -> impl Iterator<Item = Option<IpAddr>> + 'a {
+    let lines = headers.get_all(name).into_iter();
+    let values = lines.flat_map(|line| split_from_end(line.as_bytes(), b','));
+    values.map(move |value| address(name, value))
+}
+
+fn address(header: &str, value: &[u8]) -> Option<IpAddr> {
+    let text = match header == FORWARDED && value.contains(&b'=') {
         true => forwarded_for(value)?,
         false => str::from_utf8(value).ok()?.trim(),
     };

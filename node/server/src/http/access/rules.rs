@@ -31,8 +31,6 @@ pub(crate) struct Rules {
     /// The functions that have an access rule.
     functions: BTreeMap<String, Function>,
     pub endpoints: BTreeMap<String, Action>,
-    /// Whether `@flower/auth` serves the endpoint `auth`.
-    pub has_logins: bool,
     pub has_revocations: bool,
 }
 
@@ -62,8 +60,6 @@ impl Rules {
                 .filter(|(_, f)| f.allow.is_some())
                 .collect(),
             endpoints,
-            has_logins: manifest.tables.contains_key("authCounter")
-                && manifest.functions.contains_key("authRead"),
             has_revocations: manifest
                 .tables
                 .contains_key(flower_group::users::revocations::TABLE),

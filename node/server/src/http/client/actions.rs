@@ -11,7 +11,7 @@ use flower_actions::{
     Actions, Gateway, Invocation,
     endpoint::{Reply, Transport},
 };
-use flower_api::{access::Caller, errors, wire::Problem};
+use flower_api::{access::Caller, actions::Action, errors, wire::Problem};
 use flower_engine::partition::Partition;
 use flower_group::users::User;
 use flower_runtime::{env::Fut, net::permit::MemoryPermit};
@@ -29,7 +29,7 @@ use crate::{
         connection::unread::Streamed,
         wire::{
             body::{self, Bound},
-            envelope::{self, ENVELOPE_BYTES, STREAMS, UPLOAD_BYTES, Upload},
+            envelope::{self, BY_NAME, ENVELOPE_BYTES, STREAMS, UPLOAD_BYTES, Upload},
             names,
             path::kind_of_call,
             problem::{malformed, not_ready, set_unique},
@@ -79,7 +79,7 @@ async fn run_action(call: Call, body: Body) -> HandlerResult {
             .identity
             .authorized()
             .is_some_and(|token| token.grant.is_confined()),
-        issued_ms: call.identity.issued_ms(),
+        user: call.identity.user().cloned(),
         subject: call.identity.subject().to_owned(),
         input,
         job: None,
@@ -115,10 +115,13 @@ impl Call {
         self.identity.is_action() && kind_of_call(self.parts.uri.path()) == Some("a")
     }
 
-    /// Anyone can ask for any name, so an unknown one must not use up the tenant's calls.
+    /// Anyone can ask for any name, so an unknown one must not use up the tenant's calls. An endpoint
+    /// with a path of its own is unknown elsewhere.
     fn check_endpoint(&self, name: &str) -> Result<(), Box<Problem>> {
         let rules = self.port.access.rules(&self.partition)?;
-        if rules.is_none_or(|rules| rules.endpoints.contains_key(name)) {
+        let is_by_name = self.parts.headers.contains_key(BY_NAME);
+        let serves = |endpoint: &Action| !(is_by_name && endpoint.path.is_some());
+        if rules.is_none_or(|rules| rules.endpoints.get(name).is_some_and(serves)) {
             return Ok(());
         }
         let detail = format!("the application has no endpoint '{name}'");

@@ -1,11 +1,7 @@
 //! Denies an end user's call by the application's declarations, before it is routed.
 
 use axum::body::Body;
-use flower_api::{
-    access::{Caller, unauthenticated},
-    watch::Open,
-    wire::Problem,
-};
+use flower_api::{access::unauthenticated, watch::Open, wire::Problem};
 use flower_group::{workers::problems::no_application, write::prepare::cancel};
 
 use super::calls::Call;
@@ -17,7 +13,7 @@ impl Call {
     /// Why the declarations deny this to an end user. Other callers are never denied here.
     pub(crate) fn denial(&self, wanted: &UserRequest<'_>) -> Result<Option<Box<Problem>>> {
         let caller = self.identity.caller();
-        if matches!(caller, Caller::Service | Caller::Admin | Caller::Action) {
+        if !caller.is_end_user() {
             return Ok(None);
         }
         self.node()?;

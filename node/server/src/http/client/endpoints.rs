@@ -31,7 +31,7 @@ use crate::http::{
     connection::{plaintext::Plaintext, unread::Streamed},
     wire::{
         body::{Bound, read_reserved},
-        envelope::{self, STREAMS, UPLOAD_BYTES, Upload, lost},
+        envelope::{self, BY_NAME, STREAMS, UPLOAD_BYTES, Upload, lost},
         names,
         problem::{malformed, respond, set_text},
     },
@@ -108,19 +108,16 @@ async fn call(
 ) -> Result<Response> {
     // The same for a missing partition, so that nobody can list the tenants with any name.
     let unknown = || {
-        let detail = format!("no endpoint '{:.64}' exists at this path", route.name);
+        let detail = format!(
+            "no endpoint '{:.64}' exists at this path; one that declares a `path` is served only there",
+            route.name
+        );
         Box::new(errors::UNKNOWN_FUNCTION.problem(detail))
     };
     let partition = function_name(&route.name)
         .and(flower_group::partition::parse(&route.partition))
         .map_err(|_| unknown())?;
     port.access.admit_anonymous(parts)?;
-    if route.name == "auth" && !partition.is_root() {
-        let rules = port.access.rules(&Partition::ROOT)?;
-        if rules.is_some_and(|rules| rules.has_logins) {
-            return Err(unknown());
-        }
-    }
     *span = port.start_endpoint_span(parts, route, id);
     let mut request = wrap(port, route, &partition, parts, body).await?;
     let path = format!("/v1/p/{partition}/a/{}", route.name);
@@ -128,6 +125,9 @@ async fn call(
     let headers = request.headers_mut();
     set_text(headers, names::REQUEST_ID, id);
     port.access.sign_as_action(headers, None);
+    if !mounts::is_mountable(parts.uri.path()) {
+        headers.insert(BY_NAME, HeaderValue::from_static("true"));
+    }
     // HTTP/1.0 ends a body by closing the connection, so a truncated one would look complete.
     if parts.version > Version::HTTP_10 {
         headers.insert(STREAMS, HeaderValue::from_static("true"));

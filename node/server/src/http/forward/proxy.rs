@@ -30,7 +30,7 @@ use crate::{
     http::{
         health::{Health, Readiness},
         wire::{
-            envelope::{self, STREAMS, UPLOAD_BYTES, Upload},
+            envelope::{self, BY_NAME, STREAMS, UPLOAD_BYTES, Upload},
             names,
             path::kind_of_call,
             problem::{not_ready, set},
@@ -45,7 +45,8 @@ pub(crate) use names::PROXIED_BY;
 const VIA_FOLLOWER: HeaderName = HeaderName::from_static("flower-via-follower");
 
 /// The request headers that are passed on.
-const REQUEST_HEADERS: [HeaderName; 13] = [
+const REQUEST_HEADERS: [HeaderName; 14] = [
+    BY_NAME,
     STREAMS,
     UPLOAD_BYTES,
     standard::AUTHORIZATION,

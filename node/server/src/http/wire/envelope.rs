@@ -22,6 +22,8 @@ use super::problem::internal;
 
 /// Says that the response may be streamed. Without it, the body is collected.
 pub(crate) const STREAMS: HeaderName = HeaderName::from_static("flower-streams");
+/// Says that the client asked for `/v1/p/{partition}/http/{name}`, and not for a mounted path.
+pub(crate) const BY_NAME: HeaderName = HeaderName::from_static("flower-by-name");
 /// The size of an envelope that a streamed request body follows.
 pub(crate) const ENVELOPE_BYTES: HeaderName = HeaderName::from_static("flower-envelope-bytes");
 /// The length of that body, if it is known.

@@ -89,7 +89,7 @@ const change = holdState();
 const SECRET = [[0, 1]];
 const seesSecret = () => change(SECRET)[0][0].includes("secret");
 
-export const step = mutation({ allow: "anyone" }, (_, { plan }) => change(plan));
+export const step = mutation({ args: { plan: t.json() }, allow: "anyone" }, (_, { plan }) => change(plan));
 export const peek = mutation({ allow: "anyone" }, seesSecret);
 export const fail = mutation({}, (_, { rejects }) => {
   seesSecret();
