@@ -45,7 +45,7 @@ files("contracts", {
 });
 
 export const notes = query({ allow: "users" }, (db) => db.notes.all().map(({ text }) => text));
-export const add = mutation({ allow: "users" }, (tx, { text }) => tx.notes.insert({ text: `${text} by ${tx.caller.claims.name}` }));
+export const add = mutation({ args: { text: t.text() }, allow: "users" }, (tx, { text }) => tx.notes.insert({ text: `${text} by ${tx.caller.claims.name}` }));
 export const billing = query({ allow: isAdmin }, (db) => db.caller.partition);
 export const charge = action({ allow: isAdmin }, (ctx) => ctx.caller.partition);
 export const whoami = endpoint(async (ctx, request) => Response.json((await ctx.authenticate(request))?.id ?? null));
