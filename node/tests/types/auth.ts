@@ -23,6 +23,8 @@ export const { auth, authRead, authWrite, authMail, hasSession, revokeSessions }
 });
 // @ts-expect-error Flower sets the base URL.
 flowerAuth({ baseURL: "https://example.com" });
+// @ts-expect-error Revocation is always on.
+flowerAuth({ revocation: false });
 // @ts-expect-error A limit needs its window.
 flowerAuth({ accountLimit: { max: 3 } });
 
