@@ -94,6 +94,7 @@ const PACKAGES: Files = embed!(
         "auth/edits.js",
         "auth/index.d.ts",
         "auth/index.js",
+        "auth/inputs.js",
         "auth/invitations.js",
         "auth/keys.js",
         "auth/limits.js",

@@ -4,7 +4,7 @@
 import { APIError, createAuthMiddleware } from "better-auth/api";
 import { signJWT, verifyJWT } from "better-auth/crypto";
 import { parseUserInput } from "better-auth/db";
-import { guardedFields } from "./tokens.js";
+import { guardedFields } from "./inputs.js";
 
 /** @import { BetterAuthOptions, BetterAuthPlugin } from "better-auth" */
 /** @import { Store } from "./adapter.js" */

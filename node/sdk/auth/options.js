@@ -1,6 +1,7 @@
 // Combines the application's options for better-auth with those that Flower needs.
 
 import { flowerAdapter } from "./adapter.js";
+import { inputGuard } from "./inputs.js";
 import { addressLimits } from "./limits.js";
 import { linksFor } from "./links.js";
 import { mailer, redirectLimit, resetMail, verificationMail } from "./mail.js";
@@ -8,7 +9,7 @@ import { memberRulesFor, rolesOfPlugin } from "./member-rules.js";
 import { tenantPlugin, withTenantFields } from "./organizations.js";
 import { passwordsFor } from "./passwords.js";
 import { parseTenantOptions } from "./tenants.js";
-import { inputGuard, tokenPlugin } from "./tokens.js";
+import { tokenPlugin } from "./tokens.js";
 
 /** @import { BetterAuthOptions, BetterAuthPlugin } from "better-auth" */
 /** @import { Context } from "@flower/sdk" */

@@ -65,10 +65,22 @@ export async function rolesOf(store, session) {
   return Object.fromEntries(memberships.filter(isReady).map(({ partition, role }) => [partition, roleList(role)]));
 }
 
+/** The rules that `hasRole` has made, and that have not been called. */
+const uncalled = new Set();
+
+/** The node asks this before and after each access rule. A rule that is only made is true in any condition. */
+export function uncalledRule() {
+  const count = uncalled.size;
+  uncalled.clear();
+  return count > 0 ? new TypeError('hasRole(…) returns a rule, which is true in any condition; call it, as in hasRole("admin")(caller)') : undefined;
+}
+
 /** @type {import("./index.js").Logins["hasRole"]} */
 export function hasRole(...roles) {
   if (roles.length === 0 || roles.some((role) => typeof role !== "string")) throw new TypeError('hasRole() takes the names of roles, as in allow: hasRole("owner", "admin")');
+  uncalled.add(roles);
   return (/** @type {Unchecked} */ caller) => {
+    uncalled.delete(roles);
     const own = caller?.claims.tenant_roles?.[caller.partition];
     return Array.isArray(own) && roles.some((role) => own.includes(role));
   };

@@ -2,6 +2,7 @@
 
 import { fault, mutation, query } from "@flower/sdk";
 import { editor } from "./edits.js";
+import { uncalledRule } from "./organizations.js";
 import { declareRows } from "./rows.js";
 import { column } from "./tables.js";
 import { find } from "./where.js";
@@ -91,7 +92,8 @@ export function declareStore(schema, extend = () => []) {
     },
   };
 
-  const authRead = query({ internal: true }, (db, /** @type {Unchecked} */ args) => {
+  /** @type {(db: Unchecked, args: Unchecked) => unknown} */
+  const answer = (db, args) => {
     if (Object.hasOwn(otherReads, args.op)) return otherReads[args.op](db, args);
     const { op, model: name, joins = [], origin = {}, ...search } = args;
     const model = rows.modelOf(name);
@@ -110,7 +112,8 @@ export function declareStore(schema, extend = () => []) {
       }
       return record;
     });
-  });
+  };
+  const authRead = query({ internal: true }, Object.assign(answer, { [Symbol.for("flower.uncalledRule")]: uncalledRule }));
 
   /** @type {(tx: Tx, args: Unchecked) => unknown} */
   const write = (tx, args) => {

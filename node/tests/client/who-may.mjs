@@ -35,6 +35,8 @@ const nodes = await cluster([2, 1], {
   FLOWER_PUBLIC_URL: PUBLIC_URL,
   FLOWER_FILES_URL: `file://${data}/files`,
   FLOWER_LIMIT_CALLER_RATE: "10000",
+  // Keeps the audit lines out of the test's output.
+  FLOWER_LOG: "error",
 });
 const [first] = nodes;
 const project = authProject({ after }, { "app.js": read("who-may-app.js") });

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { launch, nodeAt, until } from "../launcher.mjs";
 import { reservePorts } from "../ports.mjs";
+import { authProject } from "./auth-support.mjs";
 import { startDev } from "./dev-cluster.mjs";
 import { project, start } from "./project.mjs";
 
@@ -33,7 +34,7 @@ test("undeclared arguments, async helpers and missing awaits fail, and flower ch
   const { app, flower } = await startApp(t, source, library);
   const [id, bob] = [await app.client.mutate("add"), app.as({ sub: "bob" })];
   for (const db of [bob, app.client]) await assert.rejects(db.query("open", { code: { gte: "" } }), { code: "invalid-args", message: /args: \{ code: / });
-  await assert.rejects(bob.mutate("remove", { id }), /an async function at app.js:6:.*remove async/);
+  await assert.rejects(bob.mutate("remove", { id }), /an async function at app.js:7:.*remove async/);
   for (const name of ["guarded", "signed"]) await assert.rejects(bob.action(name), /true in any condition; await it/);
   await assert.rejects(bob.action("relay"), { code: "forbidden", message: /'count' allows end users.*pass ctx.asService/s });
   assert.deepEqual([await app.client.query("count"), await app.client.query("loaded")], [1, 1]);
@@ -43,6 +44,20 @@ test("undeclared arguments, async helpers and missing awaits fail, and flower ch
     assert.deepEqual(lines.sort((a, b) => a - b), [5, 6, 7, 9, 12], command);
   }
   assert.match(flower("deploy app.js", 1), /nothing was deployed/);
+});
+
+test("a rule that makes a role's rule and does not call it admits nobody", async (t) => {
+  const source = `import { flowerAuth } from "@flower/auth";
+    export const { auth, authRead, authWrite, authMail, hasRole } = flowerAuth({});
+    const later = hasRole("owner"), args = { amount: t.int() };
+    export const uncalled = query({ args, allow: (caller, { amount }) => hasRole("admin") && amount < 100 }, () => 1);
+    export const called = query({ args, allow: (caller, { amount }) => hasRole("admin")(caller) && amount < 100 }, () => 1);`;
+  const app = await start(authProject(t, { "app.js": HEAD + source }).path("app.js"));
+  t.after(app.stop);
+  const [admin, member] = ["admin", "member"].map((role) => app.as({ sub: role, tenant_roles: { _: [role] } }));
+  await assert.rejects(member.query("uncalled", { amount: 1 }), /returns a rule.*call it/);
+  await assert.rejects(member.query("called", { amount: 1 }), { code: "forbidden" });
+  assert.equal(await admin.query("called", { amount: 1 }), 1);
 });
 
 test("only a local program is the service", async (t) => {
@@ -135,7 +150,7 @@ test("an old export brings back no access rule unless that is accepted", async (
   await until(async () => (await anonymous("acme")) === 200);
 
   // This tenant's rows do not fit the cluster's application, so it stays on that of its export.
-  await dev.flower("partition delete acme --yes");
+  await dev.flower("partition delete acme");
   await dev.deploy(source("users", "rank: t.int()"));
   await dev.flower("partition create copy --for-import");
   assert.match(await dev.flower("import acme.ndjson --partition copy"), /stays on the export's application/);

@@ -95,7 +95,7 @@ test("restores and imports report expired rows, and a restore can hold them", as
     assert.match((await shop.json("import old.ndjson --partition look")).warning, /deletes 7 rows of orders/);
     // In `_`, the export's application also reaches the other partitions.
     await add(acme, 10, { paid: 1 });
-    assert.match(await shop.flower("import old.ndjson --refuse-expiry", 3), /deletes 12 rows of orders/);
+    assert.match(await shop.flower("import old.ndjson --replace-application --refuse-expiry", 3), /deletes 12 rows of orders/);
   });
 
   await t.test("a table import", async () => {
