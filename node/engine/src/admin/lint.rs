@@ -594,7 +594,7 @@ mod tests {
     /// The example marks each line that has a finding with its kind and a part of its text.
     #[test]
     fn refused_calls_and_checks_that_always_pass_are_named() {
-        let source = include_str!("lint/access-example.js");
+        let source = include_str!("lint/tests/access.js");
         let limits = Limits::default();
         let inspected = js::inspect(source, &limits, &js::Deadline::never(), js::Origin::New);
         let found = run(source, &inspected.unwrap().manifest, &limits).unwrap();

@@ -13,17 +13,17 @@ pub(super) async fn follow_secrets(
     workers: Workers,
     queries: Queries,
 ) -> Result<(), Fatal> {
+    let longest = Duration::from_millis(workers.limits().wall_ms);
+    let mut settling = false;
     loop {
-        tokio::select! {
+        settling = tokio::select! {
             biased;
             () = env.tasks.stopping() => return Ok(()),
-            () = tokens.peer_secrets_changed() => {}
-        }
+            () = tokens.peer_secrets_changed() => true,
+            // Evaluations that ran during the change have cached their results by then.
+            () = env.sleep(longest), if settling => false,
+        };
         workers.set_cursor_secrets(&tokens.peer_secrets());
-        queries.registry().clear_cache();
-        // Evaluations that were running have cached their results by then.
-        env.sleep(Duration::from_millis(workers.limits().wall_ms))
-            .await;
         queries.registry().clear_cache();
     }
 }
