@@ -229,6 +229,8 @@ export interface LoggedCall {
   traceId: string | null;
   durationMs: number;
   rowsRead: number;
+  rowsWritten?: number;
+  user?: string | null;
   cached: boolean;
   error: { code: string; message: string } | null;
   console: { level: string; text: string }[];

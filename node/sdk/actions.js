@@ -30,8 +30,9 @@ function mountPath(path) {
  * @param {(options: Options, known: string[], where: string) => void} sdk.refuseUnknown
  * @param {(kind: string, definition: Options) => { args?: import("./schema.js").Spec }} sdk.signatureOf
  * @param {(made: object, where: string) => void} sdk.register
+ * @param {(why: string) => void} sdk.ignore Fails a new deployment.
  */
-export function actionDeclarations({ refuseUnknown, signatureOf, register }) {
+export function actionDeclarations({ refuseUnknown, signatureOf, register, ignore }) {
   /**
    * @param {"action" | "endpoint"} kind
    * @param {string[]} known The options specific to this kind.
@@ -47,6 +48,7 @@ export function actionDeclarations({ refuseUnknown, signatureOf, register }) {
     }
     const options = /** @type {Options} */ (given);
     refuseUnknown(options, [...known, "timeoutMs", "managesPartitions", "strictRetries"], kind);
+    if (options.strictRetries === false) ignore(`${kind}: retries are always strict; remove strictRetries`);
     /** @type {(option: string, fallback: number, max: number) => number} */
     const integer = (option, fallback, max) => {
       const value = options[option] ?? fallback;
@@ -64,7 +66,6 @@ export function actionDeclarations({ refuseUnknown, signatureOf, register }) {
       endpoint: kind === "endpoint",
       timeoutMs: integer("timeoutMs", 30_000, MAX_TIMEOUT_MS),
       managesPartitions: flag("managesPartitions"),
-      strictRetries: flag("strictRetries"),
       ...(options.concurrency !== undefined && { concurrency: integer("concurrency", 0, 1_000_000) }),
       ...(options.path !== undefined && { path: mountPath(options.path) }),
       ...(options.maxBodyBytes !== undefined && { maxBodyBytes: integer("maxBodyBytes", 0, Number.MAX_SAFE_INTEGER) }),

@@ -15,10 +15,7 @@ export type Id<Name extends string = string> = string & { readonly [table_]?: Na
 
 /** A type of a field, an argument or a result. */
 export interface Type<Value> {
-  /**
-   * May be absent. Null counts as absent, but an argument that an untyped caller sends as null
-   * reaches the handler as null. Use `nullable()` for such an argument, or `t.partial`.
-   */
+  /** May be absent. Null counts as absent, so a handler never gets it. */
   optional(): OptionalType<Value>;
   /** May be absent or null, as an argument that clears a field. A row stores the null only within a record or a list. */
   nullable(): OptionalType<Value | null>;
@@ -304,7 +301,7 @@ export interface TextReader<R = any, On extends PropertyKey = never> {
 export interface Writer<R = any, Input = Without<R, "id">> extends Reader<R> {
   /** Inserts a row and returns its id. */
   insert(row: Input): R extends { readonly id: infer I } ? I : Id;
-  /** Updates the given fields. `undefined` or null removes one, and throws if it is required, as does a missing row. */
+  /** Updates the given fields. Null clears one. It throws for a field that is `undefined`, and for a missing row. */
   patch(id: string, changes: Partial<Input>): void;
   /** Replaces all fields. Throws if the row does not exist. */
   replace(id: string, row: Input): void;
@@ -416,7 +413,7 @@ export interface DerivedOptions<Index extends string = string> {
   materialize?: "demand" | "always" | { each: string | Table<any, any, any> };
   /** Name of an index over the values: `db.NAME.INDEX.range({ value: { gte: 10 } })`. */
   index?: Index;
-  /** Whether an error in a stored cell is stored (default) or rejects the mutation. */
+  /** Whether an error in a stored cell is stored or rejects the mutation. By default it rejects if there is an `index`. */
   onError?: "store" | "reject";
   /**
    * Lets deployments keep the stored cells, while this and the declarations of the value's inputs stay
@@ -467,8 +464,10 @@ export type Db = {
   /** A query that reads this is evaluated and cached separately for each user. */
   readonly caller: Caller;
   get: Get;
-  /** Milliseconds since 1970; the same throughout the call. */
+  /** Milliseconds since 1970; the same throughout the call. A watch that reads it reruns about once a second. */
   readonly now: number;
+  /** Whether `now` has reached a time. A watch reruns only when that changes. */
+  hasPassed(time: number | Date): boolean;
 } & SchemaTables &
   SchemaValues;
 
@@ -478,6 +477,8 @@ export type Tx = {
   get: Get;
   /** Milliseconds since 1970: the time of the mutation. */
   readonly now: number;
+  /** Whether `now` has reached a time. */
+  hasPassed(time: number | Date): boolean;
   /** A random number in [0, 1), generated from the mutation's seed. */
   random(): number;
   /** A random UUID, from the same secure generator as `crypto`. */
@@ -612,8 +613,6 @@ export interface RunOptions {
   timeoutMs?: number;
   /** Lets it create, list and delete partitions, set their quotas, and call functions in any partition. */
   managesPartitions?: boolean;
-  /** Fails, instead of warning, when a retry or a repeated `key` calls a mutation with different arguments. */
-  strictRetries?: boolean;
 }
 
 /** A declared action; export it under its name. */
@@ -734,7 +733,7 @@ export function timer<A extends Fields = Record<never, never>>(
 /** Declares a mutation that runs on a schedule: `[second] minute hour day month weekday`. */
 export function cron(
   name: string,
-  options: { schedule: string; timeZone?: string } & RetryOptions,
+  options: { schedule: string; timeZone?: string; runsIn?: "all" | "default" | "named" } & RetryOptions,
   handler: (tx: Tx, run: { scheduledAt: number }) => void,
 ): { readonly name: string };
 
@@ -760,8 +759,8 @@ export interface Message<Body = unknown> {
 /** A declared queue. Using a stale lease rejects the whole mutation with `stale-lease`. */
 export interface Queue<Body, Input = Body> extends Jobs<Body> {
   /**
-   * Adds a message, unless the queue holds one with the same key. Returns the message's id.
-   * With `replace`, it takes the place of that message, or follows it if that is leased.
+   * Adds a message and returns its id. It takes the place of a message with the same key, or follows it if that is leased.
+   * Without `replace`, that message stays instead if it has not been tried yet, or is being tried with the same body.
    */
   send(tx: Tx, body: Input, options?: JobOptions & { replace?: boolean }): string;
   /** Leases up to `max` available messages; 1 by default. */

@@ -4,7 +4,7 @@
 import { actionDeclarations } from "./actions.js";
 import { fileDeclaration } from "./files.js";
 import { jobDeclarations, LEASE } from "./jobs.js";
-import { argumentCleaner, expiryField, fieldRules, neverNull, textIndex } from "./schema.js";
+import { argumentCleaner, expiryField, fieldRules, idleRules, textIndex } from "./schema.js";
 
 const KIND = Symbol.for("flower.kind");
 const declaredTables = [];
@@ -64,7 +64,8 @@ class Type {
   }
   nullable(...args) {
     checkArity(".nullable()", args, 0);
-    return this.optional();
+    const { spec, wrong } = this.optional();
+    return new Type({ ...spec, nullable: true }, wrong);
   }
   default(...args) {
     checkArity(".default(value)", args, 1);
@@ -168,10 +169,7 @@ function idOf(table, options, ...rest) {
 }
 
 function partialOf(fields) {
-  const partial = ([name, spec]) => {
-    const optional = { type: "optional", inner: spec.inner ?? spec };
-    return [name, new Type(spec.inner || spec.type === "json" ? optional : neverNull(optional))];
-  };
+  const partial = ([name, spec]) => [name, new Type({ type: "optional", inner: spec.inner ?? spec, nullable: "inner" in spec })];
   return Object.fromEntries(fieldsOf(fields, "the fields of t.partial").map(partial));
 }
 
@@ -298,7 +296,8 @@ export function derived(name, key, value, handler, options = {}) {
     onError: onError ?? "store",
     version: version?.toString(),
   };
-  const made = Object.freeze({ [KIND]: "derived", name, spec: Object.freeze(spec), handler });
+  const guardsIndex = index !== undefined && onError === undefined;
+  const made = Object.freeze({ [KIND]: "derived", name, spec: Object.freeze(spec), handler, guardsIndex });
   declaredValues.push(made);
   return made;
 }
@@ -371,7 +370,7 @@ export const { timer, cron, queue } = jobDeclarations({
   },
   register(job, where) {
     if (sealed) throw new TypeError(`${where} must be declared at the top level of the module`);
-    declaredJobs.push(job);
+    declaredJobs.push({ ...job, clean: argumentCleaner(job.payload) });
   },
 });
 
@@ -379,6 +378,7 @@ export const { timer, cron, queue } = jobDeclarations({
 export const { action, endpoint, secret, variable } = actionDeclarations({
   refuseUnknown,
   signatureOf,
+  ignore: (why) => problems.push(why),
   register(made, where) {
     if (sealed) throw new TypeError(`${where} must be declared at the top level of the module`);
     (made.handler ? declaredFunctions : declaredVariables).push(made);
@@ -444,6 +444,8 @@ export function declared() {
     variables: declaredVariables,
     migrations: declaredMigrations,
     files: declaredFiles,
-    problems,
+    get problems() {
+      return [...problems, ...idleRules(declaredValues)];
+    },
   };
 }

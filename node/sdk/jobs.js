@@ -89,7 +89,8 @@ export function jobDeclarations({ payloadOf, refuseUnknown, register }) {
       if (typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= max) return value;
       throw new TypeError(`${where}: ${option} must be an integer from 1 to ${max}`);
     };
-    const { schedule, timeZone } = options;
+    const { schedule, timeZone, runsIn = "all" } = options;
+    if (runsIn !== "all" && runsIn !== "default" && runsIn !== "named") throw new TypeError(`${where}: runsIn must be "all", "default" or "named"`);
     if (kind === "cron" && (typeof schedule !== "string" || typeof (timeZone ?? "") !== "string")) {
       throw new TypeError(`${where}: expected strings, as in { schedule: "0 3 * * *", timeZone: "Europe/Paris" }`);
     }
@@ -100,6 +101,7 @@ export function jobDeclarations({ payloadOf, refuseUnknown, register }) {
       leaseMs: isQueue ? integer("leaseMs", 30_000, MAX_LEASE_MS) : undefined,
       schedule,
       timeZone,
+      runsIn: runsIn === "all" ? undefined : runsIn,
     };
     const payload = payloadOf(options.args ?? options.body, `${where}: ${known[0]}`);
     register({ name, spec, payload, handler }, where);
@@ -114,7 +116,7 @@ export function jobDeclarations({ payloadOf, refuseUnknown, register }) {
     },
     /** @param {unknown[]} args */
     cron(...args) {
-      return Object.freeze({ name: declare("cron", ["schedule", "timeZone"], args) });
+      return Object.freeze({ name: declare("cron", ["schedule", "timeZone", "runsIn"], args) });
     },
     /** @param {unknown[]} args */
     queue(...args) {

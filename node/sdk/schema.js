@@ -1,11 +1,12 @@
 // The parts of declarations that go beyond the node's types: text indexes, expiry, onDelete rules,
-// former field names and the nulls of `t.partial`. The public types are in index.d.ts.
+// former field names, null arguments and rules that check nothing. The public types are in index.d.ts.
 
 /**
  * @typedef {object} Spec
  * @property {string} type
  * @property {string} [onDelete]
  * @property {string} [renamedFrom]
+ * @property {boolean} [nullable]
  * @property {string[]} [values]
  * @property {Spec} [inner]
  * @property {Spec} [item]
@@ -79,20 +80,27 @@ export function fieldRules(table, fields, problems) {
   return rules;
 }
 
-/** @type {WeakSet<Spec>} */
-const NEVER_NULL = new WeakSet();
-
 /**
- * Marks an optional type whose null, which means "absent" to the node, must not reach a handler.
- * @param {Spec} spec
+ * The problems of derived values whose `onError: "reject"` checks no write, because none of their cells is stored.
+ * @param {{ name: string, spec: { materialize: unknown, onError: string }, handler: Function }[]} values
  */
-export function neverNull(spec) {
-  NEVER_NULL.add(spec);
-  return spec;
+export function idleRules(values) {
+  const stored = values.filter(({ spec }) => spec.materialize !== "demand");
+  const idle = () => values.filter((value) => value.spec.onError === "reject" && !stored.includes(value));
+  if (idle().length === 0) return [];
+  for (const reader of stored) {
+    const text = String(reader.handler);
+    stored.push(...values.filter((value) => !stored.includes(value) && text.includes(value.name)));
+  }
+  return idle().map(({ name }) => `derived ${name}: onError "reject" checks only stored cells, and no stored value names this one; add materialize`);
 }
 
+/** @type {(spec: Spec) => boolean} */
+const dropsNull = ({ type, inner, nullable }) => type === "optional" && !nullable && inner?.type !== "json";
+
 /**
- * A function that removes those nulls from valid arguments, or undefined if the type has none.
+ * A function that deletes the null of each optional field that is not nullable from valid arguments, or
+ * undefined if the type has no such field.
  * @param {Spec | undefined} spec
  * @returns {((value: unknown) => unknown) | undefined}
  */
@@ -107,17 +115,18 @@ export function argumentCleaner(spec) {
     const { members } = spec;
     return cleaners.some(Boolean) ? (value) => (cleaners[members.findIndex((member) => resembles(member, value))] ?? ((same) => same))(value) : undefined;
   }
-  const fields = (spec?.fields ?? []).map(([name, type]) => ({ name, drops: NEVER_NULL.has(type), clean: argumentCleaner(type) }));
+  const fields = (spec?.fields ?? []).map(([name, type]) => ({ name, drops: dropsNull(type), clean: argumentCleaner(type) }));
   const affected = fields.filter(({ drops, clean }) => drops || clean);
   if (affected.length === 0) return undefined;
   return (value) => {
     if (value === null) return value;
-    const copy = { ...Object(value) };
-    for (const { name, drops, clean } of affected) {
-      if (drops && copy[name] === null) delete copy[name];
-      else if (clean && Object.hasOwn(copy, name)) copy[name] = clean(copy[name]);
+    const given = Object(value);
+    for (let i = 0; i < affected.length; i++) {
+      const { name, drops, clean } = affected[i];
+      if (drops && given[name] === null) delete given[name];
+      else if (clean && Object.hasOwn(given, name)) given[name] = clean(given[name]);
     }
-    return copy;
+    return given;
   };
 }
 

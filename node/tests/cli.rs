@@ -141,7 +141,7 @@ fn checks(app: &str, admin: &str) {
 fn misuses(app: &str) {
     let text = r#"import { derived, query, t, table } from "@flower/sdk";
         const others = table("others", { n: t.int() });
-        derived("age", { other: t.id(others) }, t.int(), (db) => Date.now(), { onError: "reject" });
+        derived("age", { other: t.id(others) }, t.int(), (db) => Date.now());
         export const q = query({ args: {} }, () => 1);"#;
     std::fs::write(app, text).unwrap();
     let (code, output, why) = run(&["check", app]);
@@ -151,7 +151,6 @@ fn misuses(app: &str) {
     );
     for part in [
         "error: derived value age, line 3: Date.now() is not allowed",
-        "onError \"reject\" without materialize",
         " of 20000\n",
     ] {
         assert!(output.contains(part), "{part}: {output}");
@@ -159,7 +158,6 @@ fn misuses(app: &str) {
     let (code, found, _) = run(&["check", app, "--output", "json"]);
     let found: Value = serde_json::from_str(&found).unwrap();
     assert_eq!((code, &found["misuses"][0]["derived"]), (1, &json!("age")));
-    assert_eq!(found["advice"].as_array().map(Vec::len), Some(1), "{found}");
 }
 
 /// A query still uses the old name of a renamed index. The bundle comes from standard input.

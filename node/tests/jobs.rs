@@ -150,7 +150,7 @@ fn jobs_survive_export_and_import() {
     source.json(&format!("export {file}"));
 
     let target = single(dir.path(), "b", COUNTER, &[]);
-    target.json(&format!("import {file}"));
+    target.json(&format!("import {file} --replace-application"));
     for command in ["timers", "timers list ring", "queues list mail"] {
         assert_eq!(target.json(command), source.json(command));
     }

@@ -83,6 +83,16 @@ fn nodes_give_memory_back() {
 }
 
 #[test]
+fn no_write_vanishes_and_no_result_is_silently_wrong() {
+    node_test("safe-defaults.mjs");
+}
+
+#[test]
+fn a_rollback_keeps_added_fields() {
+    node_test("rollback-fields.mjs");
+}
+
+#[test]
 fn mistakes_in_an_application_give_nobody_access() {
     node_test("access.mjs");
 }

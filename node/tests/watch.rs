@@ -34,7 +34,7 @@ export const bump = mutation(
     return value;
   },
 );
-export const read = query({ args: { name: t.text(64) } },
+export const read = query({ args: { name: t.text(64) }, allow: "anyone" },
   (db, { name }) => { const row = db.counters.byName.range({ name }).first(); return row ? row.value : 0; });
 export const must = query({ args: { name: t.text(64) }, errors: { gone: 404 } },
   (db, { name }) => { const row = db.counters.byName.range({ name }).first(); if (!row) throw fault("gone"); return row.value; });

@@ -131,7 +131,7 @@ impl HttpAdmin {
         token: &str,
     ) -> Result<AdminResponse> {
         let (client, base) = self.route(at)?;
-        let url = format!("{base}{}", request.path);
+        let url = format!("{base}{}", request.target());
         let builder = match &request.body {
             Some(body) => client.post(url).body(body.clone()),
             None => client.get(url),

@@ -102,8 +102,6 @@ pub struct RefusedBundle {
 
 /// Prefix of [`RefusedBundle::why`] if `spec.app.allowPartial` would let the bundle through.
 pub(crate) const PARTITIONS_REJECTED: &str = "the rows of some partitions do not fit it";
-/// Part of [`RefusedBundle::why`] if only `spec.app.refuseExpiry` keeps the bundle out.
-pub(crate) const EXPIRY_REFUSED: &str = "spec.app.refuseExpiry is set";
 
 /// A deferred deployment, which a group could not accept yet.
 #[derive(Debug, Clone)]

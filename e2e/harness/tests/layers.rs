@@ -38,7 +38,7 @@ const CRATES: &[(&str, &str)] = &[
     ),
     (
         "node/actions/src",
-        "scheduled run driver handlers context endpoint actions streams crypto passwords fetch \
+        "scheduled run driver handlers principal context endpoint actions journal streams crypto passwords fetch \
          memory slots wire problems",
     ),
     ("node/server/src", "server http service"),

@@ -166,6 +166,7 @@ pub struct Attempt {
     pub(crate) created_at: Option<u64>,
     /// The JSON text of the results that earlier attempts have stored.
     pub steps: BTreeMap<String, String>,
+    pub(crate) mutations: Arc<crate::journal::Journal>,
 }
 
 impl Attempt {

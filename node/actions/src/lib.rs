@@ -19,6 +19,7 @@ mod driver;
 pub mod endpoint;
 mod fetch;
 mod handlers;
+mod journal;
 mod memory;
 mod passwords;
 mod principal;

@@ -102,6 +102,7 @@ impl Actions {
     ) -> Result<String, Failed> {
         let (group, mut report) = (&self.node.group, Report::default());
         let (begun, input) = (group.now(), std::mem::take(&mut call.input));
+        report.caller = call.caller.clone();
         let call = Arc::new(call);
         let result = tokio::select! {
             biased;
@@ -232,7 +233,7 @@ impl Actions {
         let steps = async {
             let driver = Driver::new(&context, deployment.clone());
             let result = driver.drive(run, &mut pending, report).await;
-            pending.finish(result.is_ok()).await.and(result)
+            pending.finish().await.and(result)
         };
         let ended = context.in_time(steps).await;
         report.console.extend(pending.take_warnings());

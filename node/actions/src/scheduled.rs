@@ -6,11 +6,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
     access::Caller,
-    actions::{DIFFERENT_ARGUMENTS, INVALID_STEP, LEASE_MS},
+    actions::{DIFFERENT_ARGUMENTS, INVALID_STEP, LEASE_MS, MUTATIONS_STEP},
     errors,
     wire::Problem,
 };
-use flower_engine::{LogScope, ViewError, partition::Partition};
+use flower_engine::{LogScope, ViewError, js::action::Failed, partition::Partition};
 use flower_group::write::scheduler::agenda::{Agenda, Run};
 use flower_runtime::env::Fatal;
 use flower_store::sabotage::{Fix, is_reverted};
@@ -20,7 +20,10 @@ use serde_json::{Value, json, value::RawValue};
 use tokio::sync::oneshot;
 
 use super::driver::STATE_LOST;
-use crate::actions::{Actions, Attempt, Invocation};
+use crate::{
+    actions::{Actions, Attempt, Invocation},
+    journal::Journal,
+};
 
 const MAX_CLAIMS: usize = 32;
 const RENEW_EVERY: Duration = Duration::from_millis(LEASE_MS / 4);
@@ -163,9 +166,10 @@ impl Actions {
     async fn work(
         self: &Arc<Self>,
         queue @ (partition, name): (&Partition, &str),
-        message: Message,
+        mut message: Message,
     ) {
         let group = &self.node.group;
+        let mutations = Arc::new(Journal::resume(message.steps.remove(MUTATIONS_STEP)));
         let tracer = group.workers.observer().tracer();
         let span = tracer.and_then(|tracer| tracer.request(&http::HeaderMap::new(), true));
         let id = Arc::<str>::from(format!("{}.{}", message.id, message.attempt));
@@ -193,6 +197,7 @@ impl Actions {
                     true => BTreeMap::new(),
                     false => message.steps,
                 },
+                mutations: mutations.clone(),
             }),
             scope,
         };
@@ -211,21 +216,36 @@ impl Actions {
             span.error = failed.as_ref().map(|failed| failed.problem.code.clone());
             tracer.finish(span, group.now());
         }
-        let (method, options) = match failed {
-            None => ("ack", Value::Null),
-            Some(failed) => (
-                match &*failed.problem.code {
-                    // Another attempt would repeat its requests, and could fail in the same way.
-                    DIFFERENT_ARGUMENTS | INVALID_STEP | STATE_LOST => "fail",
-                    _ => "release",
-                },
-                json!({ "error": failed.thrown.unwrap_or(failed.problem.detail) }),
-            ),
-        };
         // If this fails, the lease expires and the action runs again.
-        if let Err(problem) = self.on_queue(queue, method, &message.lease, options).await {
+        if let Err(problem) = self.end(queue, &message.lease, failed, &mutations).await {
             debug!(%partition, name, %problem, "cannot record the outcome of an action");
         }
+    }
+
+    /// Deletes a job, or stores why its attempt has failed and which mutations it has run.
+    async fn end(
+        &self,
+        queue: (&Partition, &str),
+        lease: &Value,
+        failed: Option<Failed>,
+        mutations: &Journal,
+    ) -> Result<String, Box<Problem>> {
+        let Some(failed) = failed else {
+            return self.on_queue(queue, "ack", lease, Value::Null).await;
+        };
+        if let Some(json) = mutations.changes() {
+            let step = json!({ "name": MUTATIONS_STEP, "result": json });
+            if let Err(problem) = self.on_queue(queue, "step", lease, step).await {
+                debug!(%problem, "cannot store the mutations of a job");
+            }
+        }
+        let method = match &*failed.problem.code {
+            // Another attempt would repeat its requests, and could fail in the same way.
+            DIFFERENT_ARGUMENTS | INVALID_STEP | STATE_LOST => "fail",
+            _ => "release",
+        };
+        let error = json!({ "error": failed.thrown.unwrap_or(failed.problem.detail) });
+        self.on_queue(queue, method, lease, error).await
     }
 
     /// Renews a lease, and returns once it is lost. Another attempt may then start.

@@ -75,7 +75,7 @@ impl Caller {
             ))),
             (Self::Service | Self::Admin | Self::Action, _) | (_, Some(Allow::Anyone)) => None,
             (Self::Anonymous, _) => Some(unauthenticated(format!(
-                "no function '{name:.64}' allows anonymous callers; send a token in the header 'Authorization: Bearer <token>'"
+                "no function '{name:.64}' allows anonymous callers; declare `allow` on the function, or send a token in the header 'Authorization: Bearer <token>'"
             ))),
             (_, Some(Allow::Users)) if self.is_guest() => Some(forbidden(format!(
                 "'{name:.64}' is for users who have signed up; to admit guests too, declare a rule such as `allow: () => true`"

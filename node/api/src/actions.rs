@@ -19,12 +19,14 @@ pub const MAX_TIMEOUT_MS: u64 = 600_000;
 pub const LEASE_MS: u64 = 10_000;
 /// The size of the names and JSON results of all steps of one job.
 pub const MAX_STEPS_BYTES: usize = 256 << 10;
+/// The step in which the node lists the mutations of a job's failed attempts. It has a limit of its own.
+pub const MUTATIONS_STEP: &str = "\0mutations";
 
 /// Error code: a declared variable or secret has no value on the node.
 pub const MISSING_VARIABLE: &str = "missing-variable";
 /// Error code: an action has exceeded its time limit.
 pub const TIMED_OUT: &str = "action-timeout";
-/// Error code: an action with `strictRetries` has repeated a mutation with different arguments.
+/// Error code: an action has repeated a mutation with different arguments.
 pub const DIFFERENT_ARGUMENTS: &str = "different-arguments";
 /// Error code: the result of a step can never be stored.
 pub const INVALID_STEP: &str = "invalid-step";
@@ -56,9 +58,6 @@ pub struct Action {
     /// Whether it may create partitions, and call functions in partitions other than its own.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub manages_partitions: bool,
-    /// Whether it fails when it repeats a mutation with different arguments.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub strict_retries: bool,
     /// The most jobs of it that run at once in a partition.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub concurrency: Option<u32>,

@@ -56,6 +56,7 @@ table! {
     FORBIDDEN = wire::FORBIDDEN, 403, "Forbidden";
     IDENTITY_NEEDED = access::IDENTITY_NEEDED, 403, "Identity needed";
     TLS_REQUIRED = crate::tls::REQUIRED, 403, "TLS required";
+    MISSING_ROW = wire::MISSING_ROW, 404, "No such row";
     NOT_FOUND = wire::NOT_FOUND, 404, "Not found";
     UNKNOWN_FILE = files::UNKNOWN_FILE, 404, "Unknown file";
     UNKNOWN_FUNCTION = wire::UNKNOWN_FUNCTION, 404, "Unknown function";

@@ -66,6 +66,19 @@ pub struct Declaration {
     /// The IANA time zone of the cron expression; UTC if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
+    /// The partitions in which a cron schedule runs; all if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runs_in: Option<RunsIn>,
+}
+
+/// Some of the partitions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RunsIn {
+    /// Only `_`.
+    Default,
+    /// All but `_`.
+    Named,
 }
 
 impl Declaration {

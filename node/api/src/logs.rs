@@ -80,6 +80,12 @@ pub struct Call {
     pub duration_ms: f64,
     /// Rows and index entries read.
     pub rows_read: u64,
+    /// Rows written, by a call that succeeded.
+    #[serde(default)]
+    pub rows_written: u64,
+    /// The id of the end user who called.
+    #[serde(default)]
+    pub user: Option<String>,
     /// Whether a cached result or a receipt answered it.
     pub cached: bool,
     /// Its failure, if any.

@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::{
     access::Allow,
     actions::{Action, Variable},
+    features::FeatureLevel,
     files::FileKind,
     jobs::Declaration,
     migrations::Migration,
@@ -40,9 +41,24 @@ pub struct Manifest {
     /// Migrations, in the order in which they run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub migrations: Vec<Migration>,
+    /// By table, the fields that rows keep although the bundle does not declare them, because it was
+    /// deployed as a rollback.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub dormant: DormantFields,
 }
 
-impl Manifest {}
+impl Manifest {
+    /// The level from which all members can run it.
+    pub fn feature_level(&self) -> FeatureLevel {
+        match self.dormant.is_empty() && self.jobs.values().all(|job| job.runs_in.is_none()) {
+            true => FeatureLevel::BASELINE,
+            false => FeatureLevel::SUPPORTED,
+        }
+    }
+}
+
+/// Types by table and field.
+pub type DormantFields = BTreeMap<String, BTreeMap<String, FieldType>>;
 
 /// A table.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -89,6 +105,18 @@ impl Table {
     pub fn field(&self, name: &str) -> Option<&FieldType> {
         let found = self.fields.iter().find(|(field, _)| field == name);
         found.map(|(_, ty)| ty)
+    }
+
+    /// The table that a field refers to, directly or through the items of a list.
+    pub fn target(&self, field: &str) -> Option<&str> {
+        let ty = match self.field(field)?.required() {
+            FieldType::List { item, .. } => item.required(),
+            ty => ty,
+        };
+        match ty {
+            FieldType::Id { table } => Some(table),
+            _ => None,
+        }
     }
 
     /// The number of list fields in an index.

@@ -35,10 +35,6 @@ pub const GROUP_HEADER: &str = "flower-group";
 
 /// Paths on the admin port. Any node of any group accepts them.
 pub mod path {
-    /// Deploys without validating the named partitions first, so some may stay behind.
-    pub const DEPLOY_PARTIAL: &str = "/v1/admin/deploy?partial=true";
-    /// The same for the activation of a stored bundle.
-    pub const ACTIVATE_PARTIAL: &str = "/v1/admin/deployments/activate?partial=true";
     /// `GET` lists the groups; `POST` takes [`SetGroups`](super::SetGroups).
     pub const GROUPS: &str = "/v1/admin/groups";
     /// `GET` lists the partitions; `POST` takes [`Create`](super::Create).

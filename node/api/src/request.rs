@@ -22,9 +22,15 @@ pub trait Request: Send + Sync + 'static {
     /// How the work has ended, given a response with the status 200.
     const ENDING: fn(&Self::Response) -> Ending = |_| Ending::Ok;
 
+    /// Its query string.
+    fn query(&self) -> String {
+        String::new()
+    }
+
     /// The bytes that a transport sends.
     fn encode(&self, at: &Endpoint, body: &Self::Body) -> Result<AdminRequest, AdminError> {
         let mut request = AdminRequest::with(at, Self::ROUTE.path, Self::ROUTE.timeout, body)?;
+        request.query = self.query();
         request.body.take_if(|_| Self::ROUTE.method == "GET");
         Ok(request)
     }

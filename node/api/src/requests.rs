@@ -218,15 +218,18 @@ impl Request for Deploy {
     type Body = admin::Deploy;
     type Response = admin::Deployed;
     const ROUTE: Route = post(path::DEPLOY, Admins).scope(Root).on_leader().payload(Bundle)
-        .audit("#source managedBy ?partial", "hash changed");
+        .audit("#source managedBy ?partial ?acceptExpiry ?acceptUnmigrated", "hash changed");
 }
 
-/// Like [`Deploy`], but partitions whose rows do not fit keep their previous version.
-pub struct DeployPartial;
-impl Request for DeployPartial {
-    type Body = admin::Deploy;
-    type Response = admin::Deployed;
-    const ROUTE: Route = Route { path: partitions::path::DEPLOY_PARTIAL, ..Deploy::ROUTE };
+/// [`Deploy`] or [`Activate`], with the consequences that the user accepts.
+pub struct Accepting<R>(pub R, pub staging::Accepted);
+impl<R: Request> Request for Accepting<R> {
+    type Body = R::Body;
+    type Response = R::Response;
+    const ROUTE: Route = R::ROUTE;
+    fn query(&self) -> String {
+        serde_urlencoded::to_string(self.1).unwrap_or_default()
+    }
 }
 
 /// Releases the application from its ConfigMap, which allows manual deployments again.
@@ -260,15 +263,7 @@ impl Request for Activate {
     type Body = staging::Activate;
     type Response = admin::Deployed;
     const ROUTE: Route = post(staging::path::ACTIVATE, Admins).scope(Root).on_leader()
-        .audit("hash ?partial", "changed");
-}
-
-/// Like [`Activate`], but partitions whose rows do not fit keep their previous version.
-pub struct ActivatePartial;
-impl Request for ActivatePartial {
-    type Body = staging::Activate;
-    type Response = admin::Deployed;
-    const ROUTE: Route = Route { path: partitions::path::ACTIVATE_PARTIAL, ..Activate::ROUTE };
+        .audit("hash ?partial ?acceptExpiry ?acceptUnmigrated", "changed");
 }
 
 /// Counts the rows that a bundle would let expire at once.

@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Revision,
+    Revision, errors,
     report::{BuildInfo, FailedBuildInfo},
+    wire::Problem,
 };
 
 /// Admin routes.
@@ -15,6 +16,34 @@ pub mod path {
     pub const STAGE: &str = "/v1/admin/deployments/stage";
     /// POST [`Activate`](super::Activate): [`Deployed`](crate::admin::Deployed).
     pub const ACTIVATE: &str = "/v1/admin/deployments/activate";
+}
+
+/// The consequences that the user accepts, and for which a deployment is otherwise refused. They are
+/// query parameters, which older nodes ignore.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Accepted {
+    /// Partitions whose rows do not fit keep their previous version.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
+    /// Existing rows expire at once.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub accept_expiry: bool,
+    /// A migration leaves rows out.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub accept_unmigrated: bool,
+}
+
+/// Ends the refusal of a deployment that lacks [`Accepted::accept_expiry`].
+pub const ACCEPT_EXPIRY: &str =
+    "To accept that, pass --accept-expiry, or set spec.app.acceptExpiry";
+/// Ends the refusal of a deployment that lacks [`Accepted::accept_unmigrated`].
+pub const ACCEPT_UNMIGRATED: &str =
+    "To accept that, pass --accept-unmigrated, or set spec.app.acceptUnmigrated";
+
+/// The error for a deployment whose consequence the user has not accepted.
+pub fn not_accepted(consequence: &str, advice: &str) -> Problem {
+    errors::BAD_BUNDLE.problem(format!("nothing was changed: {consequence}. {advice}"))
 }
 
 /// The state of a staged deployment in one partition.

@@ -27,6 +27,8 @@ pub enum TimeoutClass {
 pub struct AdminRequest {
     /// One of [`crate::admin::path`].
     pub path: &'static str,
+    /// The query string.
+    pub query: String,
     /// The JSON body of a `POST`; `None` for a `GET`.
     pub body: Option<Vec<u8>>,
     /// The timeout class.
@@ -34,10 +36,19 @@ pub struct AdminRequest {
 }
 
 impl AdminRequest {
+    /// The path with the query string.
+    pub fn target(&self) -> String {
+        match self.query.as_str() {
+            "" => self.path.to_owned(),
+            query => format!("{}?{query}", self.path),
+        }
+    }
+
     /// A `GET` request.
     pub fn get(path: &'static str) -> Self {
         Self {
             path,
+            query: String::new(),
             body: None,
             patience: TimeoutClass::Read,
         }
@@ -47,6 +58,7 @@ impl AdminRequest {
     pub fn post(path: &'static str, timeout_class: TimeoutClass) -> Self {
         Self {
             path,
+            query: String::new(),
             body: Some(Vec::new()),
             patience: timeout_class,
         }
@@ -65,6 +77,7 @@ impl AdminRequest {
         let body = serde_json::to_vec(call).map_err(|error| garbled(at, error.to_string()))?;
         Ok(Self {
             path,
+            query: String::new(),
             body: Some(body),
             patience: timeout_class,
         })

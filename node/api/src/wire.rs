@@ -36,7 +36,6 @@ pub mod header {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ReadClass {
     /// The latest state that the receiving replica has applied.
-    #[default]
     Local,
     /// A state at or after a revision that the client has seen.
     Session {
@@ -49,6 +48,7 @@ pub enum ReadClass {
         ms: u64,
     },
     /// Linearizable: reflects every mutation acknowledged before the read began.
+    #[default]
     Fresh,
 }
 
@@ -135,6 +135,8 @@ pub mod code {
     pub const DERIVED_DEPTH: &str = "derived-depth";
     pub const UNIQUE_VIOLATION: &str = "unique-violation";
     pub const ROW_REFERENCED: &str = "row-referenced";
+    /// A write changes, or refers to, a row that does not exist.
+    pub const MISSING_ROW: &str = "missing-row";
     pub const STALE_LEASE: &str = "stale-lease";
     pub const TOO_STALE: &str = "too-stale";
     pub const WATCH_GONE: &str = "watch-gone";

@@ -144,10 +144,10 @@ impl AdminTransport for AdminClient {
             Some(_) => Method::POST,
             None => Method::GET,
         };
+        let path = self.path(&request.target());
         let body = request.body.unwrap_or_default().into();
         let limit = limit(request.patience);
         let api = self.api(at)?;
-        let path = self.path(request.path);
         let sent = api.send(method, &path, &[], body, limit).await;
         sent.map(whole).map_err(|why| unreachable(at, why))
     }

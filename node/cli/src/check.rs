@@ -182,8 +182,14 @@ fn wrong(found: &LintReport) -> Option<&'static str> {
             found.missing.len(),
             "functions read undeclared tables or indexes",
         ),
-        (found.always_passing.len(), "checks would always pass"),
-        (found.refused.len(), "calls would be refused"),
+        (
+            found.always_passing.len(),
+            "some access checks let everyone in; fix the lines above",
+        ),
+        (
+            found.refused.len(),
+            "some calls would fail; fix the lines above",
+        ),
     ];
     let mut reasons = reasons.into_iter();
     reasons.find_map(|(count, why)| (count > 0).then_some(why))

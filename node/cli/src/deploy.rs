@@ -14,6 +14,7 @@ use flower_api::{
     report::BuildInfo,
     request::Request,
     requests,
+    staging::Accepted,
 };
 use flower_engine::{
     deploy::{Difference, Impact, compare},
@@ -41,12 +42,28 @@ pub(super) struct DeployArgs {
     /// Go ahead even if some partitions' rows do not fit; they keep their current version.
     #[arg(long, conflicts_with_all = ["stage", "abort"])]
     allow_partial: bool,
+    /// Go ahead even if a migration has not finished, or would skip rows.
+    #[arg(long, conflicts_with_all = ["stage", "abort"])]
+    accept_unmigrated: bool,
+    /// Keep the stored cells of a derived value whose function has changed, but not its version.
+    #[arg(long, conflicts_with = "Switch")]
+    keep_cells: bool,
     #[command(flatten)]
     switch: staging::Switch,
     #[command(flatten)]
     expiry: ExpiryGuard,
     #[command(flatten)]
     at: AdminTarget,
+}
+
+impl DeployArgs {
+    fn accepted(&self) -> Accepted {
+        Accepted {
+            partial: self.allow_partial,
+            accept_expiry: self.expiry.accept_expiry,
+            accept_unmigrated: self.accept_unmigrated,
+        }
+    }
 }
 
 pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failure> {
@@ -69,19 +86,23 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
             let why = "nothing was deployed, because a check would always pass";
             return Err(Failure::here(why));
         }
-        crate::versions::warn_of_edits(&client, &at, &call.source, manifest).await;
+        let has_edits = crate::versions::warn_of_edits(&client, &at, &call.source, manifest).await;
+        if has_edits && !args.keep_cells {
+            let why = "nothing was deployed; change the version, or pass --keep-cells if the results stay the same";
+            return Err(Failure::refused(why));
+        }
         show_growth(&client, &at, &call.source, manifest).await;
+    }
+    if args.stage {
+        return staging::stage(&(client, at), call.source, output).await;
     }
     let mut shown = None;
     if looked.is_none_or(|(manifest, _)| expiry::tables(&manifest).next().is_some()) {
         let bundle = Candidate::Source(call.source.clone());
         shown = args.expiry.check_bundle(&client, &at, bundle).await?;
     }
-    if args.stage {
-        return staging::stage(&(client, at), call.source, output).await;
-    }
     let what = format!("deploying {}", app.display());
-    let sent = send(&client, &at, call.clone(), args.allow_partial);
+    let sent = send(&client, &at, call.clone(), args.accepted());
     let deployed = match with_spinner(&what, sent).await? {
         Ok(deployed) => deployed,
         Err(error) => match pending_deployment(&error) {
@@ -114,14 +135,11 @@ async fn send(
     client: &AdminClient,
     at: &Endpoint,
     call: Deploy,
-    is_partial: bool,
+    accepted: Accepted,
 ) -> Result<Result<Deployed, AdminError>, Failure> {
     let attempt = async |call: &Deploy| {
-        let response = match is_partial {
-            true => post_at_leader(client, at, &requests::DeployPartial, call).await,
-            false => post_at_leader(client, at, &requests::Deploy, call).await,
-        };
-        match response {
+        let request = requests::Accepting(requests::Deploy, accepted);
+        match post_at_leader(client, at, &request, call).await {
             Err(error @ (AdminError::Unreachable { .. } | AdminError::Garbled { .. })) => {
                 Err(error)
             }

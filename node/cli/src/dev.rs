@@ -17,6 +17,7 @@ use flower_api::{
     limits::MIB,
     report::{BuildInfo, Lifecycle, Report},
     requests,
+    staging::Accepted,
 };
 use flower_runtime::{
     config::{BadSettings, Config, RawSettings, unknown_variables},
@@ -88,7 +89,14 @@ fn start(args: &DevArgs, options: Options, reporter: &Reporter) -> Result<(), St
     let layout = Layout::choose(args, options.size)?;
     bundle::read_entry(&args.app)?;
     let (_temporary, data) = match &args.data {
-        Some(folder) => (None, folder.clone()),
+        Some(folder) => {
+            // The file store's URL cannot contain `..`.
+            let real = std::fs::create_dir_all(folder).and_then(|()| folder.canonicalize());
+            (
+                None,
+                real.map_err(|e| format!("cannot use the --data directory: {e}"))?,
+            )
+        }
         None => {
             let made = tempfile::Builder::new()
                 .prefix("flower-dev-")
@@ -331,7 +339,13 @@ impl Dev {
 
     /// Deploys, and waits until the deployment is active.
     async fn active(&self, call: &Deploy, reporter: &Reporter) -> Result<Deployed, Refusal> {
-        let post = || deploy::post(&self.client, &self.admin, &requests::Deploy, call);
+        // A failing migration is corrected by editing the application.
+        let accepted = Accepted {
+            accept_unmigrated: true,
+            ..Accepted::default()
+        };
+        let request = requests::Accepting(requests::Deploy, accepted);
+        let post = || deploy::post(&self.client, &self.admin, &request, call);
         let error = match post().await {
             Ok(deployed) => return Ok(deployed),
             Err(error) => error,

@@ -1,4 +1,4 @@
-//! Warns of the rows that a deployment or an import lets expire, or refuses it.
+//! Refuses a deployment or an import that lets rows expire at once, unless the user accepts that.
 
 use clap::Args;
 use flower_api::{
@@ -11,18 +11,17 @@ use crate::{Failure, admin_client::AdminClient, deploy, print, progress::with_sp
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct ExpiryGuard {
-    /// Change nothing and exit with 3 if rows would expire at once, or cannot be counted. By
-    /// default, that is a warning.
+    /// Go ahead even if rows would expire at once, or cannot be counted.
     #[arg(long)]
-    refuse_expiry: bool,
+    pub accept_expiry: bool,
 }
 
 impl ExpiryGuard {
     /// Prints the warning, if there is one, or fails with it.
     pub fn check(self, warning: Option<&str>) -> Result<(), Failure> {
         match warning {
-            Some(warning) if self.refuse_expiry => Err(Failure::refused(format!(
-                "nothing was changed: {warning}. To accept that, leave out --refuse-expiry"
+            Some(warning) if !self.accept_expiry => Err(Failure::refused(format!(
+                "nothing was changed: {warning}. To accept that, pass --accept-expiry"
             ))),
             Some(warning) => {
                 print::error_line(format_args!("warning: {warning}"));

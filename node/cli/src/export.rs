@@ -42,13 +42,11 @@ pub(super) struct ExportArgs {
     /// Export the --tables of every partition.
     #[arg(long, requires = "tables", conflicts_with_all = ["table", "bom", "cells", "salvage"])]
     all_partitions: bool,
-    /// With --tables, how long to retry a partition or group that is unavailable.
-    #[arg(
-        long,
-        value_name = "SECONDS",
-        default_value_t = 60,
-        requires = "tables"
-    )]
+    /// Export tables although one is missing from a partition, or is being migrated or imported.
+    #[arg(long, conflicts_with_all = ["cells", "salvage"])]
+    accept_incomplete: bool,
+    /// With --table or --tables, how long to retry a partition or group that is unavailable.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, conflicts_with_all = ["cells", "salvage"])]
     timeout: u64,
     /// Start the CSV with a byte order mark, which Excel needs to recognize UTF-8.
     #[arg(long, requires = "table")]
@@ -122,6 +120,7 @@ pub(super) async fn export(args: ExportArgs, output: Output) -> Result<(), Failu
             tables: (args.tables.iter().map(|name| name.trim().to_owned())).collect(),
             directory: &args.file,
             all_partitions: args.all_partitions,
+            accept_incomplete: args.accept_incomplete,
             read: args.read,
             timeout: Duration::from_secs(args.timeout),
         };
@@ -133,6 +132,8 @@ pub(super) async fn export(args: ExportArgs, output: Output) -> Result<(), Failu
             file: &args.file,
             read: args.read,
             bom: args.bom,
+            accept_incomplete: args.accept_incomplete,
+            timeout: Duration::from_secs(args.timeout),
         };
         export.run(&args.at, output).await?;
         warn_of_unchecked_damage(&args.at).await;

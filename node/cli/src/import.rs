@@ -57,6 +57,9 @@ pub(super) struct ImportArgs {
     /// its access rules.
     #[arg(long, conflicts_with = "table")]
     replace_application: bool,
+    /// Import a salvage export although it lacks records.
+    #[arg(long, conflicts_with = "table")]
+    accept_incomplete: bool,
     #[command(flatten)]
     expiry: ExpiryGuard,
     #[command(flatten)]
@@ -82,6 +85,14 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
     let mut file = opened(&args.file)?;
     let unchanged = Unchanged::since_now(&file).map_err(|why| bad(&args.file, why))?;
     let whole = look(&args.file, &mut file)?;
+    if !whole.end.skipped.is_empty() && !args.accept_incomplete {
+        let gaps = whole.end.skipped.join("; ");
+        return Err(Failure::refused(format!(
+            "nothing was changed: the file is a salvage export that lacks records of table {}. To \
+             accept that, pass --accept-incomplete",
+            print::printable(&gaps)
+        )));
+    }
     let (client, at) = args.at.client()?;
     let mut sender = Sender {
         replaces: None,
@@ -100,8 +111,7 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
         sender.replaces = before.as_ref().map(|active| active.revision);
     }
     let (client, at) = (&sender.client, &sender.at);
-    let expiry = expired::warning(&sender, &partition, bundle, &args.file, &file).await?;
-    args.expiry.check(expiry.as_deref())?;
+    let expiry = check_expiry(&args, &sender, bundle, &file).await?;
     sender.send_all(&args.file, file, &whole).await?;
     let unordered = application::unordered_migrations(client, at).await;
     sender.step(&Step::Finish(whole.end.counts), "").await?;
@@ -110,18 +120,29 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
     if let Some(warning) = &warning {
         print::error_line(format_args!("warning: {warning}"));
     }
-    for gap in &whole.end.skipped {
-        print::error_line(format_args!(
-            "warning: the file is a salvage export that lacks records of table {}",
-            print::printable(gap)
-        ));
-    }
     let warning = application::join(expiry, warning);
     let summary = Summary::new(&args.file, &whole);
     match output {
         Output::Json => print::json(&ImportReport { summary, warning }),
         Output::Text => summary.show("imported", output),
     }
+}
+
+/// Fails if rows would expire under a new rule, unless that is accepted. Returns the printed warnings.
+async fn check_expiry(
+    args: &ImportArgs,
+    sender: &Sender,
+    bundle: Option<flower_api::export::Bundle>,
+    file: &File,
+) -> Result<Option<String>, Failure> {
+    let expired = expired::count(sender, &args.at.partition(), bundle, &args.file, file).await?;
+    let [newly, due] =
+        [expired.newly, expired.due].map(|rows| rows.warning("the import has finished"));
+    args.expiry.check(newly.as_deref())?;
+    if let Some(due) = &due {
+        print::error_line(format_args!("warning: {due}"));
+    }
+    Ok(application::join(newly, due))
 }
 
 /// Waits for a named partition to catch up, and returns the warnings about the result.

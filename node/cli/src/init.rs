@@ -189,7 +189,7 @@ pub(super) fn init(args: InitArgs, output: Output) -> Result<(), Failure> {
     };
     print::line(match sdk_only {
         true => format!(
-            "Wrote {VENDOR} in {dir}. In that directory, run:\n  npm install ./{VENDOR} ./{VENDOR}/client"
+            "Wrote {VENDOR} in {dir}. In that directory, run:\n  npm install ./{VENDOR} ./{VENDOR}/client\nIf package.json lists those already, `npm install` is enough."
         ),
         false => format!(
             "Created a project in {dir}. In that directory, run:\n  npm install\n  npm test\n  npm run dev{page}"

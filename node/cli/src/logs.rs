@@ -90,15 +90,23 @@ fn text(call: &Call) -> String {
     let outcome = call.error.as_ref().map_or("ok", |error| &error.code);
     let cost = match call.cached {
         true => "cached".to_owned(),
-        false => format!("{duration_ms:.1} ms, {rows_read} rows"),
+        false if call.rows_written == 0 => format!("{duration_ms:.1} ms, {rows_read} rows"),
+        false => format!(
+            "{duration_ms:.1} ms, {rows_read} rows, {} written",
+            call.rows_written
+        ),
     };
+    // A line break in an id must not start what looks like console output.
+    let user =
+        (call.user.as_deref()).map_or_default(|id| format!(", user {}", print::printable(id)));
     let request = call
         .request_id
         .as_ref()
         .map(|id| format!(", request {id}"))
         .unwrap_or_default();
-    let head =
-        format!("{time:.3} {partition} {kind} {function}: {outcome} ({cost}, {node}{request})");
+    let head = format!(
+        "{time:.3} {partition} {kind} {function}: {outcome} ({cost}{user}, {node}{request})"
+    );
     let console = call
         .console
         .iter()

@@ -54,20 +54,20 @@ impl Versions {
     }
 }
 
-/// Warns of such edits between the active bundle and this one.
+/// Warns of such edits between the active bundle and this one, and returns whether there are any.
 pub(crate) async fn warn_of_edits(
     client: &AdminClient,
     at: &Endpoint,
     source: &str,
     manifest: &Manifest,
-) {
+) -> bool {
     let (mut versions, limits) = (Versions::default(), CallLimits::default());
     if manifest
         .derived
         .values()
         .all(|value| value.version.is_none())
     {
-        return;
+        return false;
     }
     let active = requests::GetSource
         .send(client, at, &())
@@ -84,7 +84,9 @@ pub(crate) async fn warn_of_edits(
         versions.deployed(&active, &before, &limits);
         let warnings = versions.deployed(source, manifest, &limits);
         warnings.iter().for_each(print::error_line);
+        return !warnings.is_empty();
     }
+    false
 }
 
 #[cfg(test)]

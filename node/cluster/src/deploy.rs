@@ -16,9 +16,11 @@ use std::{sync::Arc, time::Duration};
 use flower_api::{
     admin::{Deploy, Deployed},
     errors,
+    features::FeatureLevel,
     manifest::Manifest,
     partitions::WARNING,
     report::BuildInfo,
+    staging::{ACCEPT_UNMIGRATED, Accepted, not_accepted},
     wire::Problem,
 };
 use flower_engine::{
@@ -46,15 +48,6 @@ const BUILD_WAIT: Duration = Duration::from_secs(5);
 /// Polling interval for a backfill.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The partitions that must accept a deployment.
-#[derive(Clone, Copy)]
-pub enum DeployScope {
-    /// All of them, or none switches.
-    All,
-    /// Only `_`. Named partitions that reject it keep their version.
-    Partial,
-}
-
 /// Deploys, stages and activates bundles, in `_` and then in the named partitions of all groups.
 pub struct Deployer {
     pub(crate) group: Arc<Group>,
@@ -79,7 +72,7 @@ impl Deployer {
     /// backfilled, for which this waits briefly.
     pub async fn deploy(
         &self,
-        reach: DeployScope,
+        accepted: Accepted,
         call: Deploy,
         deadline: Mono,
     ) -> Result<Deployed, Box<Problem>> {
@@ -93,7 +86,7 @@ impl Deployer {
             managed_by: call.managed_by,
             seen: call.fence.deployment,
         };
-        let mut warnings = self.validate(reach, &work, deadline).await?;
+        let mut warnings = self.validate(accepted, &work, deadline).await?;
         warnings.extend(of_bundle);
         match self.group.lead_gated(work, deadline).await? {
             Reply::Deployed {
@@ -131,10 +124,10 @@ impl Deployer {
         changes.into_iter().map(qualify).collect()
     }
 
-    /// Checks a deployment against the named partitions, and returns warnings.
+    /// Checks a deployment against the rows of all partitions, and returns warnings.
     pub(crate) async fn validate(
         &self,
-        reach: DeployScope,
+        accepted: Accepted,
         work: &Command,
         deadline: Mono,
     ) -> Result<Vec<String>, Box<Problem>> {
@@ -151,16 +144,29 @@ impl Deployer {
         let refusal = not_to_deploy(&*self.group.consensus.view(), managed_by.as_deref(), *seen);
         let refusal = self.group.stored(refusal)?;
         // A finished count is kept while the validation takes further requests, so it comes first.
-        let expiry = match refusal {
-            Some(_) => None,
-            None => self.expiry.warning(manifest).await?,
+        let (expiry, unmigrated) = match refusal {
+            Some(problem) if !accepted.partial && self.group.router.leads() => {
+                return Err(Box::new(problem));
+            }
+            Some(_) => (None, Vec::new()),
+            None => (
+                self.expiry
+                    .warning(manifest, accepted.accept_expiry)
+                    .await?,
+                migration_warnings(&self.cluster, manifest).await?,
+            ),
         };
-        let mut warnings = match (refusal, reach) {
-            (_, DeployScope::Partial) => Vec::new(),
-            (Some(problem), _) if self.group.router.leads() => return Err(Box::new(problem)),
-            _ => self.validate_partitions(source, manifest, deadline).await?,
+        if !unmigrated.is_empty() && !accepted.accept_unmigrated {
+            let lines = unmigrated
+                .iter()
+                .map(|line| line.trim_start_matches(WARNING));
+            return Err(not_accepted(&Vec::from_iter(lines).join("; "), ACCEPT_UNMIGRATED).into());
+        }
+        let mut warnings = match accepted.partial {
+            true => Vec::new(),
+            false => self.validate_partitions(source, manifest, deadline).await?,
         };
-        warnings.extend(migration_warnings(&self.cluster, manifest).await?);
+        warnings.extend(unmigrated);
         warnings.extend(exposure::warnings(&self.group, manifest));
         warnings.extend(expiry);
         Ok(warnings)
@@ -227,7 +233,24 @@ impl Deployer {
             warn!(hash, "{warning}");
         }
         let warnings = warnings.iter().map(|warning| format!("{WARNING}{warning}"));
-        Ok((Arc::new(manifest), warnings.collect()))
+        Ok((self.for_rollback(&hash, manifest)?, warnings.collect()))
+    }
+
+    /// If this is the previous bundle, lets it keep the fields that the active one has added.
+    pub(crate) fn for_rollback(
+        &self,
+        hash: &str,
+        mut manifest: Manifest,
+    ) -> Result<Arc<Manifest>, Box<Problem>> {
+        let view = self.group.consensus.view();
+        // Older members would show those fields to the bundle, and reject its writes.
+        manifest.dormant = match self.group.level()? >= FeatureLevel::SUPPORTED {
+            true => self
+                .group
+                .stored(deploy::dormant_after(&*view, hash, &manifest))?,
+            false => Default::default(),
+        };
+        Ok(Arc::new(manifest))
     }
 
     /// Waits until the bundle is active.

@@ -26,7 +26,7 @@ mod registry;
 mod validator;
 
 pub use coordinator::Coordinator;
-pub use deploy::{DeployScope, Deployer};
+pub use deploy::Deployer;
 pub use dispatch::{changes, start};
 pub use placement::QuotaChange;
 pub use protocol::PATH;

@@ -74,9 +74,9 @@ async function stream(target, query, isPaused, signal) {
 }
 
 /** @param {LoggedCall} call */
-function entry({ atMs, partition, kind, function: name, error, cached, durationMs, rowsRead, node, requestId, traceId, console: lines }) {
-  const cost = cached ? "cached" : `${duration(durationMs)} · ${count(rowsRead, "row")}`;
-  const origin = [node, requestId && `request ${requestId}`, traceId && `trace ${traceId}`].filter(Boolean).join(" · ");
+function entry({ atMs, partition, kind, function: name, error, cached, durationMs, rowsRead, rowsWritten, user, node, requestId, traceId, console: lines }) {
+  const cost = cached ? "cached" : `${duration(durationMs)} · ${count(rowsRead, "row")}${rowsWritten ? ` · ${rowsWritten} written` : ""}`;
+  const origin = [user && `user ${user}`, node, requestId && `request ${requestId}`, traceId && `trace ${traceId}`].filter(Boolean).join(" · ");
   return h(
     "li",
     {},

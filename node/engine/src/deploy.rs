@@ -26,6 +26,7 @@ pub use batch::{
     BackfillAbort, BackfillBatch, BatchEnd, BatchError, BatchTask, EvaluatedBatch, run_batch,
 };
 pub use compare::{Difference, Impact, compare, compare_with};
+pub use dormant::dormant_after;
 pub use duplicates::DuplicateSearch;
 pub use history::previous;
 pub use injected_bugs::InjectedBug;
@@ -55,7 +56,7 @@ pub struct Deployment {
     pub revision: Revision,
     /// Stored index names, by `table.index`. An index that is dropped and declared again gets a new
     /// name, so that leftover entries are never read. Keys that start with `#` hold the generations
-    /// of kept derived values.
+    /// of kept derived values, and those with `?` the types of dormant fields.
     pub index_names: BTreeMap<String, String>,
     /// The generation of the cells that it builds.
     pub generation: Generation,
@@ -275,6 +276,7 @@ mod backfill;
 mod batch;
 mod compare;
 mod diff;
+mod dormant;
 mod duplicates;
 pub(crate) mod fill;
 pub mod growth;

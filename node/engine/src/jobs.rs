@@ -58,12 +58,15 @@ pub struct Executed {
     pub patch: PatchBuilder,
     /// The reads that the outcome depends on.
     pub reads: ReadSet,
+    /// The rows written, including the job's own.
+    pub rows_written: u64,
 }
 
 impl Executed {
     pub(crate) fn new(mut tx: Transaction, changed: Changed) -> Self {
         Self {
             changed,
+            rows_written: tx.cost.rows_written,
             reads: std::mem::take(&mut tx.reads).finish(),
             patch: tx.finish().1,
         }
@@ -120,7 +123,10 @@ fn transaction(view: Arc<dyn View>, deployment: Arc<Deployment>, stamp: Stamp) -
 pub(crate) fn rejected(error: DbError) -> CallError {
     CallError::Refused(problem::invalid_args(match error {
         DbError::Stop(error) => return *error,
-        DbError::Wrong(why) | DbError::Duplicate(why) | DbError::Referenced(why) => why,
+        DbError::Wrong(why)
+        | DbError::Duplicate(why)
+        | DbError::Referenced(why)
+        | DbError::Missing(why) => why,
         DbError::BadCursor => BAD_CURSOR.to_owned(),
     }))
 }

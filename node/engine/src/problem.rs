@@ -50,7 +50,10 @@ pub(crate) fn derived_limit(message: &str, setting: &str) -> CallError {
 /// Whether its detail is the message of an exception, which the application may have written.
 pub(crate) fn quotes_exception(problem: &Problem) -> bool {
     match &*problem.code {
-        code::DERIVED_REJECTED | code::UNIQUE_VIOLATION | code::ROW_REFERENCED => true,
+        code::DERIVED_REJECTED
+        | code::UNIQUE_VIOLATION
+        | code::ROW_REFERENCED
+        | code::MISSING_ROW => true,
         code::BUDGET => problem.title == DERIVED_LIMIT,
         _ => false,
     }
@@ -100,9 +103,16 @@ pub(crate) fn row_referenced(detail: String) -> CallError {
     CallError::Refused(errors::ROW_REFERENCED.problem(detail))
 }
 
-/// A derived value with `onError: "reject"` has an error.
-pub(crate) fn derived_rejected(detail: impl Into<String>) -> CallError {
-    CallError::Refused(errors::DERIVED_REJECTED.problem(detail))
+/// A write named a row that does not exist, and the handler did not catch the error.
+pub(crate) fn missing_row(detail: String) -> CallError {
+    CallError::Refused(errors::MISSING_ROW.problem(detail))
+}
+
+/// A derived value that rejects mutations has an error. `fault` is its code and data, if it is one.
+pub(crate) fn derived_rejected(detail: String, fault: Option<serde_json::Value>) -> CallError {
+    let mut problem = errors::DERIVED_REJECTED.problem(detail);
+    problem.data = fault;
+    CallError::Refused(problem)
 }
 
 /// A derived value failed during a backfill.

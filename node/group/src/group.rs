@@ -344,7 +344,7 @@ impl Group {
         match receipt::find(&*view, scope, key) {
             Ok(Some(mut receipt)) => {
                 let rollbacks = self.stored(Rollbacks::of(&partition.within(&*view)))?;
-                rollbacks.revise_table_import(key.as_str(), &mut receipt);
+                rollbacks.revise(&mut receipt);
                 Ok(KeyLookup::Stored(Box::new(receipt)))
             }
             Ok(None) => Ok(KeyLookup::Nothing),

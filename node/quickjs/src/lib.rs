@@ -5,15 +5,21 @@ use std::ffi::{c_char, c_int, c_void};
 
 use rquickjs_sys::{JSAtom, JSContext, JSRuntime};
 
-/// Gets a position in a script: that of an async function that is about to be called, or that of a
-/// call whose result is a condition. Returns -1 after throwing, and otherwise 0.
+/// The position of an async function that is about to be called.
+pub const ASYNC_FUNCTION: c_int = 0;
+/// The position of a call of an async function whose result is a condition.
+pub const TESTED_CALL: c_int = 1;
+/// The position of a condition that is a promise without a handler.
+pub const TESTED_PROMISE: c_int = 2;
+
+/// Gets one of those positions. Returns -1 after throwing, 1 to note a tested promise, and otherwise 0.
 pub type AsyncCallHandler = unsafe extern "C" fn(
     context: *mut JSContext,
     opaque: *mut c_void,
     file: JSAtom,
     line: c_int,
     column: c_int,
-    is_condition: bool,
+    site: c_int,
 ) -> c_int;
 
 unsafe extern "C" {
@@ -39,6 +45,16 @@ unsafe extern "C" {
         handler: AsyncCallHandler,
         opaque: *mut c_void,
     );
+
+    /// Whether a promise that the handler has noted still has no handler. Sets the last noted position.
+    pub fn JS_FindTestedPromise(
+        runtime: *mut JSRuntime,
+        line: &mut c_int,
+        column: &mut c_int,
+    ) -> bool;
+
+    /// Whether an async function or a `then` of a file is unfinished, and nothing waits for it.
+    pub fn JS_HasUnawaitedWork(runtime: *mut JSRuntime, file: JSAtom) -> bool;
 }
 
 #[cfg(test)]

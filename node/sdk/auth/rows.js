@@ -46,7 +46,7 @@ export const refusal = (status, code, message) => fault("refused", { message, da
 /** @type {(model: Model, data: Record<string, Unchecked>) => Record<string, unknown>} */
 function toColumns(model, data) {
   for (const field of Object.keys(data)) checkField(model, field);
-  const columns = Object.fromEntries(Object.entries(data).map(([field, value]) => [column(field), value ?? undefined]));
+  const columns = Object.fromEntries(Object.entries(data).map(([field, value]) => [column(field), value ?? null]));
   if (model.expires && model.expires in data) columns.deleteAt = data[model.expires] + GRACE_MS;
   return columns;
 }

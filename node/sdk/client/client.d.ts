@@ -1,7 +1,7 @@
 /** A JSON value. */
 export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
 
-/** How fresh a read must be; `session` by default: never older than what this client has seen. */
+/** How fresh a read must be; a client's first is `fresh`, and later ones are `session`: never older than what it has seen. */
 export type ReadClass = "local" | "session" | "fresh" | { bounded: number };
 
 /** A JWT from the identity provider, if the user is signed in. */
@@ -27,7 +27,7 @@ export interface Options {
   groupUrl?: (group: number) => string | undefined;
   /**
    * Commits each partition's mutations in the order of their calls, also across retries and
-   * failovers. Use it for one person's edits, not for a server's unrelated requests.
+   * failovers. It is on with `userToken`, and in a page without `token`.
    */
   ordered?: boolean;
 }

@@ -587,8 +587,8 @@ class Client {
   #closing = new AbortController();
   #watcher;
   #overlay = new Overlay(() => this.#watcher.reopen());
-  /** The number of actions that have ended, and of those whose writes `revision` is known to cover. */
-  #actions = { ended: 0, covered: 0 };
+  /** The number of actions that have ended, and of those whose writes `revision` is known to cover: -1 before the first read. */
+  #actions = { ended: 0, covered: -1 };
   /** Whether a node, or something before it, has ever answered. */
   #answered = false;
   /** @type {Outbox | undefined} The mutations of an ordered client. */
@@ -602,7 +602,8 @@ class Client {
   revision = 0;
 
   constructor(urls, options) {
-    const { token, userToken, fetch = globalThis.fetch, partition = "_", groupUrl, ordered = false } = options;
+    const { token, userToken, fetch = globalThis.fetch, partition = "_", groupUrl } = options;
+    const { ordered = "userToken" in options || (token === undefined && "document" in globalThis) } = options;
     if (typeof ordered !== "boolean") throw new TypeError("connect(): ordered must be true or false");
     if (urls.length === 0) throw new TypeError("connect() requires at least one node URL");
     if (groupUrl !== undefined && typeof groupUrl !== "function") {
@@ -691,7 +692,7 @@ class Client {
   async query(name, args = {}, options = {}) {
     checkOptions("query", options, ["read", "timeoutMs", "signal"]);
     const { read: wanted = "session", timeoutMs = TIMEOUT_MS, signal } = options;
-    // An action's response has no revision, so only a fresh read is sure to see its writes.
+    // Only a fresh read is sure to see the writes from before this client, and those of an action, whose response has no revision.
     const { ended, covered } = this.#actions;
     const read = wanted === "session" && ended > covered ? "fresh" : wanted;
     const body = encodeArgs(name, args);

@@ -137,7 +137,7 @@ function sheet() {
     pointCaught: mutation((tx, { id, to }) => {
       tx.cells.patch(id, { to });
       try { tx.get(value, { id }); } catch { /* a cycle is not caught */ }
-      tx.cells.patch(id, { to: undefined });
+      tx.cells.patch(id, { to: null });
     }),
     chain: mutation((tx, { n }) => { let to; for (let i = 0; i < n; i++) to = tx.cells.insert({ n: 1, to }); return to; }),
     drop: mutation((tx, { id }) => tx.cells.delete(id)),

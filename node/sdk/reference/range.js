@@ -32,6 +32,7 @@ function matcher(fields, where, name) {
           if (OPS[op] === undefined) throw new TypeError(`${name}: '${field}' does not know '${op}'`);
           tests.push((sort) => OPS[op](sort[at], wanted[op]));
         }
+        if (!Object.values(wanted).includes(null)) tests.push((sort) => sort[at] !== null);
       } else {
         tests.push((sort) => compare(sort[at], wanted) === 0);
       }
@@ -60,7 +61,9 @@ export class Range {
   // All entries within the bounds, in the order asked for, without the limit.
   #entries() {
     const found = this.#at.select(this.#at.source());
-    return this.#at.descending ? found.reverse() : found;
+    // A row has an entry for each item of a list, and counts at the first.
+    const seen = new Set();
+    return (this.#at.descending ? found.reverse() : found).filter(({ row }) => !seen.has(row) && seen.add(row));
   }
   #matching() {
     return this.#entries().filter(({ row }) => this.#at.keep?.(row) ?? true);

@@ -31,6 +31,8 @@ function keysOf(row, [field, ...rest]) {
   return (items.length > 0 ? items : [null]).flatMap((item) => keysOf(row, rest).map((key) => [item, ...key]));
 }
 
+const missing = (name, id) => Object.assign(new Error(`${name} has no row '${id}'`), { name: "MissingRowError" });
+
 export class Rows {
   constructor(tables, byTable) {
     this.tables = tables;
@@ -71,14 +73,15 @@ export class Rows {
   }
   patch(name, id, changes) {
     const row = this.get(name, id);
-    if (row === null) throw new TypeError(`${name} has no row '${id}'`);
+    if (row === null) throw missing(name, id);
+    if (Object.values(changes).includes(undefined)) throw new TypeError(`${name}.patch: a field is undefined`);
     const next = { ...row, ...changes };
     if (next.id !== id) throw new TypeError(`${name}: the id of a row cannot change (row '${id}')`);
     delete next.id;
     this.#put(name, id, next);
   }
   replace(name, id, given) {
-    if (this.get(name, id) === null) throw new TypeError(`${name} has no row '${id}'`);
+    if (this.get(name, id) === null) throw missing(name, id);
     const { id: same = id, ...fields } = given;
     if (same !== id) throw new TypeError(`${name}: the id of a row cannot change (row '${id}')`);
     this.#put(name, id, fields);

@@ -26,11 +26,9 @@ impl AdminTransport for SimAdmin {
             Some(_) => Method::POST,
             None => Method::GET,
         };
-        let limit = limit(request.patience);
+        let (limit, target) = (limit(request.patience), request.target());
         let body = request.body.unwrap_or_default();
-        let sent = self
-            .0
-            .send(authority, method, request.path, &[], body, limit);
+        let sent = self.0.send(authority, method, &target, &[], body, limit);
         let response = sent.await.map_err(|why| AdminError::Unreachable {
             endpoint: at.0.clone(),
             why: format!("{why:?}"),

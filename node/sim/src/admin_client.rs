@@ -21,6 +21,11 @@ use crate::{
 };
 
 pub const POLL: Duration = Duration::from_millis(100);
+/// A deployment that may leave partitions behind, and migrations unfinished.
+pub const DEPLOY_PARTIAL: &str = "/v1/admin/deploy?partial=true&acceptUnmigrated=true";
+/// The same for a stored bundle.
+pub const ACTIVATE_PARTIAL: &str =
+    "/v1/admin/deployments/activate?partial=true&acceptUnmigrated=true";
 pub const REQUEST_LIMIT: Duration = Duration::from_secs(12);
 
 /// Sends admin requests to one node after another.

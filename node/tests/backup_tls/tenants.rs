@@ -163,7 +163,11 @@ fn an_import_says_that_it_stays_on_an_old_application() {
         warning.contains("stays on the export's application"),
         "{warning}"
     );
-    let warning = site.run(&nodes[0], &["import", &file, "--partition=_"])["warning"].to_string();
+    let warning = site.run(
+        &nodes[0],
+        &["import", &file, "--partition=_", "--replace-application"],
+    )["warning"]
+        .to_string();
     assert!(
         warning.contains("now runs the export's application"),
         "{warning}"

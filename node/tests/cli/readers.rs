@@ -128,7 +128,8 @@ fn notes(text: &str, flags: &[&str]) -> Vec<String> {
         &options,
         &ProgressBar::hidden(),
     );
-    source.unwrap().notes().to_vec()
+    let source = source.unwrap();
+    [source.guesses(), source.notes()].concat()
 }
 
 #[test]
@@ -187,7 +188,7 @@ fn a_doubtful_value_gets_a_warning_with_the_flag_for_the_other_reading() {
     ] {
         let warnings = |flags: &[&str]| {
             let mut all = notes(text, flags);
-            all.retain(|note| note.starts_with("warning"));
+            all.retain(|note| note.contains(" --") && !note.contains("--time-zone"));
             all
         };
         let found = warnings(&[]);

@@ -237,7 +237,7 @@ test("a client stays in its partitions, and a retry with another token applies o
     assert.equal((await expect(200, "ann", `${base}/files/scans/${file.id}`)).text, "scan");
     for (const [url, own, shared] of [[`${base}/m/add`, "shop", "client"], [adminCall(node, "m/add"), "root", "admin"]]) {
       // Arguments of this size reach the leader over HTTP.
-      const call = { body: { padding: "x".repeat(5_000) }, headers: { "idempotency-key": randomUUID() } };
+      const call = { body: { name: "x".repeat(5_000) }, headers: { "idempotency-key": randomUUID() } };
       assert.equal((await expect(200, own, url, call)).text, (await expect(200, shared, url, call)).text);
     }
   }

@@ -6,7 +6,7 @@ const own = (db, owner = db.caller.id) => texts(db.notes.byOwner.range({ owner }
 const owner = derived("owner", { n: t.int() }, t.text(), (db) => db.caller.id);
 
 export const me = query({ allow: "anyone" }, (db) => db.caller);
-export const stamp = mutation({ allow: "anyone" }, (tx) => tx.caller);
+export const stamp = mutation({ args: { padding: t.text().optional() }, allow: "anyone" }, (tx) => tx.caller);
 export const mine = query({ allow: "users" }, (db) => own(db));
 export const count = query({ allow: "users" }, (db) => db.notes.count());
 // Shared until the first note exists, and hides the interruption from the node.

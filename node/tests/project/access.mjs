@@ -17,6 +17,27 @@ async function startApp(t, source, others = {}) {
   return { ...files, app, flower: (command, code) => files.run(`FLOWER_ADMIN_URL=${app.adminUrl} flower ${command}`, code) };
 }
 
+test("a promise that is tested and not awaited fails the action before its next request", async (t) => {
+  const source = `table("notes", {});
+    const vault = files("vault", { maxBytes: 9, upload: "users" });
+    export const never = query({ args: {}, allow: "anyone" }, () => false);
+    export const add = mutation({ args: {}, allow: "anyone" }, (tx) => tx.notes.insert({}));
+    export const count = query({ args: {} }, (db) => db.notes.count());
+    const open = { args: {}, allow: "anyone" };
+    export const stored = action(open, async (ctx) => { const isOwner = ctx.query(never); if (isOwner) return ctx.mutation(add); });
+    const ask = (ctx) => ctx.query(never);
+    export const helper = action(open, (ctx) => (ask(ctx) ? "passed" : "denied"));
+    export const page = endpoint((ctx, request) => { const user = ctx.authenticate(request); return new Response(user ? "passed" : "denied"); });
+    export const cached = action(open, (ctx) => { let known; const get = () => known || (known = ask(ctx)); return Promise.all([get(), get()]); });
+    export const store = action({ args: {} }, (ctx) => ctx.writeFile(vault, "secret"));
+    export const read = action({ args: { id: t.text() }, allow: "users" }, async (ctx, { id }) => (await ctx.readFile(vault, id)).text());`;
+  const { app } = await startApp(t, source);
+  for (const name of ["stored", "helper"]) await assert.rejects(app.client.action(name), /true in any condition; await it \(at app.js:/);
+  assert.equal((await app.endpoint("page")).status, 500);
+  assert.deepEqual([await app.client.query("count"), await app.client.action("cached")], [0, [false, false]]);
+  await assert.rejects(app.as({ sub: "bob" }).action("read", { id: await app.client.action("store") }), { code: "forbidden", message: /ctx.asService/ });
+});
+
 test("undeclared arguments, async helpers and missing awaits fail, and flower check names them", async (t) => {
   const source = `import { flush } from "library";
     table("shares", { code: t.text() }, { indexes: { byCode: ["code"] } });
@@ -150,7 +171,7 @@ test("an old export brings back no access rule unless that is accepted", async (
   await until(async () => (await anonymous("acme")) === 200);
 
   // This tenant's rows do not fit the cluster's application, so it stays on that of its export.
-  await dev.flower("partition delete acme");
+  await dev.flower("partition delete acme --confirm acme");
   await dev.deploy(source("users", "rank: t.int()"));
   await dev.flower("partition create copy --for-import");
   assert.match(await dev.flower("import acme.ndjson --partition copy"), /stays on the export's application/);

@@ -38,23 +38,27 @@ test("a deployment counts the rows of all partitions before they expire", async 
 
   dev.write("made.js", app("made"));
   dev.write("default.js", app("due", "due: t.time().default(0)"));
-  for (const how of ["--rollback", "made.js", "made.js --allow-partial", "made.js --stage"]) {
-    assert.match(await dev.flower(`deploy ${how} --refuse-expiry`, 3), /nothing was changed: expiry deletes 4523 rows of orders as/);
+  for (const how of ["--rollback", "made.js", "made.js --allow-partial"]) {
+    assert.match(await dev.flower(`deploy ${how}`, 3), /nothing was changed: expiry deletes 4523 rows of orders as/);
   }
-  assert.match(await dev.flower("deploy default.js --refuse-expiry", 3), /4525 rows of orders/);
+  assert.match(await dev.flower("deploy default.js", 3), /4525 rows of orders/);
   dev.write("filled.js", `${app("due", "due: t.time().optional()")} migration("fill", orders, () => ({ due: 1 }));`);
-  assert.match(await dev.flower("deploy filled.js --refuse-expiry", 3), /cannot count .* migration 'fill'/);
+  assert.match(await dev.flower("deploy filled.js", 3), /cannot count .* migration 'fill'/);
   assert.equal(await survivors(acme), 4502);
 
-  assert.match(await dev.flower("deploy made.js --stage"), /warning: expiry deletes 4523 rows/);
+  const direct = () => fetch(`${dev.adminUrl}/v1/admin/deploy`, { method: "POST", body: JSON.stringify({ fence: {}, source: app("made") }) });
+  await eventually(async () => assert.match((await (await direct()).json()).detail, /4523 rows of orders.*--accept-expiry/));
+
+  await dev.flower("deploy made.js --stage");
   await add(acme, 1, { made: 1 });
-  assert.match(await dev.flower("deploy --activate --refuse-expiry", 3), /4524 rows/);
-  assert.match((await dev.json("deploy --activate")).changes.join(), /warning: expiry deletes 4524 rows/);
+  assert.match(await dev.flower("deploy --activate", 3), /4524 rows/);
+  assert.match((await dev.json("deploy --activate --accept-expiry")).changes.join(), /warning: expiry deletes 4524 rows/);
   await shrinksTo(acme, 2);
 
   dev.write("same.js", app("made", "note: t.text().optional()"));
-  assert.doesNotMatch(await dev.flower("deploy same.js --refuse-expiry"), /warning/);
-  assert.match(await dev.deploy(app("paid")), /warning: expiry deletes 1 row of orders/);
+  assert.doesNotMatch(await dev.flower("deploy same.js"), /warning/);
+  dev.write("paid.js", app("paid"));
+  assert.match(await dev.flower("deploy paid.js --accept-expiry"), /warning: expiry deletes 1 row of orders/);
 });
 
 test("restores and imports report expired rows, and a restore can hold them", async (t) => {
@@ -91,18 +95,18 @@ test("restores and imports report expired rows, and a restore can hold them", as
     assert.match(await shop.flower(`${command} --without-timer expiry.orders`, 1), /an export cannot hold/);
     assert.match(await shop.flower(command), /deletes 2 rows of orders/);
     await shop.flower("partition create look --for-import");
-    assert.match(await shop.flower("import old.ndjson --partition look --refuse-expiry", 3), /deletes 7 rows of orders/);
-    assert.match((await shop.json("import old.ndjson --partition look")).warning, /deletes 7 rows of orders/);
+    assert.match(await shop.flower("import old.ndjson --partition look", 3), /deletes 5 rows of orders/);
+    assert.match((await shop.json("import old.ndjson --partition look --accept-expiry")).warning, /deletes 5 rows of orders.*deletes 2 rows/);
     // In `_`, the export's application also reaches the other partitions.
     await add(acme, 10, { paid: 1 });
-    assert.match(await shop.flower("import old.ndjson --replace-application --refuse-expiry", 3), /deletes 12 rows of orders/);
+    assert.match(await shop.flower("import old.ndjson --replace-application", 3), /deletes 10 rows of orders/);
   });
 
   await t.test("a table import", async () => {
     shop.write("rows.csv", "made\n2001-01-01T00:00:00Z\n2101-01-01T00:00:00Z\n");
-    assert.match(await shop.flower("import rows.csv --table orders --refuse-expiry", 3), /deletes 1 row of orders/);
+    assert.match(await shop.flower("import rows.csv --table orders", 3), /deletes 1 row of orders/);
     assert.equal(await count(shop.client), 0);
-    assert.match((await shop.json("import rows.csv --table orders")).warning, /deletes 1 row of orders/);
+    assert.match((await shop.json("import rows.csv --table orders --accept-expiry")).warning, /deletes 1 row of orders/);
   });
 
   await t.test("a whole cluster", async () => {

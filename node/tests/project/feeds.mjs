@@ -146,13 +146,13 @@ test("offsets and merges, within the default read limits", async (t) => {
     await assert.rejects(feed({ authors: Array.from({ length: 4_097 }, (_, n) => n) }), { code: "budget", message: /ranges/ });
   });
 
-  await t.test("fuzz: a damaged cursor is a position or is refused", async () => {
+  await t.test("fuzz: a damaged cursor is refused", async () => {
     const { cursor } = await feed({ authors: [1, 2] });
     const outcomes = new Set();
     for (let n = 0; n < 200; n++) {
       const page = feed({ authors: [1, 2], [n % 2 ? "cursor" : "endCursor"]: damaged(cursor, random) });
       outcomes.add(await page.then(() => "page", ({ code }) => code));
     }
-    assert.deepEqual([...outcomes].sort(), ["invalid-args", "page"]);
+    assert.deepEqual([...outcomes].sort(), ["invalid-args"]);
   });
 });

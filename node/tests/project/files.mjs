@@ -328,7 +328,7 @@ await test("the test helper has a store, and its clock expires files and links",
 });
 
 await test("file rules and the queries of actions share no module state between users", async (t) => {
-  const source = `import { action, files, query } from "@flower/sdk";
+  const source = `import { action, files, query, t } from "@flower/sdk";
     let first;
     const isAda = (caller) => (first ??= caller.id) === "ada";
     files("payslips", { maxBytes: 100, upload: isAda, read: isAda });

@@ -62,7 +62,7 @@ export const write = mutation({ args: _, returns: _, errors: _, allow: _, intern
 });
 
 export const edit = mutation({ args: { changes: t.list(t.union(t.bool(), t.record(t.partial(fields)))) } }, (_tx, { changes }) => changes);
-export const editLater = action({ args: t.partial({ ...fields, any: t.json() }), timeoutMs: _, concurrency: _, attempts: _, managesPartitions: _, strictRetries: _ }, (_ctx, args) => args);
+export const editLater = action({ args: t.partial({ ...fields, any: t.json() }), timeoutMs: _, concurrency: _, attempts: _, managesPartitions: _ }, (_ctx, args) => args);
 
 const bounds = (db: Db, none: null | undefined) => [
   () => db.items.byAt.range({ at: { gt: none, gte: 2, lte: none } }).count(),
@@ -79,7 +79,7 @@ export const read = query({ returns: t.record({ counts: t.list(t.int()), preview
     db.items.range(_),
     db.items.byAt.range({ at: null }),
     db.items.byAt.range({ at: 1, id: null }),
-    db.items.byAt.range({ at: new Date(1), id: {} }),
+    db.items.byAt.range({ at: new Date(1), id: { gt: _ } }),
     db.items.byN.range({ n: { gte: new Date(8) } }),
     db.items.byDue.range({ due: null }),
     db.items.byDue.range({ due: { gt: null } }),

@@ -10,7 +10,7 @@ const APP = `
 import { endpoint, mutation } from "@flower/sdk";
 export const write = mutation(() => {});
 export const relay = endpoint(async (ctx, request) => {
-  await ctx.mutation(write);
+  await ctx.mutation(write, {}, ctx.asService);
   const { status } = await fetch(await request.text());
   return new Response(null, { status });
 });

@@ -21,7 +21,7 @@ export const work = action({ args: {}, attempts: 1, managesPartitions: true }, a
   await ctx.mutation(record, { name: "remote" }, { key: "remote", partition: "_" });
 });
 export const hook = endpoint(async (ctx) => {
-  await ctx.mutation(record, { name: "hook" }, { key: "event-1" });
+  await ctx.mutation(record, { name: "hook" }, { ...ctx.asService, key: "event-1" });
   return new Response("ok");
 });
 `;
@@ -97,19 +97,28 @@ test("an undo brings the receipts of the replaced data back into force", async (
   await dev.retry(200);
   assert.deepEqual(await dev.events(), ["first", "second"]);
 
-  await t.test("an endpoint's key stays used, like a client's", async () => {
+  await t.test("an endpoint repeats a call that was rolled back, and a client learns of it", async () => {
     const deliver = async () => assert.equal((await fetch(`${dev.url}/v1/p/acme/http/hook`, { method: "POST" })).status, 200);
+    const pay = () => dev.client.partition("acme").mutate("record", { name: "paid" }, { key: "payment-1" });
     await deliver();
+    await pay();
     await dev.restore("acme", empty);
+    await assert.rejects(pay(), { code: "fault:rolled-back" });
     await deliver();
-    assert.deepEqual(await dev.events(), []);
+    await deliver();
+    assert.deepEqual(await dev.events(), ["hook"]);
+    await dev.undo("acme");
+    await deliver();
+    await pay();
+    assert.deepEqual(await dev.events(), ["first", "second", "hook", "paid"]);
+    await dev.restore("acme", empty);
   });
 
   await t.test("a table import inserts the rows that were rolled back", async () => {
     await dev.mutate("acme", "record", { name: "older" });
     const before = await dev.moment();
     dev.write("events.csv", "name\na\nb\n");
-    const inserted = async () => (await dev.json("import events.csv --table events --partition acme")).inserted;
+    const inserted = async () => (await dev.json("import events.csv --table events --partition acme --append")).inserted;
     assert.equal(await inserted(), 2);
     await dev.restore("acme", before);
     assert.deepEqual([await inserted(), await inserted()], [2, 0]);

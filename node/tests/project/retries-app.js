@@ -14,7 +14,7 @@ const failFirst = (ctx) => {
   if (ctx.job.attempt === 1) throw new Error("first attempt");
 };
 
-export const charge = action({ ...retries, strictRetries: true }, async (ctx) => {
+export const charge = action(retries, async (ctx) => {
   const payment = await ctx.step("charge", async () => {
     const response = await fetch(PAY, { headers: { "idempotency-key": ctx.job.idempotencyKey } });
     if (!response.ok) throw new Error("declined");
@@ -30,12 +30,9 @@ async function drift(ctx) {
   await ctx.mutation(note, { order: 7, status: first ? "s3cret-failed" : "s3cret-paid", ...(first && { gone: 1 }) }).catch(() => {});
   failFirst(ctx);
 }
-export const lenient = action(retries, drift);
-export const strict = action({ ...retries, strictRetries: true }, drift);
+export const strict = action(retries, drift);
 
-const hook = async (ctx, request) => Response.json(await ctx.mutation(note, await request.json(), { key: "event" }));
-export const lenientHook = endpoint(hook);
-export const strictHook = endpoint({ strictRetries: true }, hook);
+export const hook = endpoint(async (ctx, request) => Response.json(await ctx.mutation(note, await request.json(), { ...ctx.asService, key: "event" })));
 
 export const unstorable = action(retries, async (ctx, { sizes }) => {
   for (const [n, size] of sizes.entries()) {
@@ -60,7 +57,7 @@ export const transfer = action(retries, async (ctx, { keyed }) => {
     failFirst(ctx);
   }
 });
-export const hasty = action(retries, (ctx) => void ctx.step("forgotten", () => 1));
+export const hasty = action(retries, (ctx) => Promise.race([ctx.step("slow", () => 1), null]));
 
 export const race = action(async (ctx) => {
   const losers = [ctx.mutation(note, { from: "loser" }), ctx.mutation(refuse), ctx.query(notes), fetch(`${PAY}never`)];
@@ -72,6 +69,6 @@ export const caught = action(async (ctx) => {
 });
 export const throws = action((ctx) => Promise.all([Promise.reject(new Error("at once")), ctx.mutation(note, { from: "thrown" })]));
 
-const actions = { charge, lenient, strict, unstorable, transfer, hasty };
+const actions = { charge, strict, unstorable, transfer, hasty };
 export const schedule = mutation((tx, { name, args }) => actions[name].schedule(tx, args, { key: "job", replace: true }));
 export const job = query((db, { name }) => actions[name].get(db, "job"));

@@ -50,38 +50,28 @@ await test("one node", async (t) => {
 
   await t.test("an abandoned step is reported", async () => {
     await run("hasty", "hasty");
-    assert.match(await logged("hasty"), /returned before step 'forgotten' finished/);
+    assert.match(await logged("hasty"), /step 'slow' was abandoned/);
   });
 
-  await t.test("different arguments are reported by field, and the first call stands", async () => {
-    const { job, notes } = await run("lenient", "lenient");
-    assert.deepEqual([job, notes], [null, [{ order: 7, status: "s3cret-failed", gone: 1 }]]);
-    const log = await logged("lenient");
-    assert.match(log, /called note with different arguments \(gone, status\)/);
-    assert.doesNotMatch(log, /s3cret/);
+  await t.test("different arguments fail the job at once, even if the handler catches errors", async () => {
+    const { job, notes } = await run("strict", "strict");
+    assert.deepEqual([job.dueAt, job.attempts, notes], [null, 2, [{ order: 7, status: "s3cret-failed", gone: 1 }]]);
+    assert.match(job.error, /called note with different arguments \(gone, status\)/);
+    assert.doesNotMatch(job.error, /s3cret/);
     assert.equal(await mismatches(), 1);
   });
 
-  await t.test("with strictRetries they fail the job at once, even if the handler catches errors", async () => {
-    const { job, notes } = await run("strict", "strict");
-    assert.deepEqual([job.dueAt, job.attempts, notes.length], [null, 2, 1]);
-    assert.match(job.error, /different arguments \(gone, status\)/);
-    assert.equal(await mismatches(), 2);
-  });
-
   await t.test("the same holds for the key of an endpoint", async () => {
-    const post = async (name, body) => {
-      const response = await app.endpoint(name, { method: "POST", body: JSON.stringify(body) });
+    const post = async (body) => {
+      const response = await app.endpoint("hook", { method: "POST", body: JSON.stringify(body) });
       const value = await response.json();
       return value.code ?? value;
     };
-    for (const name of ["lenientHook", "strictHook"]) {
-      const id = await post(name, { a: 1, b: { c: 1, d: 1 } });
-      assert.equal(await post(name, { b: { d: 1, c: 1 }, a: 1 }), id);
-      assert.equal(await post(name, { b: { d: 1, c: 1 }, a: 2 }), name === "strictHook" ? "different-arguments" : id);
-      assert.match(await logged(name), /different arguments \(a\)/);
-    }
-    assert.equal(await mismatches(), 4);
+    const id = await post({ a: 1, b: { c: 1, d: 1 } });
+    assert.equal(await post({ b: { d: 1, c: 1 }, a: 1 }), id);
+    assert.equal(await post({ b: { d: 1, c: 1 }, a: 2 }), "different-arguments");
+    assert.match(await logged("hook"), /different arguments \(a\)/);
+    assert.equal(await mismatches(), 2);
   });
 
   await t.test("a result that cannot be stored fails the job without repeating its step", async () => {
@@ -112,7 +102,6 @@ await test("one node", async (t) => {
     await assert.rejects(db.action("throws"), /at once/);
     assert.deepEqual((await db.query("notes")).map(({ from }) => from), ["loser", "caught", "thrown"]);
     const log = await logged("race");
-    assert.match(log, /the fetch was cancelled/);
     assert.match(log, /mutation refuse failed after the action had ended/);
   });
 });

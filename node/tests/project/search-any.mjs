@@ -95,7 +95,7 @@ test("words with more entries than a search ranks", async (t) => {
     }
   });
 
-  await t.test("fuzz: a damaged cursor is a position or is refused", async () => {
+  await t.test("fuzz: a damaged cursor is refused", async () => {
     let cursor;
     for (let n = 0; n < 6; n++) ({ cursor } = await client.query("pageOfAny", { ...search, cursor, size: 300 }));
     const outcomes = new Set();
@@ -103,6 +103,6 @@ test("words with more entries than a search ranks", async (t) => {
       const page = client.query("pageOfAny", { ...search, cursor: damaged(cursor, random), size: 1 });
       outcomes.add(await page.then(() => "page", ({ code }) => code));
     }
-    assert.deepEqual([...outcomes].sort(), ["invalid-args", "page"]);
+    assert.deepEqual([...outcomes].sort(), ["invalid-args"]);
   });
 });

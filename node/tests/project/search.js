@@ -11,7 +11,7 @@ export const write = mutation({ args: { rows: t.list(t.json()) } }, (tx, { rows 
   rows.map(({ id, ...row }) => {
     if (id === undefined) return tx.issues.insert(row);
     if (row.project === undefined) tx.issues.delete(id);
-    else tx.issues.patch(id, { body: undefined, ...row });
+    else tx.issues.patch(id, { body: null, ...row });
     return id;
   }),
 );

@@ -192,7 +192,7 @@ test("a new index has the new tokenizer in every group, and in an import", async
   await finds(dev.client.partition("acme"));
   const file = project(t, {}, { packages: false }).path("../export.ndjson");
   await dev.flower(`export --partition acme ${file}`);
-  await other.flower(`import ${file}`);
+  await other.flower(`import ${file} --replace-application`);
   await finds(other.client);
 });
 

@@ -31,7 +31,7 @@ await test("two groups", async (t) => {
   await dev.flower("partition create far --group 1");
   const [near, far] = [await dev.leader(0), await dev.leader(1)];
   const bases = [near, far].map(({ url }) => `${url}/v1/p/far/http`);
-  await eventually(async () => assert.equal((await fetch(`${bases[0]}/api`)).status, 200));
+  await eventually(async () => assert.equal((await fetch(`${near.url}/teams/far/api`)).status, 200));
   const notes = () => dev.client.partition("far").query("notes", {}, { read: "fresh" });
   const noted = (wanted, count) => eventually(async () => assert.equal((await notes()).filter((one) => one === wanted).length, count));
 
@@ -231,8 +231,7 @@ await test("two groups", async (t) => {
       assert.deepEqual(await get("/api/a?b"), ["_", `${url}/api/a?b`, `${url}/api`, near.url, "127.0.0.1"]);
       const forwarded = { "x-forwarded-for": "192.0.2.1, 2001:db8::7" };
       assert.deepEqual(await get("/teams/far/api", forwarded), ["far", `${url}/teams/far/api`, `${url}/teams/far/api`, near.url, "2001:db8::7"]);
-      assert.equal((await get("/v1/p/far/http/api/a"))[2], `${url}/v1/p/far/http/api`);
-      for (const path of ["/apis", "/teams/nobody/api"]) assert.equal((await get(path)).status, 404, path);
+      for (const path of ["/apis", "/teams/nobody/api", "/v1/p/far/http/api/a"]) assert.equal((await get(path)).status, 404, path);
       assert.equal(await (await fetch(url)).text(), "ready\n");
     }
     assert.equal((await fetch(`${near.adminUrl}/api`)).status, 404);

@@ -34,7 +34,7 @@ const charge = action(
   },
 );
 const ping = action(async () => {});
-action({ strictRetries: true }, async (ctx) => {
+action({}, async (ctx) => {
   const paid = await ctx.step("pay", async () => ({ key: ctx.job?.idempotencyKey, at: new Date(), cents: [1] }));
   const stored: { key?: string; at: string; cents: number[] } = paid;
   // @ts-expect-error: a stored date is a string.

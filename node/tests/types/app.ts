@@ -50,7 +50,7 @@ export const placeOrder = mutation(
     // @ts-expect-error: a field is missing
     tx.orders.insert({ customer });
     const order = tx.orders.insert({ customer, placedAt: tx.now, note: note ?? name });
-    tx.orders.patch(order, { note: undefined });
+    tx.orders.patch(order, { note: null });
     // @ts-expect-error: no such field
     tx.orders.patch(order, { notes: "x" });
     tx.lines.insert({ order, sku: "tea", qty: 1, cents: 100 });

@@ -154,7 +154,7 @@ impl AdminTransport for Admin {
         at: &Endpoint,
         request: AdminRequest,
     ) -> Result<AdminResponse, AdminError> {
-        let url = format!("{}{}", at.0, request.path);
+        let url = format!("{}{}", at.0, request.target());
         let request = match request.body {
             Some(body) => self
                 .http

@@ -31,6 +31,7 @@ use flower_api::{
     ports,
     request::Request,
     requests,
+    staging::{ACCEPT_EXPIRY, ACCEPT_UNMIGRATED},
     transport::AdminTransport,
     wire,
 };
@@ -55,7 +56,7 @@ use super::{
     validate::ValidatedCluster,
 };
 use crate::{
-    context::{Ctx, EXPIRY_REFUSED, PARTITIONS_REJECTED, Trust},
+    context::{Ctx, PARTITIONS_REJECTED, Trust},
     crd::FlowerClusterStatus,
     error::Error,
     labels,
@@ -368,7 +369,8 @@ async fn app(
     let hash = hex::encode(Sha256::digest(source.as_bytes()));
     let refused = ctx
         .refusal(&cluster.uid, &hash)
-        .filter(|why| app.refuse_expiry || !why.contains(EXPIRY_REFUSED))
+        .filter(|why| !(app.accept_expiry && why.contains(ACCEPT_EXPIRY)))
+        .filter(|why| !(app.accept_unmigrated && why.contains(ACCEPT_UNMIGRATED)))
         .filter(|why| !(app.allow_partial && why.starts_with(PARTITIONS_REJECTED)));
     // A decompressed bundle can take megabytes, so it is kept only if it may be deployed.
     let deployable = RaftView::of(&cluster.name, cluster.group, observed).is_ok_and(|view| {

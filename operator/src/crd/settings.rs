@@ -188,10 +188,14 @@ pub struct App {
     /// their previous version. By default, such a bundle is rejected before any partition switches.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_partial: bool,
-    /// Rejects a bundle whose `expires` would delete existing rows at once. By default, such a
-    /// bundle is deployed, with a warning event.
+    /// Deploys a bundle whose `expires` deletes existing rows at once. By default, such a bundle is
+    /// rejected. Remove it again afterwards.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub refuse_expiry: bool,
+    pub accept_expiry: bool,
+    /// Deploys a bundle that stops an unfinished migration, or adds one that would skip rows. By
+    /// default, such a bundle is rejected. Remove it again afterwards.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_unmigrated: bool,
     /// Deploys a bundle at once, whatever its indexes and derived values are predicted to take. By
     /// default, a bundle waits for volumes that are growing, and one that clearly cannot fit is held.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -183,12 +183,11 @@ async fn only_a_return_to_an_earlier_bundle_needs_no_canary() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bundle_that_lets_rows_expire_can_be_refused() {
+async fn a_bundle_that_lets_rows_expire_is_refused() {
     for has_canary in [true, false] {
         let mut fleet = with_canary().await;
         fleet.catalog.lock().operations.expired.add("orders", 300);
         fleet.env.edit(|spec| {
-            spec["app"]["refuseExpiry"] = json!(true);
             if !has_canary {
                 spec["rollout"] = Value::Null;
             }
@@ -200,7 +199,7 @@ async fn a_bundle_that_lets_rows_expire_can_be_refused() {
         assert_app(&fleet, "300 rows of orders");
         fleet
             .env
-            .edit(|spec| spec["app"]["refuseExpiry"] = json!(false));
+            .edit(|spec| spec["app"]["acceptExpiry"] = json!(true));
         fleet.run(20).await;
         assert!(bundles(&fleet).contains("second"));
         let notes = fleet.notes("CheckingApp").join("; ");

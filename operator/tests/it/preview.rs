@@ -17,7 +17,11 @@ fn kinds(effects: Vec<preview::Effect>) -> Vec<EffectKind> {
 async fn pods_are_replaced_only_if_that_was_predicted() {
     let memory = |limit| json!({ "limits": { "memory": limit } });
     for (field, value, expected) in [
-        ("image", json!("registry.example/flower:2"), vec![Restart]),
+        (
+            "image",
+            json!("registry.example/flower:2"),
+            vec![Restart, Info],
+        ),
         ("resources", memory("1Gi"), vec![Info]),
         ("resources", memory("0.5Gi"), vec![]),
         ("resources", memory("384Mi"), vec![Info]),
@@ -46,7 +50,7 @@ async fn pods_are_replaced_only_if_that_was_predicted() {
             env.settle().await;
         }
         assert_eq!(env.is("Accepted"), expected != [Refused], "{value}");
-        let replaced = matches!(expected[..], [Restart | Move | Disruption]);
+        let replaced = matches!(expected[..], [Restart | Move | Disruption, ..]);
         assert_eq!(env.uids("pods") != pods, replaced, "{field}: {value}");
     }
 }
@@ -71,7 +75,7 @@ fn less_protection_is_reported() {
         (
             json!({ "replicas": 1 }),
             json!({ "replicas": 1, "image": "b" }),
-            vec![Disruption, Restart],
+            vec![Disruption, Restart, Info],
         ),
     ];
     for (old, new, expected) in cases {

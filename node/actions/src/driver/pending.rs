@@ -48,8 +48,6 @@ struct PendingRequest {
 enum RequestKind {
     /// It finishes, because cancelling it would leave its outcome open.
     Write,
-    /// It is cancelled with a warning, because it may be a forgotten `await`.
-    Fetch,
     /// It is cancelled.
     Other,
 }
@@ -178,7 +176,6 @@ impl Pending {
             | HostRequest::DeletePartition { .. }
             | HostRequest::SaveStep { .. } => RequestKind::Write,
             HostRequest::File(ref file) if file.is_independent_write() => RequestKind::Write,
-            HostRequest::Fetch(_) | HostRequest::File(_) => RequestKind::Fetch,
             _ => RequestKind::Other,
         };
         let (context, (abort, registration)) = (self.context.clone(), AbortHandle::new_pair());
@@ -241,17 +238,8 @@ impl Pending {
     }
 
     /// Waits for the writes that an action has left behind, as after `Promise.race`, and cancels its
-    /// other requests. Only a violation of `strictRetries` changes the action's outcome.
-    pub async fn finish(&mut self, has_returned: bool) -> Result<(), Failed> {
-        if has_returned
-            && self
-                .awaited
-                .values()
-                .any(|request| request.kind == RequestKind::Fetch)
-        {
-            self.context
-                .warn("it returned before a fetch finished, so the fetch was cancelled");
-        }
+    /// other requests. Only a mutation with different arguments changes the action's outcome.
+    pub async fn finish(&mut self) -> Result<(), Failed> {
         self.timers.clear();
         self.awaited.retain(|_, request| {
             if request.kind != RequestKind::Write {

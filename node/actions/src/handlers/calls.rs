@@ -25,6 +25,7 @@ use sha2::{Digest, Sha256};
 use crate::{
     actions::{Actions, ISSUED_MS, Invocation, LEASED_AT},
     context::Context,
+    journal::Earlier,
     principal::Principal,
 };
 
@@ -101,7 +102,7 @@ pub(crate) async fn mutation(
     context: &Context,
     call: Call,
 ) -> std::result::Result<Result<String>, Failed> {
-    let (sender, group) = (Sender::of(context, &call), &context.actions.node.group);
+    let sender = Sender::of(context, &call);
     let partition = match call.partition(context) {
         Ok(partition) => partition,
         Err(problem) => return Ok(Err(problem)),
@@ -113,17 +114,43 @@ pub(crate) async fn mutation(
             .await;
         return Ok(result.map_err(|problem| call.principal.explain(problem)));
     };
+    let job = context.call.job.as_ref();
+    let group = &context.actions.node.group;
+    let now_ms = group.agreed_time.clock.wall_ms();
+    // While a receipt is sure to exist, it knows more, such as a restore of another partition.
+    let recent_ms = now_ms.saturating_sub(group.settings.retention_ms / 2);
+    let earlier = job.and_then(|job| job.mutations.find(&key, &call.args, recent_ms));
+    let result = match earlier {
+        None => run_once(context, (&partition, &key), &call).await?,
+        Some(Earlier::Returned(result)) => return Ok(Ok(result)),
+        Some(Earlier::HadOtherArguments) => return Err(mismatch(context, &call, &[])),
+        Some(Earlier::LostResult) => Err(result_not_kept()),
+    };
+    let has_run = (result.as_ref().err()).is_none_or(|problem| *problem == result_not_kept());
+    if let Some(job) = job.filter(|_| has_run) {
+        (job.mutations).add(key, &call.args, result.as_deref().ok(), now_ms);
+    }
+    Ok(result.map_err(|problem| call.principal.explain(problem)))
+}
+
+/// Runs a mutation under the first number of its lasting key that has not ended in a fault.
+async fn run_once(
+    context: &Context,
+    (partition, key): (&Partition, &str),
+    call: &Call,
+) -> std::result::Result<Result<String>, Failed> {
+    let (sender, group) = (Sender::of(context, call), &context.actions.node.group);
     let (mut faults, deadline) = (0, group.now() + RETRY_TIMEOUT);
     loop {
-        faults = match context.key_number(&partition, &key, faults) {
+        faults = match context.key_number(partition, key, faults) {
             Ok(number) => number,
             Err(problem) => return Ok(Err(problem)),
         };
         let key = format!("{key}.{faults}");
-        let sent = sender.mutate(&partition, (&call.name, &key), call.args.clone());
+        let sent = sender.mutate(partition, (&call.name, &key), call.args.clone());
         let (result, is_old) = match sent.await {
             Err(reused) if reused.code == code::KEY_REUSED => {
-                let result = match sender.outcome(&partition, &key).await {
+                let result = match sender.outcome(partition, &key).await {
                     Ok(Some(result)) => result,
                     Ok(None) if group.now() < deadline => {
                         group.env.sleep(FIRST_PAUSE).await;
@@ -133,7 +160,9 @@ pub(crate) async fn mutation(
                     Err(problem) => return Ok(Err(problem)),
                 };
                 if !is_fault(&result) {
-                    report_mismatch(context, &call, &reused)?;
+                    let fields = reused.data.map(|mut data| data["fields"].take());
+                    let fields = fields.and_then(|fields| serde_json::from_value(fields).ok());
+                    return Err(mismatch(context, call, &fields.unwrap_or_else(Vec::new)));
                 }
                 (result, true)
             }
@@ -145,7 +174,7 @@ pub(crate) async fn mutation(
         };
         faults += 1;
         if !(is_old && is_fault(&result) && faults < MAX_FAULTS) {
-            return Ok(result.map_err(|problem| call.principal.explain(problem)));
+            return Ok(result);
         }
     }
 }
@@ -156,24 +185,10 @@ fn is_fault(result: &Result<String>) -> bool {
         .is_err_and(|problem| problem.code.starts_with("fault:"))
 }
 
-/// Reports that a call was not applied because an earlier one with other arguments has its key.
-/// Arguments can hold secrets, so it names only the fields.
-fn report_mismatch(
-    context: &Context,
-    call: &Call,
-    reused: &Problem,
-) -> std::result::Result<(), Failed> {
+/// The failure of a call whose key an earlier one with other arguments has. Arguments can hold
+/// secrets, so it names only the fields.
+fn mismatch(context: &Context, call: &Call, fields: &[String]) -> Failed {
     context.actions.retry_mismatches.inc();
-    let fields = reused
-        .data
-        .as_ref()
-        .and_then(|data| data["fields"].as_array());
-    let fields = Vec::from_iter(
-        fields
-            .into_iter()
-            .flatten()
-            .filter_map(|field| field.as_str()),
-    );
     let fields = match fields.is_empty() {
         true => String::new(),
         false => format!(" ({})", fields.join(", ")),
@@ -192,11 +207,7 @@ fn report_mismatch(
         "it called {} with different arguments{fields} than {earlier}, so this call was not applied",
         call.name
     );
-    if context.strict_retries {
-        return Err(context.failure(DIFFERENT_ARGUMENTS, &format!("{what}. {advice}")));
-    }
-    context.warn(&format!("{what} and returned the first result. {advice}"));
-    Ok(())
+    context.failure(DIFFERENT_ARGUMENTS, &format!("{what}. {advice}"))
 }
 
 fn result_not_kept() -> Box<Problem> {

@@ -63,8 +63,7 @@ impl FileRequest {
         matches!(&self.operation, Operation::Write { body, .. } if !matches!(body, Some(WireBody::Pipe(_))))
     }
 
-    /// The caller whom the kind's rule applies to. Without a rule, only the application itself can
-    /// reach these files, as it can an internal function.
+    /// The caller whom the kind's rule applies to.
     fn caller(&self, context: &Context) -> Result<Caller> {
         let deployment = context.actions.deployment(&context.call.partition)?;
         let kind = deployment.manifest.files.get(&self.kind);
@@ -75,9 +74,6 @@ impl FileRequest {
         self.principal.check(context, &context.call.partition)?;
         match self.principal.caller(context) {
             None => Ok(Caller::Action),
-            Some(_) if rule.is_none() && matches!(self.principal, Principal::Caller) => {
-                Ok(Caller::Action)
-            }
             Some(Caller::Anonymous) if rule != Some(Allow::Anyone) => {
                 let why = format!(
                     "the {name} rule of '{:.64}' allows no anonymous caller",

@@ -74,10 +74,8 @@ pub(super) async fn switch(node: &Node, args: &DeployArgs, output: Output) -> Re
     }
     let revision = state.revision;
     let call = Activate { hash, revision };
-    let deployed = match partial {
-        true => post(node, &requests::ActivatePartial, &call).await?,
-        false => post(node, &requests::Activate, &call).await?,
-    };
+    let request = requests::Accepting(requests::Activate, args.accepted());
+    let deployed = post(node, &request, &call).await?;
     super::warn(&deployed, shown.as_deref());
     wait(node, &deployed.hash).await?;
     report(&format!("{done} {:.12}", deployed.hash), &deployed, output)

@@ -23,16 +23,24 @@ use flower_runtime::{
 use super::{REACH, Sender, bad};
 use crate::{Failure, expiry, export::check::kind, progress};
 
-/// The warning for a verified export, if it needs one.
-pub(super) async fn warning(
+/// What expires once a verified export is imported.
+#[derive(Default)]
+pub(super) struct Expired {
+    /// Rows that the export's own application would have deleted by now.
+    pub due: ExpiredRows,
+    /// Rows that another application's rule deletes, in the export or in the cluster.
+    pub newly: ExpiredRows,
+}
+
+pub(super) async fn count(
     sender: &Sender,
     partition: &str,
     bundle: Option<Bundle>,
     path: &Path,
     file: &File,
-) -> Result<Option<String>, Failure> {
+) -> Result<Expired, Failure> {
     let Some(bundle) = bundle else {
-        return Ok(None);
+        return Ok(Expired::default());
     };
     let cluster = sender.client.clone().in_partition(None);
     let at = &sender.at;
@@ -58,27 +66,42 @@ pub(super) async fn warning(
             Err(error) => expired.uncounted.push(error.to_string()),
         }
     }
+    let mut expired = Expired {
+        newly: expired,
+        ..Expired::default()
+    };
     if !rules.0.is_empty() {
-        expired.merge(count_rows(file, &rules).map_err(|error| bad(path, error))?);
+        let own = ExpiryRules::of(&bundle.manifest);
+        count_rows(file, (&rules, &own), &mut expired).map_err(|error| bad(path, error))?;
     }
-    Ok(expired.warning("the import has finished"))
+    Ok(expired)
 }
 
 /// Leaves it to the node to reject an invalid row.
-fn count_rows(mut file: &File, rules: &ExpiryRules) -> io::Result<ExpiredRows> {
+fn count_rows(
+    mut file: &File,
+    (rules, own): (&ExpiryRules, &ExpiryRules),
+    expired: &mut Expired,
+) -> io::Result<()> {
     let now_ms = RealClock::new().wall_ms();
     let bar = progress::bytes("counting the rows that expire", file.metadata()?.len());
-    let mut expired = ExpiredRows::default();
     for line in text::stream(bar.wrap_read(file))?.lines() {
         let line = line?;
         if kind(line.trim_ascii().as_bytes()) == "row"
             && let Ok(Line::Row(row)) = serde_json::from_str(&line)
             && let Some(rule) = rules.0.get(&row.table)
             && let Ok(fields) = plain::object(row.value.get())
+            && rule.has_expired(&fields, now_ms)
         {
-            expired.add(&row.table, rule.has_expired(&fields, now_ms).into());
+            match own
+                .0
+                .get(&row.table)
+                .is_some_and(|own| own.has_expired(&fields, now_ms))
+            {
+                true => expired.due.add(&row.table, 1),
+                false => expired.newly.add(&row.table, 1),
+            }
         }
     }
-    file.rewind()?;
-    Ok(expired)
+    file.rewind()
 }

@@ -146,7 +146,7 @@ fn parameters(partition: &str) -> Value {
         "read": {
             "name": "Flower-Read", "in": "header",
             "description": "`local`, `fresh`, `session; min=REVISION` or `bounded; ms=AGE`.",
-            "schema": { "type": "string", "default": "local" },
+            "schema": { "type": "string", "default": "fresh" },
         },
         "idempotencyKey": {
             "name": "Idempotency-Key", "in": "header",

@@ -5,9 +5,12 @@ use flower_api::{
     manifest::{FieldType, Table},
     wire::ReadClass,
 };
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
-use super::{Remote, cell, remote::PageRequest};
+use super::{
+    Remote, cell,
+    remote::{Page, PageRequest},
+};
 use crate::{Failure, Output, PartitionTarget, print, progress::with_spinner};
 
 /// Longer values are shortened in the text output.
@@ -23,6 +26,9 @@ pub(crate) struct DataArgs {
     /// Show the newest rows first.
     #[arg(long)]
     desc: bool,
+    /// Show only the rows in which this id field refers to a row that does not exist.
+    #[arg(long, value_name = "FIELD")]
+    orphans: Option<String>,
     /// Continue after the page that printed this cursor.
     #[arg(long, allow_hyphen_values = true)]
     cursor: Option<String>,
@@ -36,13 +42,15 @@ pub(crate) struct DataArgs {
 pub(crate) async fn data(args: DataArgs, output: Output) -> Result<(), Failure> {
     let remote = Remote::new(&args.at)?;
     let table = remote.table(&args.table).await?;
+    let orphans = (args.orphans.as_deref()).map(|field| is_orphan(&table, field));
     let mut request = PageRequest {
         table: &args.table,
         cursor: args.cursor,
         size: args.limit,
         desc: args.desc,
+        conditions: Vec::from_iter(orphans.transpose()?),
     };
-    let page = with_spinner("reading rows", remote.page(&mut request, args.read)).await?;
+    let page = with_spinner("reading rows", first_rows(&remote, &mut request, args.read)).await?;
     if output == Output::Json {
         return print::json(&page);
     }
@@ -59,6 +67,31 @@ pub(crate) async fn data(args: DataArgs, output: Output) -> Result<(), Failure> 
         print::line(format!("Continue with {order}--cursor {cursor}"));
     }
     Ok(())
+}
+
+/// The condition that a field refers to a row that does not exist.
+fn is_orphan(table: &Table, field: &str) -> Result<Value, Failure> {
+    let target = (table.target(field)).ok_or_else(|| {
+        Failure::here(format!(
+            "--orphans needs a field with t.id(); '{field}' is none"
+        ))
+    })?;
+    Ok(json!({ "field": field, "op": "missingFrom", "value": target }))
+}
+
+/// Passes over the empty pages of a filtered table.
+async fn first_rows(
+    remote: &Remote,
+    request: &mut PageRequest<'_>,
+    read: ReadClass,
+) -> Result<Page, Failure> {
+    loop {
+        let page = remote.page(request, read).await?;
+        if !page.rows.is_empty() || page.cursor.is_none() {
+            return Ok(page);
+        }
+        request.cursor = page.cursor;
+    }
 }
 
 fn cells(table: &Table, row: &Map<String, Value>) -> Vec<String> {

@@ -20,6 +20,7 @@ use flower_api::{
     wire::{ReadClass, code},
 };
 use flower_engine::partition::Partition;
+use flower_group::group::TableSnapshot;
 use futures::future::try_join_all;
 use indicatif::{HumanCount, ProgressBar};
 
@@ -30,15 +31,16 @@ use crate::{
 pub use decode::Decoder;
 use folder::Folder;
 use manifest::Manifest;
-use retry::{Setback, retrying};
+pub(super) use retry::{Setback, retrying};
 
 /// A node that sends nothing for this long is given up.
-const SILENCE: Duration = Duration::from_secs(30);
+pub(super) const SILENCE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Export<'a> {
     pub tables: BTreeSet<String>,
     pub directory: &'a Path,
     pub all_partitions: bool,
+    pub accept_incomplete: bool,
     pub read: ReadClass,
     pub timeout: Duration,
 }
@@ -172,11 +174,25 @@ impl Run<'_> {
             self.bar.set_message(format!("{partition}: {rows} rows"));
         }
         let decoded = decoder.finish().map_err(incomplete)?;
+        check_complete(&decoded.snapshot, self.export.accept_incomplete)
+            .map_err(Setback::Permanent)?;
         spool.flush().map_err(unwritten)?;
         let appended = self.folder.append(spool.get_ref(), &decoded.sections);
         appended.await.map_err(unwritten)?;
         self.manifest.borrow_mut().add(partition, decoded);
         Ok(())
+    }
+}
+
+/// Fails if rows are missing from a snapshot or are half migrated, unless the user accepts that.
+pub(super) fn check_complete(snapshot: &TableSnapshot, is_accepted: bool) -> Result<(), Failure> {
+    let gaps = manifest::gaps(snapshot);
+    match gaps.is_empty() || is_accepted {
+        true => Ok(()),
+        false => Err(Failure::refused(format!(
+            "{}. To accept that, pass --accept-incomplete",
+            gaps.join("; ")
+        ))),
     }
 }
 

@@ -1,18 +1,23 @@
-//! `flower export --table`: writes a table as CSV, page by page.
+//! `flower export --table`: writes a snapshot of a table as CSV.
 
 use std::{
+    collections::BTreeSet,
     io::{self, IsTerminal, Write},
     path::Path,
+    time::Duration,
 };
 
-use flower_api::{manifest::Table, wire::ReadClass};
+use flower_api::{manifest::Table, plain, wire::ReadClass};
 use indicatif::ProgressBar;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
-use super::{Remote, cell, counted, remote::PageRequest};
+use super::{
+    Remote, cell, counted,
+    dataset::{self, Decoder, SILENCE, Setback},
+    remote::declared,
+};
 use crate::{Failure, Output, PartitionTarget, export::Target, print};
 
-const PAGE_ROWS: u64 = 1_000;
 /// Extensions that promise another format than CSV.
 const OTHER_FORMATS: [&str; 6] = ["json", "jsonl", "ndjson", "tsv", "xlsx", "gz"];
 
@@ -21,6 +26,8 @@ pub(crate) struct Export<'a> {
     pub file: &'a Path,
     pub read: ReadClass,
     pub bom: bool,
+    pub accept_incomplete: bool,
+    pub timeout: Duration,
 }
 
 impl Export<'_> {
@@ -34,11 +41,13 @@ impl Export<'_> {
             let why = format!("cannot write {file}: a table is exported as CSV; use a .csv file");
             return Err(Failure::here(why));
         }
-        let remote = Remote::new(at)?;
-        let table = remote.table(name).await?;
+        let deployment = Remote::new(at)?.deployment().await?;
+        let table = declared(&deployment, name)?;
         let stdout = self.file == Path::new("-");
         let mut out = Target::open(self.file, stdout)?;
-        let rows = self.copy(&remote, &table, &mut out.file).await?;
+        let rows = self
+            .copy(at, (&deployment.hash, table), &mut out.file)
+            .await?;
         out.keep().map_err(|e| self.unwritten(&e))?;
         match output {
             _ if stdout => {}
@@ -55,49 +64,61 @@ impl Export<'_> {
 
     async fn copy(
         &self,
-        remote: &Remote,
-        table: &Table,
+        target: &PartitionTarget,
+        (bundle, table): (&str, &Table),
         out: &mut impl Write,
     ) -> Result<u64, Failure> {
         let terminal = self.file == Path::new("-") && io::stdout().is_terminal();
-        let mut write = |line: &str| {
-            let written = match terminal {
-                true => writeln!(out, "{}", print::printable(line)),
-                false => writeln!(out, "{line}"),
-            };
-            written.map_err(|e| self.unwritten(&e))
-        };
-        let start = if self.bom { "\u{feff}id" } else { "id" };
-        let fields = table.fields.iter().map(|(name, _)| name.as_str());
-        write(
-            &[start]
-                .into_iter()
-                .chain(fields)
-                .collect::<Vec<_>>()
-                .join(","),
-        )?;
-        let mut request = PageRequest {
-            table: self.table,
-            cursor: None,
-            size: PAGE_ROWS,
-            desc: false,
-        };
         let bar = match terminal {
             true => ProgressBar::hidden(),
             false => ProgressBar::new_spinner(),
         };
-        let mut rows = 0;
+        let ((client, at), parameters) = (target.client()?, format!("tables={}", self.table));
+        let open = async || {
+            client
+                .export(&at, &parameters, self.read)
+                .await
+                .map_err(Setback::from)
+        };
+        let mut chunks = dataset::retrying(self.timeout, &bar, open).await?;
+        let (partition, tables) = (target.partition(), BTreeSet::from([self.table.to_owned()]));
+        let mut decoder = Decoder::new(&partition, &tables);
+        let fields = table.fields.iter().map(|(name, _)| format!(",{name}"));
+        let mut text = format!(
+            "{}id{}\n",
+            if self.bom { "\u{feff}" } else { "" },
+            String::from_iter(fields)
+        );
         loop {
-            let page = remote.page(&mut request, self.read).await?;
-            for row in &page.rows {
-                write(&line(table, row)?)?;
+            let next = tokio::time::timeout(SILENCE, chunks.next()).await;
+            let next = next.map_err(|_| incomplete("the node has stopped sending"))?;
+            let Some(chunk) = next.map_err(incomplete)? else {
+                let rows = decoder.rows();
+                return decoder.finish().map(|_| rows).map_err(incomplete);
+            };
+            let mut write = |id: &str, json: &str| {
+                let line = line(table, id, json)?;
+                text += &if terminal {
+                    print::printable(&line)
+                } else {
+                    line
+                };
+                text.push('\n');
+                Ok(0)
+            };
+            decoder.take_rows(&chunk, &mut write).map_err(incomplete)?;
+            let Some(snapshot) = decoder.snapshot() else {
+                continue;
+            };
+            if snapshot.bundle.as_deref() != Some(bundle) {
+                return Err(Failure::here(
+                    "the application was replaced as the export began; run it again",
+                ));
             }
-            rows += page.rows.len() as u64;
-            bar.set_message(format!("exporting: {rows} rows"));
-            request.cursor = page.cursor;
-            if request.cursor.is_none() {
-                return Ok(rows);
-            }
+            dataset::check_complete(snapshot, self.accept_incomplete)?;
+            out.write_all(std::mem::take(&mut text).as_bytes())
+                .map_err(|e| self.unwritten(&e))?;
+            bar.set_message(format!("exporting: {} rows", decoder.rows()));
         }
     }
 
@@ -109,16 +130,12 @@ impl Export<'_> {
     }
 }
 
-fn line(table: &Table, row: &Map<String, Value>) -> Result<String, Failure> {
-    if let Some(new) = row
-        .keys()
-        .find(|key| *key != "id" && table.field(key).is_none())
-    {
-        return Err(Failure::here(format!(
-            "a deployment added the field '{new}' during the export; run it again"
-        )));
-    }
-    let id = row.get("id").and_then(Value::as_str).unwrap_or_default();
+fn incomplete(why: impl std::fmt::Display) -> Failure {
+    Failure::here(format!("the export is incomplete: {why}; run it again"))
+}
+
+fn line(table: &Table, id: &str, json: &str) -> Result<String, String> {
+    let row = plain::object(json).map_err(|why| format!("row {id} is invalid: {why}"))?;
     let mut line = id.to_owned();
     for (name, ty) in &table.fields {
         line.push(',');

@@ -37,6 +37,12 @@ pub(crate) struct WriteArgs {
     /// Validate the file and write nothing.
     #[arg(long)]
     dry_run: bool,
+    /// Import the file although some of its values may be meant differently.
+    #[arg(long)]
+    accept_guesses: bool,
+    /// Add to a table that has rows.
+    #[arg(long)]
+    append: bool,
     /// Insert the rows even if they were imported before, instead of resuming.
     #[arg(long)]
     again: bool,
@@ -89,9 +95,7 @@ impl Import<'_> {
         for (table, path) in &self.read.map_ids {
             Origin::new(remote.partition(), table).check(path)?;
         }
-        if output == Output::Text {
-            source.notes().iter().for_each(print::error_line);
-        }
+        let notes = self.notes(&source, output)?;
         let warning = expired.warning("they are imported");
         self.expiry.check(warning.as_deref())?;
         let mut report = Report::default();
@@ -105,6 +109,9 @@ impl Import<'_> {
             let mut upload = Upload::new(&remote, self.table, rows, self.write.again, bar);
             if let Some(batch) = &self.write.after_batch {
                 upload.continue_after(batch.clone());
+            }
+            if self.appends() {
+                upload.append();
             }
             if self.file != Path::new("-") && !self.read.skips_start() {
                 upload.guard_file(&self.file.canonicalize().unwrap_or(self.file.into()));
@@ -124,7 +131,7 @@ impl Import<'_> {
                     "rows": rows,
                     "inserted": report.inserted,
                     "alreadyImported": report.already_imported,
-                    "notes": source.notes(),
+                    "notes": notes,
                 });
                 if let Some(warning) = warning {
                     result["warning"] = warning.into();
@@ -133,6 +140,26 @@ impl Import<'_> {
             }
         }
         Ok(())
+    }
+
+    /// A line to start from, which no stopped import has named, is a decision to add rows too.
+    fn appends(&self) -> bool {
+        self.write.append || self.read.skips_start() && self.write.after_batch.is_none()
+    }
+
+    /// Says how the file was read. Fails if that took guesses which the user has not accepted.
+    fn notes(&self, source: &Source, output: Output) -> Result<Vec<String>, Failure> {
+        let guesses = source.guesses();
+        if !guesses.is_empty() && !self.write.accept_guesses {
+            let advice = "If these readings are right, pass --accept-guesses.";
+            return Err(self.rejected(&format!("{}\n  {advice}", guesses.join("\n  "))));
+        }
+        let warnings = guesses.iter().map(|guess| format!("warning: {guess}"));
+        let notes = Vec::from_iter(source.notes().iter().cloned().chain(warnings));
+        if output == Output::Text {
+            notes.iter().for_each(print::error_line);
+        }
+        Ok(notes)
     }
 
     /// Checks and counts the rows.

@@ -137,6 +137,7 @@ pub struct Source<'a> {
     evidence: Evidence,
     references: References,
     notes: Vec<String>,
+    guesses: Vec<String>,
 }
 
 impl<'a> Source<'a> {
@@ -176,18 +177,20 @@ impl<'a> Source<'a> {
             evidence: Evidence::default(),
             references: References::load(table, options)?,
             notes: Vec::new(),
+            guesses: Vec::new(),
         };
         // A later value such as 31/01/2024 settles an earlier one such as 01/02/2024.
         let mut survey = source.rows()?;
         let inspected = inspect(&mut survey);
         survey.by_ref().for_each(drop);
         let evidence = survey.converter.found;
-        notes.extend(survey.short.notes());
+        let mut guesses = Vec::from_iter(survey.short.notes());
+        guesses.extend(survey.converter.ambiguities.guesses());
         notes.extend(survey.converter.ambiguities.notes(evidence));
-        notes.extend(std::mem::take(&mut survey.reference_warnings).into_values());
+        guesses.extend(std::mem::take(&mut survey.reference_warnings).into_values());
         drop(survey);
         notes.extend(evidence.notes());
-        (source.evidence, source.notes) = (evidence, notes);
+        (source.evidence, source.notes, source.guesses) = (evidence, notes, guesses);
         let settled =
             evidence.decimal == Convention::Nothing && evidence.date_order == Convention::Nothing;
         Ok((source, settled.then_some(inspected)))
@@ -196,6 +199,11 @@ impl<'a> Source<'a> {
     /// Notices about the assumptions made in reading the file.
     pub fn notes(&self) -> &[String] {
         &self.notes
+    }
+
+    /// The assumptions that may well be wrong, each with the flag for the other reading.
+    pub fn guesses(&self) -> &[String] {
+        &self.guesses
     }
 
     /// Reads the file from its start. Only one reader may be in use at a time.

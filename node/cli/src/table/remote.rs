@@ -47,6 +47,8 @@ pub(super) struct PageRequest<'a> {
     pub cursor: Option<String>,
     pub size: u64,
     pub desc: bool,
+    #[serde(rename = "where", skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Value>,
 }
 
 #[derive(Deserialize, Serialize)]

@@ -31,7 +31,7 @@ use super::{
     remote::{Inserted, PageRequest, Receipt, error_code, insertion},
     resume::{self, Batch, KEY_PREFIX},
 };
-use crate::{Failure, import::Unchanged, print};
+use crate::{Failure, import::Unchanged};
 
 /// Few enough that a receipt keeps all their ids.
 const BATCH_ROWS: usize = 1_000;
@@ -93,8 +93,12 @@ pub(super) struct Upload<'a> {
     next: Option<Position>,
     /// Whether rows before that position have disappeared.
     has_gap: bool,
-    /// Whether the receipts of an earlier run may have expired, until the user has been told.
+    /// Whether the receipts of an earlier run may have expired, until that has been checked.
     may_repeat: bool,
+    /// Whether the user accepts that.
+    appends: bool,
+    /// Whether it has stopped because they do not.
+    needs_append: bool,
     batch_rows: usize,
     /// Lowered when the node finds a batch too large.
     batch_bytes: usize,
@@ -125,6 +129,8 @@ impl<'a> Upload<'a> {
             next: None,
             has_gap: false,
             may_repeat: !again,
+            appends: again,
+            needs_append: false,
             batch_rows: BATCH_ROWS,
             batch_bytes: BATCH_BYTES,
             in_doubt: false,
@@ -137,6 +143,11 @@ impl<'a> Upload<'a> {
     pub fn guard_file(&mut self, path: &Path) {
         let name = digest(self.table, &path.to_string_lossy());
         self.file_key = Some(format!("import-file-{name}"));
+    }
+
+    /// Lets it add to a table that has rows.
+    pub fn append(&mut self) {
+        self.appends = true;
     }
 
     /// Continues the chain of keys after a batch that was written.
@@ -187,7 +198,7 @@ impl<'a> Upload<'a> {
             };
             if self.done() == 0 {
                 self.check_new_file().await?;
-                self.warn_of_repeats().await?;
+                self.check_repeats().await?;
             } else if let Some(key) = self.file_key.take() {
                 let (key, _) = self.file_mark(&key).await?;
                 self.remote.insert(self.insertion(0), &key).await?;
@@ -213,21 +224,22 @@ impl<'a> Upload<'a> {
     }
 
     /// Without receipts, a first import cannot be told from a late repetition.
-    async fn warn_of_repeats(&mut self) -> Result<(), AdminError> {
-        if !std::mem::take(&mut self.may_repeat) || self.table_is_empty().await? {
+    async fn check_repeats(&mut self) -> Result<(), Failure> {
+        if !std::mem::take(&mut self.may_repeat) || self.appends || self.table_is_empty().await? {
             return Ok(());
         }
-        let warning = match self.previous {
-            Some(_) => "the receipts of the stopped import have expired, so this run repeats any rows that were written after that batch".to_owned(),
+        let why = match self.previous {
+            Some(_) => "the receipts of the stopped import have expired, so this run would repeat any rows that were written after that batch".to_owned(),
             None => format!(
                 "{} already has rows. If an import of this file wrote some, and its receipts have \
-                 expired (after 24 hours by default), this run repeats them",
+                 expired (after 24 hours by default), this run would repeat them",
                 self.table
             ),
         };
-        self.bar
-            .suspend(|| print::error_line(format_args!("warning: {warning}")));
-        Ok(())
+        self.needs_append = true;
+        Err(Failure::refused(format!(
+            "nothing was written: {why}. To add the rows, pass --append"
+        )))
     }
 
     /// The first key for the file's mark that no restore has rolled back, and whether it is used.
@@ -259,6 +271,9 @@ impl<'a> Upload<'a> {
 
     /// Adds the position and the way to resume to a failure.
     fn stopped(&self, failure: Failure) -> Failure {
+        if self.needs_append {
+            return failure;
+        }
         let done = counted(self.done(), "row");
         let Some(position) = self.pending.front().map(|row| row.position).or(self.next) else {
             return failure.reworded(|why| format!("the import stopped after {done}: {why}"));
@@ -342,6 +357,7 @@ impl<'a> Upload<'a> {
             cursor: None,
             size: 1,
             desc: false,
+            conditions: Vec::new(),
         };
         let page = self.remote.page(&mut request, ReadClass::Fresh).await?;
         Ok(page.rows.is_empty())

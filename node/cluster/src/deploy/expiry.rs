@@ -10,6 +10,7 @@ use flower_api::{
     expiry::ExpiredRows,
     manifest::Manifest,
     partitions::WARNING,
+    staging::{ACCEPT_EXPIRY, not_accepted},
     wire::{Problem, ReadClass},
 };
 use flower_engine::{
@@ -76,18 +77,27 @@ impl ExpiryCounter {
         Ok(expired)
     }
 
-    /// The warning among a deployment's changes. It reuses the count of a recent preview.
-    pub async fn warning(&self, manifest: &Manifest) -> Result<Option<String>> {
+    /// The warning among a deployment's changes, or its refusal. It reuses the count of a recent preview.
+    pub async fn warning(&self, manifest: &Manifest, is_accepted: bool) -> Result<Option<String>> {
         let rules = ExpiryRules::of(manifest);
         if rules.0.is_empty() || !self.is_change(&rules)? || self.has_begun(&rules)? {
             return Ok(None);
         }
-        let mut expired = self.count(None, rules).await?;
+        let mut expired = self.count(None, rules.clone()).await?;
         expired.uncounted.extend(self.migrated(manifest)?);
-        Ok(expired.deployment_warning().map(|warning| {
-            warn!("{warning}");
-            format!("{WARNING}{warning}")
-        }))
+        let Some(warning) = expired.deployment_warning() else {
+            return Ok(None);
+        };
+        if !is_accepted {
+            // The user may correct the rows before the next attempt.
+            self.counts
+                .lock()
+                .await
+                .retain(|count| count.rules != rules);
+            return Err(not_accepted(&warning, ACCEPT_EXPIRY).into());
+        }
+        warn!("{warning}");
+        Ok(Some(format!("{WARNING}{warning}")))
     }
 
     /// Why the count cannot cover the tables that get a rule together with a migration.

@@ -6,7 +6,7 @@ use flower_api::{
     admin::Deployed,
     errors,
     expiry::{Candidate, CountExpired, ExpiredRows},
-    staging::{Activate, Deployments, Stage},
+    staging::{Accepted, Activate, Deployments, Stage},
     wire::ReadClass,
 };
 use flower_engine::{
@@ -17,7 +17,6 @@ use flower_engine::{
 use flower_group::{group::builds, write::route::unexpected_reply};
 use flower_runtime::env::Mono;
 
-use super::DeployScope;
 use crate::{deploy::Deployer, protocol::Result};
 
 impl Deployer {
@@ -59,7 +58,7 @@ impl Deployer {
     /// Makes a stored bundle active.
     pub async fn activate(
         &self,
-        reach: DeployScope,
+        accepted: Accepted,
         call: Activate,
         deadline: Mono,
     ) -> Result<Deployed> {
@@ -68,11 +67,11 @@ impl Deployer {
             .await?;
         let work = Command::Deploy {
             source: stored.source.clone(),
-            manifest: Arc::new(stored.manifest.clone()),
+            manifest: self.for_rollback(&stored.hash, stored.manifest.clone())?,
             managed_by: None,
             seen: call.revision,
         };
-        let warnings = self.validate(reach, &work, deadline).await?;
+        let warnings = self.validate(accepted, &work, deadline).await?;
         let mut deployed = self.start_deployment(work, deadline).await?;
         deployed.changes.extend(warnings);
         Ok(deployed)

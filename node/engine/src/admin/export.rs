@@ -9,7 +9,7 @@ use bytes::Bytes;
 use flower_api::{
     ClusterId, GroupId, Revision,
     export::{self as wire, Counts, Line},
-    manifest::Materialize,
+    manifest::{Manifest, Materialize},
 };
 use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
@@ -160,7 +160,10 @@ impl Exporter {
         let deployment = deployment.ok_or_else(|| damaged("the active deployment"))?;
         let bundle = wire::Bundle {
             hash,
-            manifest: deployment.manifest_with_tokenizers(),
+            manifest: Manifest {
+                dormant: deployment.all_dormant(),
+                ..deployment.manifest_with_tokenizers()
+            },
             source: deployment.source.to_string(),
         };
         self.deployment = Some(deployment);
@@ -333,7 +336,8 @@ fn receipt_line(
     let text = std::str::from_utf8(rest).map_err(|_| bad())?;
     let (subject, key) = text.split_once('\0').ok_or_else(bad)?;
     let mut receipt = receipt::Receipt::decode(value)?;
-    rollbacks.revise_exported(subject, key, &mut receipt);
+    // An export does not record the rollbacks themselves.
+    rollbacks.revise(&mut receipt);
     Ok(wire::Receipt {
         subject: subject.to_owned(),
         key: key.to_owned(),

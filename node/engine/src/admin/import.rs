@@ -295,7 +295,8 @@ fn put_row(
         declared.ok_or_else(|| "the application does not declare this table".to_owned())?;
     let mut row = record::parse(table, line.value.get())?;
     record::rename(&declared.renamed, &mut row);
-    let body = record::canonical(table, declared, &mut row)?;
+    let as_stored = deployment.table_as_stored(table);
+    let body = record::canonical(table, as_stored.as_ref().unwrap_or(declared), &mut row)?;
     let mut filler = Filler::new(view, patch, None, line.version);
     for index in deployment.indexes(table, declared) {
         filler.row(index, id, None, Some(&row))?;

@@ -5,7 +5,7 @@
 //! It analyzes the source text, which misses names computed at run time, and evaluates each derived
 //! value once. It only reports; callers decide what to reject.
 
-use flower_api::manifest::{Manifest, Materialize, OnError};
+use flower_api::manifest::Manifest;
 use serde::Serialize;
 
 use crate::js::{
@@ -27,6 +27,7 @@ mod outline;
 mod source;
 mod state;
 mod trial;
+mod writes;
 
 /// The findings for a bundle.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -40,7 +41,7 @@ pub struct LintReport {
     pub refused: Vec<Finding>,
     /// Conditions that test a promise or a function.
     pub always_passing: Vec<Finding>,
-    /// Places where an access rule applies that the author may not expect.
+    /// Places where an access rule or an absent value may have an effect that the author does not expect.
     pub access_notes: Vec<Finding>,
     /// Full table scans in functions that are allowed to make them.
     pub whole_tables: Vec<WholeTable>,
@@ -140,6 +141,7 @@ fn access_report(source: &Source, code: &str, manifest: &Manifest, texts: &Texts
     };
     access::find(&outline, manifest, &declared, &mut findings);
     checks::find(&outline, &declared, &mut findings);
+    writes::find(&outline, manifest, &declared, &mut findings);
     findings.report
 }
 
@@ -247,7 +249,6 @@ pub fn run(source: &str, manifest: &Manifest, limits: &Limits) -> Result<LintRep
         advice: [
             hidden(source, &texts.hidden),
             isolate.group_warnings(),
-            advice(manifest),
             Vec::from_iter(outdated_logins(source, manifest)),
             globals::warnings(source, |name| isolate.has_global(name)),
             intl::warnings(source, limits)?,
@@ -279,19 +280,6 @@ fn hidden(source: &Source, functions: &[(String, String)]) -> Vec<String> {
         format!("{line}{article} {kind} is not exported and cannot be called")
     });
     reported.collect()
-}
-
-fn advice(manifest: &Manifest) -> Vec<String> {
-    let idle = manifest.derived.iter().filter(|(_, derived)| {
-        derived.on_error == OnError::Reject && derived.materialize == Materialize::Demand
-    });
-    idle.map(|(name, _)| {
-        format!(
-            "derived value {name} has onError \"reject\" without materialize, so its errors \
-             only reject a write when a stored cell reads it"
-        )
-    })
-    .collect()
 }
 
 /// Whether the tokens at `at` have these texts.
@@ -392,6 +380,7 @@ fn misused(text: &str, manifest: &Manifest) -> Vec<(usize, String)> {
             "Date" if next(&[".", "now"]) => (".now()", "the clock"),
             "Math" if next(&[".", "random"]) => (".random()", "random numbers"),
             _ if of_db && next(&[".", "now"]) => (".now", "the clock"),
+            _ if of_db && next(&[".", "hasPassed"]) => (".hasPassed()", "the clock"),
             _ if of_db && next(&[".", "random", "("]) => (".random()", "random numbers"),
             _ if of_db && next(&[".", "uuid", "("]) => (".uuid()", "random numbers"),
             _ => continue,
@@ -612,26 +601,5 @@ mod tests {
                 assert!(one.what.contains(marked[&one.line]), "{one}");
             }
         }
-    }
-
-    #[test]
-    fn warns_about_reject_on_values_that_are_never_stored() {
-        let declared = |options: &str| {
-            found(&format!(
-                "derived('d', {{ a: t.id(a) }}, t.int(), () => 1, {options});"
-            ))
-            .advice
-        };
-        let reported = declared("{ onError: 'reject' }");
-        assert_eq!(reported.len(), 1);
-        assert!(
-            reported[0].starts_with("derived value d has onError"),
-            "{reported:?}"
-        );
-        assert_eq!(
-            declared("{ onError: 'reject', materialize: { each: a } }"),
-            [""; 0]
-        );
-        assert_eq!(declared("{}"), [""; 0]);
     }
 }

@@ -311,9 +311,19 @@ impl CellOutcome {
         serde_json::from_str(&self.json).unwrap_or_default()
     }
 
-    /// Whether the error is a fault, whose message is meant for callers.
-    pub fn is_fault(&self) -> bool {
-        self.error_of().code.is_some()
+    /// The code, message and data of the error, if it is a fault. Those are meant for callers.
+    pub fn fault(&self) -> Option<Value> {
+        let Failed {
+            code,
+            message,
+            data,
+            ..
+        } = self.error_of();
+        let mut fault = serde_json::json!({ "fault": code?, "message": message });
+        if let Some(data) = data {
+            fault["data"] = data;
+        }
+        Some(fault)
     }
 
     /// The error message, prefixed with the cell's name unless it already names the originating

@@ -253,7 +253,14 @@ fn between(
 ) -> Result<KeyRange, String> {
     check_ops(field, ops)?;
     let mut range = KeyRange::of_prefix(base);
-    for (op, value) in ops {
+    // Absent values sort first, but only a bound of null reaches them.
+    let has_only_upper = ops.len() == 1
+        && ops
+            .iter()
+            .all(|(op, to)| op.starts_with("lt") && !to.is_null());
+    let lower = ("gt".to_owned(), Value::Null);
+    let lower = (has_only_upper && may_be_absent(ty)).then_some((&lower.0, &lower.1));
+    for (op, value) in ops.iter().chain(lower) {
         if value.is_null() && !may_be_absent(ty) {
             return Err(mismatch(field, ty));
         }

@@ -56,6 +56,8 @@ pub struct ReadSet {
     bytes: u64,
     /// Whether the clock or a random number was read. Such a result goes stale without any write.
     pub clock: bool,
+    /// The time from which the clock may give another result.
+    pub changes_at_ms: Option<u64>,
 }
 
 impl ReadSet {
@@ -145,6 +147,7 @@ pub struct ReadSetBuilder {
     records: Vec<(Space, Bytes)>,
     windows: Vec<Window>,
     clock: bool,
+    changes_at_ms: Option<u64>,
 }
 
 impl ReadSetBuilder {
@@ -178,9 +181,10 @@ impl ReadSetBuilder {
         }
     }
 
-    /// Records that the clock or a random number was read.
-    pub fn clock(&mut self) {
+    /// Records that the clock or a random number was read, and when the result may change.
+    pub fn clock(&mut self, changes_at_ms: Option<u64>) {
         self.clock = true;
+        self.changes_at_ms = self.changes_at_ms.into_iter().chain(changes_at_ms).min();
     }
 
     /// Sorts and merges.
@@ -218,6 +222,7 @@ impl ReadSetBuilder {
             records,
             windows,
             clock: self.clock,
+            changes_at_ms: self.changes_at_ms,
         }
     }
 }

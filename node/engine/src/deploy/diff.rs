@@ -206,6 +206,19 @@ fn fields(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
     if old.on_delete != new.on_delete {
         add(true, "changes its onDelete rules".into());
     }
+    for field in new
+        .on_delete
+        .keys()
+        .filter(|field| old.field(field).is_some())
+    {
+        if !old.on_delete.contains_key(field) {
+            let advice = format!("`flower data {name} --orphans {field}` lists them");
+            add(
+                true,
+                format!("does not check the existing ids in '{field}' for deleted rows; {advice}"),
+            );
+        }
+    }
     for (field, _) in old.fields.iter().filter(|(f, _)| new.field(f).is_none()) {
         add(false, format!("removes the field '{field}'"));
     }

@@ -59,8 +59,13 @@ pub(super) fn retire(
     }
     for (name, before) in &old.jobs {
         let same = |after: &Declaration| {
-            (after.kind, &after.schedule, &after.time_zone)
-                == (before.kind, &before.schedule, &before.time_zone)
+            (after.kind, &after.schedule, &after.time_zone, after.runs_in)
+                == (
+                    before.kind,
+                    &before.schedule,
+                    &before.time_zone,
+                    before.runs_in,
+                )
         };
         match before.kind {
             _ if new.jobs.get(name).is_some_and(same) => {}

@@ -16,7 +16,7 @@ use super::{
     DeployError, Deployment, PlannedDeployment,
     backfill::{self, Backfill, BackfillStep, NewIndex, TableCheck},
     diff::{Change, defaults_of, diff, stored_type, with_new_names},
-    history, kept, migrations,
+    dormant, history, kept, migrations,
     record::{self as stored, Active},
     walk,
 };
@@ -52,7 +52,8 @@ pub(super) fn plan(
     let mut patch = PatchBuilder::new();
     if let Some(before) = &before
         && before.hash == hash
-        && before.manifest == manifest
+        && let [old, new] = stored_schemas(Some(before), &manifest)
+        && old == new
     {
         // Redeploying the active bundle cancels any backfill of another.
         if let Some(pending) = &pending {
@@ -109,6 +110,15 @@ pub(super) fn plan(
         building: true,
         ..done(patch, hash, changes, true)
     })
+}
+
+/// The manifests before and after a deployment, with their dormant fields.
+fn stored_schemas(before: Option<&Deployment>, manifest: &Manifest) -> [Manifest; 2] {
+    let old = before.map_or_default(|old| dormant::as_stored(&old.manifest, &old.all_dormant()));
+    [
+        old,
+        dormant::as_stored(manifest, &dormant::next(before, manifest)),
+    ]
 }
 
 fn done(
@@ -231,6 +241,8 @@ struct Planner<'a> {
     view: &'a dyn View,
     before: Option<Arc<Deployment>>,
     manifest: Manifest,
+    /// See [`stored_schemas`].
+    schemas: [Manifest; 2],
     revision: Revision,
     /// Stored names of the indexes of the new deployment.
     names: BTreeMap<String, String>,
@@ -257,9 +269,10 @@ impl<'a> Planner<'a> {
         manifest: Manifest,
         revision: Revision,
     ) -> Self {
-        let names = before
+        let mut names = before
             .as_ref()
             .map_or_else(BTreeMap::new, |b| b.index_names.clone());
+        dormant::record(&mut names, &dormant::next(before.as_deref(), &manifest));
         let has_derived = |m: &Manifest| !m.derived.is_empty();
         let generation = match &before {
             None => Generation::default(),
@@ -268,6 +281,7 @@ impl<'a> Planner<'a> {
         };
         Self {
             view,
+            schemas: stored_schemas(before.as_deref(), &manifest),
             before,
             manifest,
             revision,
@@ -287,7 +301,20 @@ impl<'a> Planner<'a> {
     fn run(&mut self) -> Result<(), DeployError> {
         let nothing = Manifest::default();
         let old = self.before.as_ref().map_or(&nothing, |b| &b.manifest);
-        let mut differences = diff(old, &self.manifest);
+        let mut differences = diff(&self.schemas[0], &self.schemas[1]);
+        for (table, fields) in &self.manifest.dormant {
+            let is_declared = |field: &&String| {
+                old.tables
+                    .get(table)
+                    .is_some_and(|old| old.field(field).is_some())
+            };
+            differences.extend(fields.keys().filter(is_declared).map(|field| Change::Fits {
+                table: table.clone(),
+                what: format!(
+                    "hides '{field}', and keeps its values until a bundle declares it again"
+                ),
+            }));
+        }
         let migrations = migrations::changes(self.view, old, &self.manifest)?;
         self.refused = migrations::refusals(self.view, old, &self.manifest)?;
         differences.extend(migrations.into_iter().map(Change::Code));
@@ -359,8 +386,10 @@ impl<'a> Planner<'a> {
             known.what = format!("{}, {what}", known.what);
             return;
         }
-        let new = &self.manifest.tables[&table];
-        let old = (self.before.as_ref()).and_then(|old| old.manifest.tables.get(&table));
+        let (old, new) = (
+            self.schemas[0].tables.get(&table),
+            &self.schemas[1].tables[&table],
+        );
         let old = old.map(|old| with_new_names(old, new));
         let old = old.as_ref();
         let stored = |(name, ty): &(String, FieldType)| {

@@ -43,6 +43,7 @@ const DECLARATION: Declaration = Declaration {
     lease_ms: None,
     schedule: None,
     time_zone: None,
+    runs_in: None,
 };
 
 /// The table whose expiry has this name as a timer, if any.

@@ -122,7 +122,8 @@ impl Store<'_> {
         }
     }
 
-    /// Adds a job. If its key is in use, a timer is replaced, and a message only with `replace`.
+    /// Adds a job, which replaces the one with its key. Without `replace`, a message stays instead if it
+    /// has not been tried yet, or is still being tried with the same body.
     fn add(&mut self, payload: Value, options: &Options) -> Result<String> {
         let mut payload = if payload.is_null() {
             json!({})
@@ -133,16 +134,18 @@ impl Store<'_> {
         let due_at = options.due(self.now)?.or(Some(self.now));
         let key = options.get("key").map(key).transpose()?;
         let replace = options.flag("replace")?;
-        let mut existing = match key {
+        let existing = match key {
             Some(key) => self.find(key)?,
             None if replace => return invalid("replace needs a key"),
             None => Vec::new(),
         };
         if self.declaration.kind == Kind::Queue
             && !replace
-            && let Some(message) = existing.pop()
+            && let Some(message) = existing.last()
+            && message.due_at.is_some()
+            && (message.attempts == 0 || message.payload.as_ref() == Some(&payload))
         {
-            return Ok(message.id);
+            return Ok(message.id.clone());
         }
         for job in &existing {
             if !self.is_leased(job) {

@@ -3,7 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use flower_api::{actions::MAX_STEPS_BYTES, errors, features::FeatureLevel, jobs::Job};
+use flower_api::{
+    actions::{MAX_STEPS_BYTES, MUTATIONS_STEP},
+    errors,
+    features::FeatureLevel,
+    jobs::Job,
+};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -47,6 +52,7 @@ impl Store<'_> {
         steps.insert(name.to_owned(), result.to_owned());
         let bytes: usize = steps
             .iter()
+            .filter(|(name, _)| *name != MUTATIONS_STEP)
             .map(|(name, json)| name.len() + json.len())
             .sum();
         if bytes > MAX_STEPS_BYTES {

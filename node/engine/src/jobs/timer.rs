@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use flower_api::jobs::{Changed, Job, Kind};
+use flower_api::jobs::{Changed, Job, Kind, RunsIn};
 
 use super::{Store, cron, schema::BY_DUE};
 use crate::{
@@ -46,6 +46,10 @@ pub fn upcoming(
         name: name.to_owned(),
     };
     if declaration.kind == Kind::Cron {
+        let is_named = view.is_named_partition();
+        if (declaration.runs_in).is_some_and(|runs_in| is_named != (runs_in == RunsIn::Named)) {
+            return Ok(());
+        }
         let run = cron::decode(view.get(Space::Meta, &cron_key(name))?)?;
         if let Some(at) = run.map_or(Some(0), |run| run.due_at) {
             visit(due(at, ""));

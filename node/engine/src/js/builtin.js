@@ -14,6 +14,8 @@
 ) => {
   /** The rows that one page of a filtered table examines. */
   const SCANNED = 2_000;
+  /** @type {(rows: Database[string], id: string, changes: unknown) => void} Removes the fields that are undefined. */
+  const patchRemoving = (rows, id, changes) => Reflect.apply(rows.patch, rows, [id, changes, Symbol.for("flower.removes")]);
   /** A library marks one of its functions to carry out an administrator's changes of existing rows. */
   const editor = functions.map(([, { handler }]) => handler[Symbol.for("flower.edit")]).find(Boolean);
 
@@ -32,18 +34,20 @@
    */
   function apply(rows, { op, id, row, remove }) {
     if (op === "insert") return rows.insert(row);
-    if (op === "patch") rows.patch(id, { ...row, ...Object.fromEntries((remove ?? []).map((field) => [field, undefined])) });
+    if (op === "patch") patchRemoving(rows, id, { ...row, ...Object.fromEntries((remove ?? []).map((field) => [field, undefined])) });
     else if (op === "replace") rows.replace(id, row);
     else rows.delete(id);
     return id;
   }
 
   /**
+   * @param {Database} db
    * @param {Record<string, unknown>} row
    * @param {Condition} condition
    */
-  function holds(row, { field, op, value = null }) {
+  function holds(db, row, { field, op, value = null }) {
     const actual = row[field] ?? null;
+    if (op === "missingFrom") return [actual ?? []].flat().some((id) => open(db, String(value)).get(String(id)) === null);
     const equals = (/** @type {unknown} */ one) => JSON.stringify(one) === JSON.stringify(value);
     if (op === "eq" || op === "ne") return equals(actual) === (op === "eq");
     if (op === "contains") {
@@ -70,7 +74,7 @@
     for (let scanned = 0; scanned < SCANNED && rows.length < size && next !== null; ) {
       /** @type {{ rows: readonly Record<string, unknown>[], cursor: string | null }} */
       const chunk = range.page({ cursor: next, size: size - rows.length });
-      rows.push(...chunk.rows.filter((row) => where.every((condition) => holds(row, condition))));
+      rows.push(...chunk.rows.filter((row) => where.every((condition) => holds(db, row, condition))));
       scanned += chunk.rows.length;
       next = chunk.cursor;
     }
@@ -89,7 +93,7 @@
           const changes = row && handler(row, tx);
           if (changes === undefined || changes === null) continue;
           if (typeof changes !== "object") throw new TypeError("a migration returns the fields to change, or nothing");
-          tx[table].patch(id, changes);
+          patchRemoving(tx[table], id, changes);
         } catch (error) {
           const { name = "Error", message = String(error), stack, cause, errors } = Object(error);
           throw { name, message: `row ${id}: ${message}`, stack, cause, errors };

@@ -19,7 +19,7 @@ static FUNCTIONS: LazyLock<BTreeMap<String, Function>> = LazyLock::new(|| {
     ]));
     let condition = record(json!([
         ["field", of("text")],
-        ["op", { "type": "oneOf", "values": ["eq", "ne", "gt", "gte", "lt", "lte", "contains"] }],
+        ["op", { "type": "oneOf", "values": ["eq", "ne", "gt", "gte", "lt", "lte", "contains", "missingFrom"] }],
         ["value", optional(of("json"))],
     ]));
     let declarations = json!({

@@ -8,10 +8,10 @@ use flower_api::{
     limits::RECEIPT_RESULT_BYTES,
     manifest::{Function, FunctionKind, Manifest},
     plain::{self, wrapped},
-    wire::Problem,
+    wire::{Problem, code},
 };
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{builtin, engine::JsOutcome, integers};
 use crate::{
@@ -33,6 +33,8 @@ const LOG_BYTES: usize = 4_000;
 pub(super) const UNIQUE_ERROR: &str = "UniqueError";
 /// The name of the error that a rule of `onDelete: "restrict"` throws.
 pub(super) const RESTRICT_ERROR: &str = "RestrictError";
+/// The name of the error that a write throws if it changes, or refers to, a row that does not exist.
+pub(super) const MISSING_ERROR: &str = "MissingRowError";
 
 fn kind_name(kind: FunctionKind) -> &'static str {
     match kind {
@@ -170,6 +172,12 @@ struct ThrownError {
     stack: String,
 }
 
+impl ThrownError {
+    fn of(json: &str) -> Self {
+        serde_json::from_str(&record::whole(json)).unwrap_or_default()
+    }
+}
+
 /// A failed call: the error for the caller, and the details that only go to the log.
 pub(super) struct Failure {
     pub error: CallError,
@@ -209,6 +217,46 @@ pub(super) fn result(
         JsOutcome::Error(json) => Err(error(name, &json, bad_cursor)),
         JsOutcome::Broken(why) => Err(broken(name, why)),
     }
+}
+
+/// The failure of a call that `error` has stopped, and that then ended with `outcome`.
+pub(super) fn stopped(
+    name: &str,
+    function: &Function,
+    error: CallError,
+    outcome: JsOutcome,
+    limits: &Limits,
+) -> Failure {
+    let CallError::Refused(problem) = &error else {
+        return error.into();
+    };
+    if problem.code == code::DERIVED_REJECTED
+        && let Some(data) = &problem.data
+        && let Some(thrown) = data["fault"].as_str()
+        && function.errors.contains_key(thrown)
+    {
+        let mut json = json!({ "name": thrown, "message": data["message"] });
+        if let Some(data) = data.get("data") {
+            json["data"] = data.clone();
+        }
+        return fault(name, function, &json.to_string(), limits);
+    }
+    let log = (problem.code == code::BUDGET).then(|| {
+        let stack = match outcome {
+            JsOutcome::Error(json) => ThrownError::of(&json).stack,
+            JsOutcome::Broken(why) => {
+                let place = why
+                    .split_once(" (")
+                    .and_then(|(_, rest)| rest.strip_suffix(')'));
+                place.map_or_default(|place| format!("    {place}"))
+            }
+            JsOutcome::Result(_) | JsOutcome::Fault(_) => String::new(),
+        };
+        let mut text = format!("{}\n{stack}", problem.detail);
+        problem::truncate(&mut text, LOG_BYTES);
+        text.trim_end().to_owned()
+    });
+    Failure { error, log }
 }
 
 fn checked_result(
@@ -271,7 +319,7 @@ fn fault(name: &str, function: &Function, json: &str, limits: &Limits) -> Failur
 }
 
 fn error(name: &str, json: &str, bad_cursor: bool) -> Failure {
-    let thrown: ThrownError = serde_json::from_str(&record::whole(json)).unwrap_or_default();
+    let thrown = ThrownError::of(json);
     if bad_cursor && thrown.message == BAD_CURSOR {
         return CallError::Refused(problem::invalid_args(BAD_CURSOR)).into();
     }
@@ -280,6 +328,9 @@ fn error(name: &str, json: &str, bad_cursor: bool) -> Failure {
     }
     if thrown.name == RESTRICT_ERROR {
         return problem::row_referenced(thrown.message).into();
+    }
+    if thrown.name == MISSING_ERROR {
+        return problem::missing_row(thrown.message).into();
     }
     if let Some(over) = derived_limit(&thrown) {
         return over.into();

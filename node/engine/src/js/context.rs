@@ -6,7 +6,7 @@ use flower_quickjs::JS_AddIntrinsicLastMatch;
 use rquickjs::{Ctx, Error, Exception, Function, Object, Persistent};
 
 use super::{
-    console, derived,
+    async_calls, console, derived,
     globals::Globals,
     heap::Blocks,
     host::{self, Slot},
@@ -44,6 +44,7 @@ pub(super) struct Handles {
     /// The prelude's function that sets the clock and the seed.
     pub begin: Persistent<Function<'static>>,
     pub invoke: Persistent<Function<'static>>,
+    pub has_unawaited_work: Persistent<Function<'static>>,
     pub sdk: Persistent<Object<'static>>,
 }
 
@@ -97,6 +98,7 @@ pub(super) fn prepare(
         runtime: Persistent::save(ctx, runtime),
         begin: Persistent::save(ctx, begin),
         invoke: Persistent::save(ctx, invoke),
+        has_unawaited_work: Persistent::save(ctx, async_calls::has_unawaited_work(ctx)?),
     })
 }
 

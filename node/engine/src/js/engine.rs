@@ -196,8 +196,9 @@ impl Engine {
         })
     }
 
-    /// Makes the application's functions callable.
-    pub fn serve(&self, manifest: &Manifest) -> Result<(), BundleError> {
+    /// Makes the application's functions callable. Returns the derived values that have an index and
+    /// no `onError`, which a manifest does not tell from "store".
+    pub fn serve(&self, manifest: &Manifest) -> Result<Vec<String>, BundleError> {
         let tables: BTreeMap<&String, BTreeMap<&String, bool>> = manifest
             .tables
             .iter()
@@ -230,7 +231,7 @@ impl Engine {
             let has_files = !manifest.files.is_empty();
             let files = has_files.then(|| script(function.ctx(), "files.js", FILES));
             let (searches, files) = (searches.transpose()?, files.transpose()?);
-            function.call::<_, ()>((namespace, sdk, tables, derived, searches, files))
+            function.call((namespace, sdk, tables, derived, searches, files))
         })
     }
 
@@ -279,13 +280,18 @@ impl Engine {
                 let attachment = event.attachment.as_deref().map(copy).transpose()?;
                 self.set_stamp(&ctx, stamp)?;
                 let runtime = self.handles.runtime.clone().restore(&ctx)?;
-                runtime
-                    .get::<_, Function>("deliver")?
-                    .call::<_, ()>((event.json.as_str(), attachment))?;
-                run_jobs(&ctx, &self.meter);
-                runtime.get::<_, Function>("effects")?.call(())
+                let note = runtime.get("noteRejection")?;
+                self.meter.promises.report_rejections(&ctx, &note, || {
+                    let deliver = runtime.get::<_, Function>("deliver")?;
+                    deliver.call::<_, ()>((event.json.as_str(), attachment))?;
+                    run_jobs(&ctx, &self.meter);
+                    Ok(())
+                })?;
+                let has_unawaited_work = self.handles.has_unawaited_work.clone().restore(&ctx)?;
+                (runtime.get::<_, Function>("effects")?).call((has_unawaited_work,))
             };
-            step().map_err(|error| why(&ctx, &error))
+            let output = step().map_err(|error| why(&ctx, &error))?;
+            async_calls::tested_promise(&ctx).map_or(Ok(output), Err)
         })
     }
 

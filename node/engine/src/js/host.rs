@@ -7,7 +7,7 @@ use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, Value, object::P
 
 use super::{
     callee,
-    calls::{RESTRICT_ERROR, UNIQUE_ERROR},
+    calls::{MISSING_ERROR, RESTRICT_ERROR, UNIQUE_ERROR},
     meter::Meter,
     row::Row,
 };
@@ -65,6 +65,7 @@ pub(super) fn with<T>(
         DbError::Wrong(why) => Exception::throw_type(ctx, &why),
         DbError::Duplicate(why) => named_error(ctx, UNIQUE_ERROR, &why).unwrap_or_else(|e| e),
         DbError::Referenced(why) => named_error(ctx, RESTRICT_ERROR, &why).unwrap_or_else(|e| e),
+        DbError::Missing(why) => named_error(ctx, MISSING_ERROR, &why).unwrap_or_else(|e| e),
         DbError::BadCursor => Exception::throw_range(ctx, BAD_CURSOR),
         DbError::Stop(failure) => Exception::throw_internal(ctx, &failure.to_string()),
     })
@@ -335,12 +336,14 @@ pub(super) fn charge<'js>(ctx: &Ctx<'js>, meter: &Rc<Meter>) -> Result<Function<
     })
 }
 
-/// `ambient()`: records that the call read the clock or a random number.
+/// `ambient(time)`: records that the call read the clock or a random number, and when its result may
+/// change. That is never if the time is infinite.
 pub(super) fn ambient<'js>(ctx: &Ctx<'js>, slot: &Slot) -> Result<Function<'js>, Error> {
     let slot = Rc::clone(slot);
-    Function::new(ctx.clone(), move || {
+    Function::new(ctx.clone(), move |changes_at: f64| {
         if let Some(running) = slot.borrow_mut().as_mut() {
-            running.transaction.reads.clock();
+            let changes_at_ms = changes_at.is_finite().then(|| changes_at.ceil() as u64);
+            running.transaction.reads.clock(changes_at_ms);
         }
     })
 }

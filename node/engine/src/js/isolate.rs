@@ -55,6 +55,7 @@ pub struct Isolate {
     caller: Caller,
     write_memory: Option<Arc<dyn WriteMemory>>,
     cursor_keys: CursorKeys,
+    index_guards: Arc<[String]>,
     waiting: waiting::Actions,
     spent: bool,
     thrown: Option<String>,
@@ -94,7 +95,7 @@ impl Isolate {
             meter,
             ..
         } = Loaded::new(&deployment.source, limits, &Deadline::never(), globals)?;
-        engine.serve(&deployment.manifest)?;
+        let index_guards = engine.serve(&deployment.manifest)?.into();
         engine.save(&deployment.manifest);
         Ok(Self {
             engine,
@@ -107,6 +108,7 @@ impl Isolate {
             caller: Caller::Service,
             write_memory: None,
             cursor_keys: CursorKeys::default(),
+            index_guards,
             waiting: waiting::Actions::default(),
             spent: false,
             thrown: None,
@@ -288,6 +290,7 @@ impl Isolate {
         tx.wall_ms = self.wall_ms.unwrap_or(stamp.now_ms);
         tx.caller = caller;
         tx.cursor_keys = self.cursor_keys.clone();
+        tx.index_guards = Arc::clone(&self.index_guards);
         tx.memory = self.write_memory.clone().filter(|_| writable);
         Ok(tx)
     }
@@ -411,7 +414,7 @@ impl Isolate {
     ) -> Result<(String, PatchBuilder), Failure> {
         let result = match self.ended(&running) {
             Ok(()) => calls::result(name, function, outcome, running.bad_cursor, &self.limits),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(calls::stopped(name, function, error, outcome, &self.limits)),
         };
         let transaction = running.transaction;
         let is_trusted = match transaction.caller {
@@ -537,7 +540,10 @@ pub(crate) struct Texts {
 fn unbuilt(error: DbError) -> CallError {
     let why = match error {
         DbError::Stop(error) => return *error,
-        DbError::Wrong(why) | DbError::Duplicate(why) | DbError::Referenced(why) => why,
+        DbError::Wrong(why)
+        | DbError::Duplicate(why)
+        | DbError::Referenced(why)
+        | DbError::Missing(why) => why,
         DbError::BadCursor => BAD_CURSOR.to_owned(),
     };
     CallError::Refused(problem::internal(format!("derived values: {why}")))

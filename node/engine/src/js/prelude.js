@@ -5,7 +5,7 @@
 // its time. Operators and conversions (comparing long texts, multiplying or writing large
 // BigInts) cannot be wrapped: the largest numbers take seconds for one, and the allocation
 // after it ends the call; the node waits that long before it gives a worker up.
-// `ambient()` notes that the call read its clock or a random number.
+// `ambient(time)` notes that the call read its clock or a random number, and when its result may change.
 // `extensions` are the scripts in globals/ that the bundle needs, and `native` their host functions.
 // `format` comes from format.js, and `parseDate` from date-text.js.
 (function (charge, log, ambient, extensions, native, format, parseDate) {
@@ -79,17 +79,18 @@
 
   // --- random numbers and clock: from the stamp of the call --------------------------------
 
-  let noted = false;
+  // What `ambient` was told last.
+  let noted;
   // Set while a derived value's function runs. It becomes the error once the function has been refused.
   let pure = false;
-  function note(what) {
+  function note(what, changesAt = Infinity) {
     if (pure) {
       pure = new TypeError(`a derived value cannot use ${what}`);
       throw pure;
     }
-    if (noted) return;
-    noted = true;
-    ambient();
+    if (noted <= changesAt) return;
+    noted = changesAt;
+    ambient(changesAt);
   }
 
   let a = 0, b = 0, c = 0, counter = 1;
@@ -113,10 +114,16 @@
   }
   hide(Math, "random", random);
 
+  // How long a watch keeps a result that has read the clock.
+  const RERUN_MS = 1_000;
   let clock = 0;
   function now() {
-    note("the clock");
+    note("the clock", clock + RERUN_MS);
     return clock;
+  }
+  function hasPassed(time) {
+    if (pure || time > clock) note("the clock", time);
+    return time <= clock;
   }
   const Real = Date;
   const prototype = Date.prototype;
@@ -487,6 +494,7 @@
   return {
     actions,
     now,
+    hasPassed,
     random,
     note,
     // JSON.parse for text from the node: charged alike, without the argument handling.
@@ -504,7 +512,7 @@
     begin(at, low, high) {
       clock = at;
       debt = 0;
-      noted = false;
+      noted = undefined;
       pure = false;
       a = low | 0;
       b = high | 0;

@@ -30,6 +30,16 @@ pub(super) struct Promises {
     is_tracking: Cell<bool>,
     /// The line and column of the first async function that it has called.
     async_call: Cell<Option<(u32, u32)>>,
+    /// Present during a step of an action.
+    rejections: RefCell<Option<Vec<Rejection>>>,
+}
+
+/// A promise that was rejected without a handler, or that has got one since.
+#[derive(Debug)]
+struct Rejection {
+    promise: Persistent<Value<'static>>,
+    reason: Persistent<Value<'static>>,
+    is_handled: bool,
 }
 
 impl Promises {
@@ -56,10 +66,44 @@ impl Promises {
             }
         })));
         let tracked = Rc::clone(meter);
-        runtime.set_host_promise_rejection_tracker(Some(Box::new(move |ctx, _, reason, _| {
-            let mut first = tracked.promises.rejection.borrow_mut();
-            first.get_or_insert_with(|| Persistent::save(&ctx, reason));
-        })));
+        runtime.set_host_promise_rejection_tracker(Some(Box::new(
+            move |ctx, promise, reason, is_handled| {
+                if let Some(rejections) = tracked.promises.rejections.borrow_mut().as_mut() {
+                    let (promise, reason) = (
+                        Persistent::save(&ctx, promise),
+                        Persistent::save(&ctx, reason),
+                    );
+                    return rejections.push(Rejection {
+                        promise,
+                        reason,
+                        is_handled,
+                    });
+                }
+                let mut first = tracked.promises.rejection.borrow_mut();
+                first.get_or_insert_with(|| Persistent::save(&ctx, reason));
+            },
+        )));
+    }
+
+    /// Runs a step of an action, and then passes its rejections to `note`. They thus stay in the heap,
+    /// which is all that an action keeps between steps.
+    pub fn report_rejections<'js>(
+        &self,
+        ctx: &Ctx<'js>,
+        note: &Function<'js>,
+        step: impl FnOnce() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.rejections.replace(Some(Vec::new()));
+        let result = step();
+        let rejections = self.rejections.take().unwrap_or_default();
+        result?;
+        rejections.into_iter().try_for_each(|one| {
+            note.call((
+                one.promise.restore(ctx)?,
+                one.reason.restore(ctx)?,
+                one.is_handled,
+            ))
+        })
     }
 
     pub fn is_tracking(&self) -> bool {

@@ -250,20 +250,27 @@
     return api;
   }
 
-  function writers(name) {
+  // As the third argument of `patch`, it makes an undefined field remove the stored one.
+  const REMOVES = Symbol.for("flower.removes");
+
+  function writers(name, alwaysRemoves) {
     const patch = `${name}.patch`;
     return {
       insert: unary(`${name}.insert`, (row, method) => host.insert(name, rowText(row, method))),
       patch(id, changes, extra) {
-        noExtra(extra, "patch", "two arguments");
-        // Plain data has no undefined fields, so it removes none.
+        if (extra !== REMOVES) noExtra(extra, "patch", "two arguments");
+        // Plain data has no undefined fields.
         const plain = typeof changes === "object" ? encode.plain(changes) : undefined;
         if (plain?.[0] === "{") return void host.patch(name, idText(id, patch), plain, "[]");
         const text = rowText(changes, patch);
-        const keys = keysOf(changes);
-        const removed = [];
-        for (let i = 0; i < keys.length; i++) if (changes[keys[i]] === undefined) removed.push(keys[i]);
-        host.patch(name, idText(id, patch), text, removed.length === 0 ? "[]" : stringify(removed));
+        const removed = keysOf(changes).filter((key) => changes[key] === undefined);
+        if (removed.length > 0 && extra !== REMOVES && !alwaysRemoves) {
+          const [field] = removed;
+          throw new TypeError(
+            `${patch}: '${field}' is undefined; to keep the field, leave it out, as in { ...(${field} !== undefined && { ${field} }) }; to clear it, write null`,
+          );
+        }
+        host.patch(name, idText(id, patch), text, stringify(removed));
       },
       replace(id, row, extra) {
         noExtra(extra, "replace", "two arguments");
@@ -349,17 +356,27 @@
   }
 
   const now = { get: () => stamp.now(), enumerable: true };
+  const hasPassed = unary("hasPassed", (given) => {
+    const time = given instanceof Date ? given.getTime() : given;
+    if (typeof time !== "number" || Number.isNaN(time)) throw new TypeError("hasPassed() takes a time in milliseconds, or a Date");
+    return stamp.hasPassed(time);
+  });
+
+  // The login tables of a bundle whose `@flower/auth` clears fields with undefined.
+  let removingTables = [];
+
   function database(tables, derived, kind) {
     const write = kind === "mutation";
     const db = Object.create(null, { now });
     for (const name of keysOf(tables)) {
-      const methods = write ? writers(name) : noWriters(name, READERS[kind]);
+      const methods = write ? writers(name, removingTables.includes(name)) : noWriters(name, READERS[kind]);
       if (write) files?.restrict(name, methods);
       db[name] = freeze({ ...readers(name, tables[name], write), ...methods });
     }
     for (const name of keysOf(derived)) db[name] = valueReaders(name, derived[name], write);
     db.get = get;
-    // A table or derived value named `caller` takes precedence.
+    // A table or derived value of the same name takes precedence.
+    db.hasPassed ??= hasPassed;
     if (!("caller" in db)) Object.defineProperty(db, "caller", { get: caller });
     db[JOB] = job;
     if (write) {
@@ -495,7 +512,7 @@
       return stringify({ derived, handlers, hidden: texts, actions: others, migrations, rules });
     },
     // Keeps the handlers and builds the database for these tables (names to indexes, each true if it is a text index) and
-    // derived values (names to the name of their index, or an empty text).
+    // derived values (names to the name of their index, or an empty text). Returns the values that guard their index.
     load(namespace, sdk, tablesText, derivedText, searches, fileTables) {
       makeFault = sdk.fault;
       uncalledRule = namespace.authRead?.handler?.[Symbol.for("flower.uncalledRule")];
@@ -504,8 +521,12 @@
         const run = typeof allow === "function" ? guarded(name, allow, handler) : handler;
         handlers[name] = clean ? (db, args) => run(db, clean(args)) : run;
       }
-      for (const { name, handler } of timers(sdk)) handlers[`__${name}`] = handler;
+      for (const { name, handler, clean } of timers(sdk)) handlers[`__${name}`] = clean ? (tx, args) => handler(tx, clean(args)) : handler;
       const tables = parse(tablesText);
+      const hasLogins = "authCounter" in tables && "authRead" in namespace;
+      if (hasLogins && !uncalledRule) {
+        removingTables = sdk.declared().tables.filter(({ fields }) => fields.some(([field]) => field === "authId")).map(({ name }) => name);
+      }
       const derived = parse(derivedText);
       Object.assign(handlers, builtins(keysOf(tables), makeFault, sdk.declared().migrations, functions(namespace)));
       searchMethods = searches?.({ host, fromText, encode, checkPageOptions, cursorText, wholeNumber });
@@ -513,7 +534,6 @@
       Object.assign(handlers, files?.handlers);
       if (stamp.actions.load) {
         for (const [name, made] of [...functions(namespace), ...actions(namespace)]) names.set(made, name);
-        const hasLogins = "authCounter" in tables && "authRead" in namespace;
         stamp.actions.load({ declared: new Map(actions(namespace)), nameOf, encode, thrown, deepFreeze, holds, fault: makeFault, hasLogins });
       }
       databases = {
@@ -523,9 +543,11 @@
       };
       freeze(globalThis);
       freeze(globalThis.Reflect);
+      return [...values.values()].filter(({ guardsIndex }) => guardsIndex).map(({ name }) => name);
     },
     deliver: (event, attachment) => stamp.actions.deliver(event, attachment),
-    effects: () => stamp.actions.effects(),
+    noteRejection: (promise, reason, isHandled) => stamp.actions.noteRejection(promise, reason, isHandled),
+    effects: (hasUnawaitedWork) => stamp.actions.effects(hasUnawaitedWork),
     // Makes a page of a build; answers as a call.
     build() {
       writable = true;

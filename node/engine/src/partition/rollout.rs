@@ -176,7 +176,9 @@ impl Execution<'_> {
             .put(Space::Meta, catalog::CONFIG, catalog::encode(config));
         if !bundles.is_empty() && config.rollout != self.config()?.rollout {
             for (hash, bundle) in config.hashes().zip(bundles) {
-                layout::share(self.view, hash, bundle, &mut self.patch)?;
+                // It replaces an earlier record, which may have other dormant fields.
+                self.patch
+                    .put(Space::Deploy, layout::shared_key(hash), bundle.clone());
             }
             self.drop_unused_bundles(config)?;
             for (partition, tenancy) in

@@ -194,7 +194,10 @@ impl Command {
     /// The feature level that the group must reach before this command commits.
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
-            Self::Deploy { .. } | Self::Stage(..) | Self::Import(_) => FeatureLevel::BASELINE,
+            Self::Deploy { manifest, .. } | Self::Stage(_, manifest) => manifest.feature_level(),
+            Self::Import(Import { manifest, .. }) => manifest
+                .as_ref()
+                .map_or(FeatureLevel::BASELINE, |one| one.feature_level()),
             Self::In(_, inner) => inner.feature_level(),
             Self::Partitions(command) => command.feature_level(),
             _ => FeatureLevel::BASE,

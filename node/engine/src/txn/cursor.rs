@@ -1,6 +1,7 @@
 //! Range reads in a transaction: cursors, pages, counts and sums. They see the transaction's own
 //! writes, and every entry scanned is charged.
 
+mod lists;
 mod merge;
 mod totals;
 
@@ -84,6 +85,8 @@ pub(crate) struct Cursor {
     skip: u64,
     /// If present, it supplies the entries instead of `range`.
     merge: Option<Box<Merge>>,
+    /// The whole range, if that spans the items of a list, and so can have a row several times.
+    spanned: Option<Box<KeyRange>>,
 }
 
 /// The input of a scan.
@@ -200,6 +203,8 @@ impl Transaction {
         let merge = ranges.map(|ranges| self.merge(&deployment, wanted, ranges));
         let merge = merge.transpose()?.map(Box::new);
         let range = range.cut();
+        let spans = merge.is_none() && lists::spanned(&deployment, wanted, ops).is_some();
+        let spanned = spans.then(|| Box::new(range.clone()));
         let space = match source {
             Source::Rows => Space::Data,
             _ => Space::Index,
@@ -220,6 +225,7 @@ impl Transaction {
             version: NOW,
             skip,
             merge,
+            spanned,
         })
     }
 
@@ -325,6 +331,9 @@ impl Transaction {
         most: u64,
         take: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<()> {
+        if let Some(whole) = &cursor.spanned {
+            return self.walk_distinct(cursor, whole, most, take);
+        }
         let Some(mut merge) = cursor.merge.take() else {
             return self.scan_source(&cursor.source, &cursor.scan(keys_only), most, take);
         };

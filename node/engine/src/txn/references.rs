@@ -1,18 +1,22 @@
-//! The `onDelete` rules of id fields. A deletion finds all affected rows before it writes, so that
-//! a handler that catches a `restrict` error has changed nothing.
+//! The `onDelete` rules of id fields, which make them foreign keys. A deletion finds all affected rows
+//! before it writes, so that a handler that catches a `restrict` error has changed nothing.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Bound,
 };
 
-use flower_api::manifest::{FieldType, OnDelete, Table};
+use flower_api::manifest::{OnDelete, Table};
 use serde_json::Value;
 
 use super::transaction::{DbError, Result, Transaction, damaged};
 use crate::{
     CallError, Deployment, Direction, Space,
-    data::{codec, range::KeyRange, record},
+    data::{
+        codec,
+        range::KeyRange,
+        record::{self, Row},
+    },
     limits::setting,
     problem,
 };
@@ -38,18 +42,6 @@ pub(super) struct Dependents<'a> {
     cleared: BTreeMap<RowName<'a>, Vec<(&'a str, String)>>,
 }
 
-/// The table that a field refers to, directly or through the items of a list.
-pub(crate) fn target<'a>(table: &'a Table, field: &str) -> Option<&'a str> {
-    let ty = match table.field(field)?.required() {
-        FieldType::List { item, .. } => item,
-        ty => ty,
-    };
-    match ty {
-        FieldType::Id { table } => Some(table),
-        _ => None,
-    }
-}
-
 /// The name of an index that finds rows by a field, if possible with one entry for each row.
 pub(crate) fn index_on<'a>(table: &'a Table, field: &str) -> Option<&'a str> {
     let found = table.indexes.iter().filter(|(_, index)| {
@@ -59,7 +51,44 @@ pub(crate) fn index_on<'a>(table: &'a Table, field: &str) -> Option<&'a str> {
     best.map(|(name, _)| name.as_str())
 }
 
+/// The ids in a field, which may be a list.
+fn ids<'a>(row: Option<&'a Row>, field: &str) -> BTreeSet<&'a str> {
+    match row.and_then(|row| row.get(field)) {
+        Some(Value::Array(items)) => items.iter().filter_map(Value::as_str).collect(),
+        one => one.and_then(Value::as_str).into_iter().collect(),
+    }
+}
+
 impl Transaction {
+    /// Fails if a write adds a reference to a row that does not exist. The lookup conflicts with a
+    /// concurrent deletion. It does not count as a row read, since the limits on writes bound it.
+    pub(super) fn check_targets(
+        &mut self,
+        (name, table): (&str, &Table),
+        old: Option<&Row>,
+        new: &Row,
+    ) -> Result<()> {
+        for field in table.on_delete.keys() {
+            let target = table.target(field).unwrap_or_default();
+            for id in ids(Some(new), field).difference(&ids(old, field)) {
+                let key = record::row_key(target, id);
+                Self::charge_step(&mut self.cost, &self.limits, &self.deadline, key.len())?;
+                let exists = match self.patch.get(Space::Data, &key) {
+                    Some(written) => written.is_some(),
+                    None => {
+                        self.reads.record(Space::Data, &key);
+                        self.view.get(Space::Data, &key)?.is_some()
+                    }
+                };
+                if !exists {
+                    let why = format!("{name}.{field}: {target} has no row '{id}'");
+                    return Err(DbError::Missing(self.disclose(why)));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// The rows that deleting this one would delete or clear.
     pub(super) fn dependents<'a>(
         &mut self,
@@ -127,7 +156,7 @@ impl Transaction {
         let mut found = Vec::new();
         for (name, table) in &deployment.manifest.tables {
             let rules = table.on_delete.iter();
-            for (field, rule) in rules.filter(|(field, _)| target(table, field) == Some(parent.0)) {
+            for (field, rule) in rules.filter(|(field, _)| table.target(field) == Some(parent.0)) {
                 let index = index_on(table, field).ok_or_else(|| damaged(name, "?"))?;
                 let mut prefix = record::index_prefix(name, deployment.stored_index(name, index));
                 codec::push_text(&mut prefix, &parent.1);

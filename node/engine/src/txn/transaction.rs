@@ -40,6 +40,8 @@ pub(crate) enum DbError {
     Duplicate(String),
     /// A row with `onDelete: "restrict"` prevents a deletion. The handler may catch this.
     Referenced(String),
+    /// A write changes, or refers to, a row that does not exist. The handler may catch this.
+    Missing(String),
     /// The client's paging cursor is invalid for this range.
     BadCursor,
 }
@@ -92,6 +94,8 @@ pub(crate) struct Transaction {
     /// Whether its result goes to a client, unlike that of a timer or a migration.
     pub(crate) has_client: bool,
     pub(crate) cursor_keys: CursorKeys,
+    /// The derived values whose failure rejects a mutation because it would take a cell out of their index.
+    pub(crate) index_guards: Arc<[String]>,
     /// The last message of a violated constraint or a derived fault. End users may see this one.
     pub(crate) public_message: Option<String>,
     /// Set if this transaction evaluates a backfill batch.
@@ -132,6 +136,7 @@ impl Transaction {
             has_read_caller: false,
             has_client: false,
             cursor_keys: CursorKeys::default(),
+            index_guards: Arc::default(),
             public_message: None,
             building: None,
             backfill_writes: BackfillWrites::default(),
@@ -151,6 +156,7 @@ impl Transaction {
             memory: self.memory.take(),
             has_client: self.has_client,
             cursor_keys: self.cursor_keys.clone(),
+            index_guards: Arc::clone(&self.index_guards),
             ..Self::new(
                 view,
                 deployment,
@@ -271,7 +277,9 @@ impl Transaction {
 
     /// A stored body as a handler sees it, with its id and defaults.
     pub(super) fn for_handler(&self, table: &str, id: &str, body: String) -> Result<String> {
-        let body = record::with_defaults(declared(&self.deployment, table)?, body);
+        let declared = declared(&self.deployment, table)?;
+        let body = self.deployment.without_dormant(table, body);
+        let body = body.and_then(|body| record::with_defaults(declared, body));
         Ok(record::with_id(
             id,
             &body.ok_or_else(|| damaged(table, id))?,
@@ -288,8 +296,9 @@ impl Transaction {
     }
 
     fn existing(&mut self, table: &str, id: &str) -> Result<Row> {
-        self.row(table, id)?
-            .ok_or_else(|| DbError::Wrong(format!("{table} has no row '{id}'")))
+        self.row(table, id)?.ok_or_else(|| {
+            DbError::Missing(self.disclose(format!("{table} has no row '{id:.64}'")))
+        })
     }
 
     /// Inserts a row and returns its id.
@@ -406,7 +415,7 @@ impl Transaction {
         let mut new = new;
         let mut stored = None;
         if let Some(row) = &mut new {
-            let body = record::canonical(table, declared, row)?;
+            let body = stored_body(deployment, (table, declared), old.as_ref(), row)?;
             let (bytes, most) = (body.len() as u64, self.limits.record_bytes);
             if bytes > most {
                 let what = format!("a row of {table}");
@@ -416,6 +425,9 @@ impl Transaction {
             stored = Some(record::value(self.stamp.revision, &body));
         }
         // Errors that a handler can catch must come before the first write.
+        if let Some(new) = &new {
+            self.check_targets((table, declared), old.as_ref(), new)?;
+        }
         let changes = indexes::changes(
             deployment,
             (table, declared),
@@ -480,6 +492,27 @@ impl Transaction {
             false => Err(problem::no_write_memory().into()),
         }
     }
+}
+
+/// Validates a row and converts it to its stored form, in which it keeps the dormant fields of `old`.
+fn stored_body(
+    deployment: &Deployment,
+    (name, table): (&str, &Table),
+    old: Option<&Row>,
+    row: &mut Row,
+) -> Result<String> {
+    let dormant = deployment.dormant(name);
+    let kept = Vec::from_iter(dormant.filter_map(|field| old?.get_key_value(field)));
+    if kept.is_empty() {
+        return Ok(record::canonical(name, table, row)?);
+    }
+    row.retain(|field, value| !kept.contains(&(field, value)));
+    record::canonical(name, table, row)?;
+    row.extend(
+        kept.into_iter()
+            .map(|(field, value)| (field.clone(), value.clone())),
+    );
+    Ok(serde_json::to_string(row).map_err(|why| why.to_string())?)
 }
 
 /// The size of a write in a patch.

@@ -140,7 +140,7 @@ fn random_derived(rng: &mut Rng, tables: usize) -> Derived {
         indexed: kept != Materialization::Demand
             && result_type != ResultType::Json
             && rng.chance(50),
-        rejects: rng.chance(8),
+        rejects: rng.chance(8) && kept != Materialization::Demand,
         versioned: false,
         body: Vec::new(),
     }
@@ -354,6 +354,8 @@ impl Derived {
         }
         if self.rejects {
             options.push("onError: \"reject\"".into());
+        } else if self.indexed {
+            options.push("onError: \"store\"".into());
         }
         if self.versioned {
             let mut hash = DefaultHasher::new();

@@ -62,7 +62,8 @@ fn read(rng: &mut Rng) -> Value {
 
 /// Sometimes merges a read with others, or gives it an offset.
 fn varied(mut op: Value, rng: &mut Rng) -> Value {
-    if rng.chance(35) {
+    let spans_list = op["index"] == "byTag" && op["where"].get("tags").is_none();
+    if rng.chance(35) && !spans_list {
         op["others"] = json!([rng.below(3), rng.below(3)]);
     }
     if rng.chance(30) {

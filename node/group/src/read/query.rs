@@ -295,9 +295,8 @@ impl Queries {
         deployment: &str,
         at: u64,
     ) -> Option<Arc<QueryOutcome>> {
-        let now_ms = self.0.env.clock.mono().ms();
-        let recent = self.0.consensus.recent();
-        recent.with(|ring| registry.known(key, deployment, at, ring, now_ms))
+        let (now, recent) = (self.now_ms(), self.0.consensus.recent());
+        recent.with(|ring| registry.known(key, deployment, at, ring, now))
     }
 
     fn keep(
@@ -345,10 +344,19 @@ impl Queries {
         recent.with(|ring| registry.catch_up(ring, applied, now_ms));
     }
 
-    /// Wakes the watches whose failed queries are due for a retry, and expires unused results.
-    pub fn tick(&self) {
-        let now_ms = self.0.env.clock.mono().ms();
-        self.registry().tick(now_ms);
+    /// Wakes the watches whose queries are due for a retry or a rerun, and expires unused results.
+    /// Returns the time until the next rerun.
+    pub fn tick(&self) -> Option<Duration> {
+        let (now, mut registry) = (self.now_ms(), self.registry());
+        registry.tick(now, self.0.workers.count() as u32);
+        let next_ms = registry.hub.next_rerun_ms()?;
+        Some(Duration::from_millis(next_ms.saturating_sub(now.1)))
+    }
+
+    /// The monotonic time and the wall time.
+    fn now_ms(&self) -> (u64, u64) {
+        let clock = &self.0.env.clock;
+        (clock.mono().ms(), clock.wall_ms())
     }
 
     /// The active deployment of `_`.

@@ -69,6 +69,8 @@ const WATCH_BYTES: u64 = 8 * KIB;
 const PROXIED_BYTES: u64 = 30 * KIB;
 /// How often the hub checks for failed queries to retry.
 const TICK: Duration = Duration::from_secs(1);
+/// The shortest time between two rounds of reruns.
+const MIN_TICK: Duration = Duration::from_millis(50);
 /// How long a stalled client may hold update memory while others wait for it.
 const STUCK: Duration = Duration::from_millis(500);
 /// At shutdown, client reconnections are spread over this time per hundred watches.
@@ -199,8 +201,10 @@ impl Watches {
                     return Ok(());
                 },
                 () = &mut tick => {
-                    inner.queries.tick();
-                    tick = inner.env.tick(TICK);
+                    tick = match inner.queries.tick().filter(|rerun| *rerun < TICK) {
+                        Some(rerun) => inner.env.sleep(rerun.max(MIN_TICK)),
+                        None => inner.env.tick(TICK),
+                    };
                 }
             }
         }

@@ -201,7 +201,7 @@ impl Isolates {
         let is_deferrable = self.is_deferrable;
         let isolate = self.isolate(&*call.view, call.hash)?;
         isolate.hold_console(is_deferrable);
-        isolate.set_caller(caller);
+        isolate.set_caller(caller.clone());
         let evaluate = match call.purpose {
             Purpose::Query => Isolate::query,
             Purpose::Mutation => Isolate::mutate,
@@ -212,6 +212,7 @@ impl Isolates {
         isolate.hold_console(false);
         if let (Err(CallError::Refused(problem)), Some(thrown)) = (&mut evaluated, isolate.thrown())
             && error_details
+            && problem.code != code::BUDGET
         {
             problem.detail = format!("{} failed: {}", call.name, thrown.trim_end());
         }
@@ -222,6 +223,8 @@ impl Isolates {
                 .functions
                 .contains_key(call.name),
             rows_read: isolate.rows_read(),
+            rows_written: evaluated.as_ref().map_or(0, |done| done.cost.rows_written),
+            caller,
             thrown: isolate.thrown().map(str::to_owned),
             console: isolate.take_console(),
         });
@@ -245,8 +248,9 @@ impl Isolates {
         self.report = Some(Report {
             declared: true,
             rows_read: isolate.rows_read(),
-            thrown: None,
+            rows_written: fired.as_ref().map_or(0, |done| done.rows_written),
             console: isolate.take_console(),
+            ..Report::default()
         });
         fired
     }

@@ -12,7 +12,9 @@ use std::{
 };
 
 use flower_api::{
+    access::Caller,
     logs::{Call, Failure, Filter, Kind, Line, Page},
+    plain,
     wire::Problem,
 };
 use flower_engine::LogScope;
@@ -46,6 +48,10 @@ pub struct Report {
     pub declared: bool,
     /// Rows and index entries.
     pub rows_read: u64,
+    /// The rows that it wrote.
+    pub rows_written: u64,
+    /// Who called.
+    pub caller: Caller,
     /// The exception that ended it.
     pub thrown: Option<String>,
     /// What it wrote to `console`.
@@ -165,6 +171,13 @@ impl Observer {
             trace_id: call.scope.trace().map(|context| hex::encode(context.trace)),
             duration_ms: call.duration.as_micros() as f64 / 1_000.0,
             rows_read: report.rows_read,
+            rows_written: if error.is_none() {
+                report.rows_written
+            } else {
+                0
+            },
+            user: (report.caller.claims())
+                .and_then(|claims| Some(plain::value(claims).ok()?["sub"].as_str()?.to_owned())),
             cached: call.cached,
             error,
             console: report.console,

@@ -68,7 +68,10 @@ impl Site {
         let known: Deployments = self.admin.request(DEPLOYMENTS, None).await;
         let source = format!("{APP}{FILES}");
         let call = json!({ "fence": { "deployment": known.revision }, "source": source });
-        let _: Value = self.admin.request(path::DEPLOY_PARTIAL, Some(call)).await;
+        let _: Value = self
+            .admin
+            .request(crate::admin_client::DEPLOY_PARTIAL, Some(call))
+            .await;
         for (group, name) in TENANTS.into_iter().enumerate() {
             let create = json!({ "name": name, "group": group });
             let _: Value = self.admin.request(path::PARTITIONS, Some(create)).await;

@@ -21,7 +21,7 @@ use super::{
     services::Services,
 };
 use crate::{
-    admin_client::{AdminClient, POLL},
+    admin_client::{ACTIVATE_PARTIAL, AdminClient, DEPLOY_PARTIAL, POLL},
     audit::{Audit, now},
     clocks::true_ms,
     cluster::Cluster,
@@ -194,7 +194,7 @@ impl Administrator {
         loop {
             let known: Deployments = self.admin.request(DEPLOYMENTS, None).await;
             let call = json!({ "fence": { "deployment": known.revision }, "source": source });
-            match self.admin.attempt(path::DEPLOY_PARTIAL, Some(&call)).await {
+            match self.admin.attempt(DEPLOY_PARTIAL, Some(&call)).await {
                 AttemptResult::Result { .. } => return,
                 AttemptResult::Problem(problem) if problem.code == code::REJECTED => {
                     return reach("tenant rejected a bundle");
@@ -218,10 +218,7 @@ impl Administrator {
         self.model.deploy(true_ms(), self.model.version() - 1);
         while known.active != previous {
             let call = json!({ "hash": previous, "revision": known.revision });
-            let ended = self
-                .admin
-                .attempt(path::ACTIVATE_PARTIAL, Some(&call))
-                .await;
+            let ended = self.admin.attempt(ACTIVATE_PARTIAL, Some(&call)).await;
             self.admin.wait_for(format!("a rollback: {ended:?}")).await;
             known = self.admin.request(DEPLOYMENTS, None).await;
         }

@@ -10,6 +10,7 @@ use flower_api::{
     report::ConfigVersion,
     request::Request,
     requests,
+    staging::Accepted,
     transport::AdminTransport,
 };
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -390,10 +391,8 @@ async fn send(
         Step::Deploy { hash } => {
             super::app_expiry::before_deployment(stage, hash).await?;
             let call = deploy(stage, loose(fence));
-            let result = match allows_partial(stage) {
-                true => requests::DeployPartial.send(admin, at, &call).await,
-                false => requests::Deploy.send(admin, at, &call).await,
-            };
+            let request = requests::Accepting(requests::Deploy, accepted(stage));
+            let result = request.send(admin, at, &call).await;
             super::app_warnings::publish(stage.ctx, stage.object, &result).await;
             result?;
             "deploy"
@@ -435,12 +434,13 @@ fn bootstrap(
     }
 }
 
-fn allows_partial(stage: &Stage<'_>) -> bool {
-    stage
-        .cluster
-        .app
-        .as_ref()
-        .is_some_and(|app| app.allow_partial)
+fn accepted(stage: &Stage<'_>) -> Accepted {
+    let app = stage.cluster.app.as_ref();
+    app.map_or_default(|app| Accepted {
+        partial: app.allow_partial,
+        accept_expiry: app.accept_expiry,
+        accept_unmigrated: app.accept_unmigrated,
+    })
 }
 
 fn deploy(stage: &Stage<'_>, fence: Preconditions) -> Deploy {
@@ -510,7 +510,7 @@ fn refused(stage: &Stage<'_>, step: &Step, error: AdminError) -> Result<StepOutc
                 // The bundle is active. The status reports the partitions that rejected it.
                 return Ok(StepOutcome::Done);
             }
-            if !allows_partial(stage) {
+            if !accepted(stage).partial {
                 let why = format!(
                     "{PARTITIONS_REJECTED}; fix them, or set spec.app.allowPartial: {}",
                     problem.detail

@@ -1,15 +1,15 @@
-//! Counts the rows that a bundle lets expire before any partition runs it, for a warning or for
-//! `spec.app.refuseExpiry`.
+//! Counts the rows that a bundle lets expire before any partition runs it. Canaries need that, and so do
+//! nodes of release 0.6.0, which do not refuse such a bundle themselves.
 
 use flower_api::{
     admin::AdminError,
-    errors,
     expiry::{Candidate, CountExpired},
     requests,
+    staging::{ACCEPT_EXPIRY, not_accepted},
 };
 
 use super::{act::Stage, leader::Leader};
-use crate::{conditions::Reason, context::EXPIRY_REFUSED};
+use crate::conditions::Reason;
 
 /// A deployment has its own warning, so this only refuses.
 pub(in crate::controller) async fn before_deployment(
@@ -21,7 +21,7 @@ pub(in crate::controller) async fn before_deployment(
     let backfill = active.and_then(|active| active.build.as_ref());
     let has_begun = active.is_some_and(|active| active.hash == hash)
         || backfill.is_some_and(|backfill| backfill.hash == hash && backfill.stage.is_none());
-    if has_begun || !refuses(stage) {
+    if has_begun || active.is_none() || !refuses(stage) {
         return Ok(());
     }
     check(stage).await
@@ -38,8 +38,7 @@ pub(in crate::controller) async fn check(stage: &Stage<'_>) -> Result<(), AdminE
         return Ok(());
     };
     if refuses(stage) {
-        let detail = format!("{EXPIRY_REFUSED}: {warning}");
-        let problem = errors::BAD_BUNDLE.problem(detail);
+        let problem = not_accepted(&warning, ACCEPT_EXPIRY);
         return Err(AdminError::Refused(Box::new(problem)));
     }
     let events = &stage.ctx.events;
@@ -51,5 +50,5 @@ pub(in crate::controller) async fn check(stage: &Stage<'_>) -> Result<(), AdminE
 
 fn refuses(stage: &Stage<'_>) -> bool {
     let app = stage.cluster.app.as_ref();
-    app.is_some_and(|app| app.refuse_expiry)
+    app.is_some_and(|app| !app.accept_expiry)
 }

@@ -131,7 +131,7 @@ impl Fake {
                 None$(.or_else(|| route::<requests::$request>(request, |call| self.$handler(at, call))))*
             };
         }
-        routes! {
+        let routed = routes! {
             GetIdentity => identity,
             GetReport => report,
             Bootstrap => bootstrap,
@@ -156,9 +156,15 @@ impl Fake {
             ListArchives => archives,
             Follow => follow,
             PromoteStandby => promote_standby,
-            Deploy => deploy,
-            DeployPartial => deploy_partial,
-        }
+        };
+        routed.or_else(|| {
+            route::<requests::Deploy>(request, |call| {
+                match request.query.contains("partial=true") {
+                    true => self.deploy_partial(at, call),
+                    false => self.deploy(at, call),
+                }
+            })
+        })
     }
 
     fn identity(&self, at: &Endpoint, (): &()) -> Result<Identity, AdminError> {

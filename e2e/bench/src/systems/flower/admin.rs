@@ -30,7 +30,13 @@ impl AdminTransport for Loopback {
         let response = async {
             let port = at.0.rsplit(':').next().unwrap_or_default().parse()?;
             let method = request.body.as_ref().map_or(Method::GET, |_| Method::POST);
-            exchange_once(port, method, request.path, request.body.unwrap_or_default()).await
+            exchange_once(
+                port,
+                method,
+                &request.target(),
+                request.body.unwrap_or_default(),
+            )
+            .await
         };
         let (status, body) = response.await.map_err(|error| AdminError::Unreachable {
             endpoint: at.0.clone(),

@@ -9,6 +9,9 @@ const LINE_BYTES: usize = 64 << 20;
 const NUL: &str = r"\u0000";
 const BACKSLASH: &str = r"\\";
 
+/// Takes the id and the JSON of a row, and returns the bytes that it has written.
+type WriteRow<'a> = dyn FnMut(&str, &str) -> Result<usize, String> + 'a;
+
 /// Adjacent lines of one table.
 pub(super) struct Section {
     pub table: String,
@@ -54,12 +57,36 @@ impl<'a> Decoder<'a> {
     /// # Errors
     /// If the response is invalid, or the node has aborted it.
     pub fn take(&mut self, bytes: &[u8]) -> Result<String, String> {
-        let mut out = String::with_capacity(bytes.len());
+        let (mut out, partition) = (String::with_capacity(bytes.len()), self.partition);
+        let mut with_nul = 0;
+        self.take_rows(bytes, &mut |id, json| {
+            let (start, loadable) = (out.len(), without_nul(json));
+            with_nul += u64::from(loadable.len() != json.len());
+            // `id` was borrowed from JSON text, so it needs no escapes.
+            out.extend([r#"{"partition":""#, partition, r#"","id":""#, id]);
+            out.extend([r#"","row":"#, &loadable, "}\n"]);
+            Ok(out.len() - start)
+        })?;
+        self.rows_with_nul += with_nul;
+        Ok(out)
+    }
+
+    /// The state that the rows are from, once that is known.
+    pub(in crate::table) fn snapshot(&self) -> Option<&TableSnapshot> {
+        self.snapshot.as_ref()
+    }
+
+    /// Like [`Self::take`], but leaves the output to `write`.
+    pub(in crate::table) fn take_rows(
+        &mut self,
+        bytes: &[u8],
+        write: &mut WriteRow,
+    ) -> Result<(), String> {
         let mut line = std::mem::take(&mut self.line);
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
             line.extend_from_slice(piece);
             if line.ends_with(b"\n") {
-                self.whole_line(&line, &mut out)?;
+                self.whole_line(&line, write)?;
                 line.clear();
             }
         }
@@ -67,7 +94,7 @@ impl<'a> Decoder<'a> {
             return Err("a line exceeds the limit of 64 MiB".to_owned());
         }
         self.line = line;
-        Ok(out)
+        Ok(())
     }
 
     /// The number of rows so far.
@@ -88,7 +115,7 @@ impl<'a> Decoder<'a> {
         })
     }
 
-    fn whole_line(&mut self, line: &[u8], out: &mut String) -> Result<(), String> {
+    fn whole_line(&mut self, line: &[u8], write: &mut WriteRow) -> Result<(), String> {
         let line = serde_json::from_slice(line).map_err(|why| format!("invalid line: {why}"))?;
         let is_open = self.snapshot.is_some() && !self.has_ended;
         match line {
@@ -97,7 +124,7 @@ impl<'a> Decoder<'a> {
                 self.snapshot = Some(snapshot);
             }
             TableLine::Row { table, id, value } if is_open && self.tables.contains(table) => {
-                self.row(table, id, value.get(), out);
+                self.count(table, write(id, value.get())? as u64);
             }
             TableLine::End { rows } if is_open && rows == self.rows() => self.has_ended = true,
             _ => return Err(format!("unexpected line after {} rows", self.rows())),
@@ -105,14 +132,7 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    /// `id` was borrowed from JSON text, so it needs no escapes.
-    fn row(&mut self, table: &str, id: &str, json: &str, out: &mut String) {
-        let loadable = without_nul(json);
-        self.rows_with_nul += u64::from(loadable.len() != json.len());
-        let start = out.len();
-        out.extend([r#"{"partition":""#, self.partition, r#"","id":""#, id]);
-        out.extend([r#"","row":"#, &loadable, "}\n"]);
-        let bytes = (out.len() - start) as u64;
+    fn count(&mut self, table: &str, bytes: u64) {
         match self.sections.last_mut() {
             Some(section) if section.table == table => {
                 section.rows += 1;

@@ -36,6 +36,19 @@ struct Exported {
     rows_with_nul: u64,
 }
 
+/// The reasons for which a snapshot's rows are not those of the application.
+pub(super) fn gaps(snapshot: &TableSnapshot) -> Vec<String> {
+    let (tables, migrations) = (
+        snapshot.missing_tables.iter(),
+        snapshot.unfinished_migrations.iter(),
+    );
+    let import = "an import has not finished, so rows may be missing";
+    (tables.map(|table| format!("table {table} is not declared")))
+        .chain(migrations.map(|name| format!("migration {name} has not finished")))
+        .chain(snapshot.importing.then(|| import.to_owned()))
+        .collect()
+}
+
 impl Exported {
     fn warnings(&self, bundle: &str) -> Vec<String> {
         let snapshot = &self.snapshot;
@@ -43,15 +56,7 @@ impl Exported {
         if snapshot.bundle.as_ref().is_some_and(|own| own != bundle) {
             warnings.push("another bundle is active, so fields may differ".to_owned());
         }
-        for table in &snapshot.missing_tables {
-            warnings.push(format!("table {table} is not declared"));
-        }
-        for name in &snapshot.unfinished_migrations {
-            warnings.push(format!("migration {name} has not finished"));
-        }
-        if snapshot.importing {
-            warnings.push("an import has not finished, so rows may be missing".to_owned());
-        }
+        warnings.extend(gaps(snapshot));
         if self.rows_with_nul > 0 {
             warnings.push("U+0000 became U+FFFD, because PostgreSQL cannot store it".to_owned());
         }

@@ -11,7 +11,7 @@ const MIN_PAUSE: Duration = Duration::from_millis(5);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// A failed attempt.
-pub(super) enum Setback {
+pub(in crate::table) enum Setback {
     /// The node runs another export. That may be one of our own, after a move, and take any time.
     Busy,
     Transient(Failure),
@@ -29,7 +29,7 @@ impl From<AdminError> for Setback {
 }
 
 /// Starts new attempts for `timeout` after the first failure, not counting waits for a busy node.
-pub(super) async fn retrying<T>(
+pub(in crate::table) async fn retrying<T>(
     timeout: Duration,
     bar: &ProgressBar,
     attempt: impl AsyncFn() -> Result<T, Setback>,

@@ -1,4 +1,4 @@
-//! Warns of values that have a second plausible reading, and names the flag that selects it.
+//! Finds values that have a second plausible reading, and names the flag that selects it.
 
 use super::{
     Options,
@@ -79,7 +79,7 @@ impl Ambiguities {
         }
     }
 
-    /// The warnings for a file in which this evidence was found.
+    /// The readings that other values in the file have settled.
     pub fn notes(&self, evidence: Evidence) -> Vec<String> {
         let mut notes = Vec::new();
         if let Convention::Only(mark) = evidence.decimal
@@ -104,6 +104,12 @@ impl Ambiguities {
                 shown(date)
             ));
         }
+        notes
+    }
+
+    /// The readings that nothing in the file confirms.
+    pub fn guesses(&self) -> Vec<String> {
+        let mut notes = Vec::new();
         notes.extend(self.small_time.map(|ms| {
             format!("read the time {ms} as milliseconds, which is between 1966 and 1973; if it is in seconds, pass --time-unit seconds")
         }));
@@ -123,8 +129,5 @@ impl Ambiguities {
             format!("read line {line} as a row of empty texts; if it is not data, pass --skip-line {line}")
         }));
         notes
-            .iter()
-            .map(|note| format!("warning: {note}"))
-            .collect()
     }
 }

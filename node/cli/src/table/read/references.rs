@@ -81,7 +81,7 @@ impl References {
                 .is_some_and(|value| value.as_array().is_none_or(|items| !items.is_empty()))
             {
                 warnings.entry(at).or_insert_with(|| format!(
-                    "warning: {} refers to rows of {table} by the ids in the file. If those rows were imported too, they have new \
+                    "{} refers to rows of {table} by the ids in the file. If those rows were imported too, they have new \
                      ids, and these refer to other rows or none; import them with --save-ids FILE, and pass --map-ids {table}=FILE here",
                     shown(field)
                 ));

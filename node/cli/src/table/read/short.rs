@@ -1,4 +1,4 @@
-//! Warns of rows with fewer cells than the header. Some programs leave out empty cells at the end
+//! Finds rows with fewer cells than the header. Some programs leave out empty cells at the end
 //! of a row, but a truncated row and a footer look the same.
 
 use super::{delimited::Record, shown};
@@ -25,14 +25,14 @@ impl ShortRows {
         }
         let start = shown(&String::from_utf8_lossy(&record.cells[0].bytes));
         self.warnings.push(format!(
-            "warning: line {line} ({start}) has only {cells} of {width} columns and is read as a \
+            "line {line} ({start}) has only {cells} of {width} columns and is read as a \
              row; if it is cut off or is not data, pass --skip-line {line}"
         ));
     }
 
     pub fn notes(&self) -> impl Iterator<Item = String> {
         let (others, line) = (self.others, self.last_line);
-        let rest = format!("warning: {others} more with too few columns, the last on line {line}");
+        let rest = format!("{others} more with too few columns, the last on line {line}");
         let rest = (others > 0).then_some(rest);
         self.warnings.iter().cloned().chain(rest)
     }

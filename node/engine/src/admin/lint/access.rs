@@ -110,7 +110,7 @@ impl Call {
                 } else {
                     kind.read
                 };
-                (format!("{method}({name})"), Some(rule?))
+                (format!("{method}({name})"), rule)
             }
             _ => return None,
         };
@@ -133,7 +133,7 @@ impl Call {
         let (is_refused, why) = match self.allow {
             Some(Allow::Anyone) if action.endpoint || !self.has_partition => return,
             _ if action.endpoint => (true, "which is anonymous, so that is refused"),
-            None => (true, "and that has no `allow`, so it is refused"),
+            None => (true, "and that has no rule, so it is refused"),
             Some(Allow::Rule) => (false, "so its rule applies"),
             _ if self.has_partition => (false, "whose token must grant the partition"),
             _ if admits_visitors => (false, "who must have signed up"),

@@ -26,6 +26,11 @@ pub(super) fn find(outline: &Outline, declared: &Declared, findings: &mut Findin
         Some(outline.text(open + 1))
     });
     let contexts = Vec::from_iter(contexts);
+    for at in 0..outline.tokens.len() {
+        if let Some(why) = uncalled_rule(outline, at) {
+            findings.always_passes(at, why);
+        }
+    }
     for (_, function) in declared.synchronous.iter().chain(&declared.actions) {
         for span in outline.reach(function) {
             for at in span.clone() {
@@ -35,6 +40,28 @@ pub(super) fn find(outline: &Outline, declared: &Declared, findings: &mut Findin
             }
         }
     }
+}
+
+/// Whether a token is a function of `@flower/auth`. A bundler adds digits to a name that is taken.
+fn is_named(outline: &Outline, at: usize, name: &str) -> bool {
+    let text = outline
+        .text(at)
+        .trim_end_matches(|c: char| c.is_ascii_digit());
+    text == name && outline.value_at(at).is_none()
+}
+
+/// Why the token at `at` is a rule of `@flower/auth` that is tested without being called, if it is.
+fn uncalled_rule(outline: &Outline, at: usize) -> Option<String> {
+    let (end, advice) = match outline.text(at + 1) {
+        "(" if is_named(outline, at, "hasRole") => {
+            (outline.after(at + 1), "hasRole(\"admin\")(caller)")
+        }
+        _ if is_named(outline, at, "hasSession") => (at + 1, "hasSession(caller, args, db)"),
+        _ => return None,
+    };
+    let start = at - 2 * usize::from(at >= 2 && outline.text(at - 1) == ".");
+    let why = "this is a rule, which is true in any condition";
+    (outline.is_condition(&(start..end))).then(|| format!("{why}; call it, as in {advice}"))
 }
 
 /// Why the expression that starts at `at` is a condition that always holds, if it is.
@@ -53,16 +80,11 @@ fn always_true(outline: &Outline, function: &Span, at: usize, contexts: &[&str])
             "this call returns a promise, which is true in any condition; await it".into(),
         );
     }
-    if name == "hasRole" && outline.value_at(at).is_none() && is_tested_call(at + 1) {
-        let why = "hasRole(…) returns a rule, which is true in any condition";
-        return Some(format!("{why}; call it, as in hasRole(\"admin\")(caller)"));
-    }
-    let value = outline.value_at(at);
-    let is_role = value.is_some_and(|value| {
-        outline.text(value.start) == "hasRole" && outline.after(value.start + 1) == value.end
+    let is_role = outline.value_at(at).is_some_and(|value| {
+        let start = value.start + 2 * usize::from(outline.text(value.start + 1) == ".");
+        is_named(outline, start, "hasRole") && outline.after(start + 1) == value.end
     });
-    let is_function =
-        is_role || outline.function_at(at).is_some() || name == "hasSession" && value.is_none();
+    let is_function = is_role || outline.function_at(at).is_some();
     // Any other use may be a local variable of that name, or the call that the test guards.
     let mut uses = function
         .clone()

@@ -60,6 +60,7 @@ pub(super) fn add(
                 lease_ms: Some(LEASE_MS),
                 schedule: None,
                 time_zone: None,
+                runs_in: None,
             };
             let payload = action.args.clone().unwrap_or(FieldType::Json);
             if declare(manifest, &name, queue, payload).is_err() {

@@ -18,6 +18,16 @@
    * @type {string | undefined}
    */
   let outcome;
+  /**
+   * The outcome of a handler that has returned. It waits for the work that the handler has not awaited.
+   * @type {string | undefined}
+   */
+  let returned;
+  /**
+   * The reasons of rejected promises that nothing has waited for yet.
+   * @type {Map<unknown, unknown>}
+   */
+  const unhandled = new Map();
   /** Whether this is the endpoint of logins, which has no caller until it has signed one in. */
   let signsIn = false;
   /**
@@ -214,6 +224,18 @@
     outcome ??= isDenial ? `${error.status === 401 ? "u" : "p"}${bundle.thrown(error)}` : bundle.thrown(error);
   }
 
+  /** @param {() => boolean} hasUnawaitedWork */
+  function conclude(hasUnawaitedWork) {
+    if (unhandled.size > 0) {
+      const [cause] = unhandled.values();
+      return fail(new Error("a promise was rejected, and nothing awaits it; add await, or catch()", { cause }));
+    }
+    if (actions.isWaiting() && hasUnawaitedWork()) return;
+    const [step] = unfinished;
+    if (step !== undefined) console.warn(`step '${step}' was abandoned, because it has lost a race; race inside one step`);
+    outcome = returned;
+  }
+
   actions.ask = ask;
   actions.principal = principal;
   actions.encode = (value, what) => bundle.encode(value, what);
@@ -226,13 +248,11 @@
     if (attachment) event.value.attachment = attachment;
     if (event.name === undefined) return actions.settle(event.id, event.value, event.error);
     actions.open(fail);
-    run(event).then((result) => {
-      const [step] = unfinished;
-      if (step !== undefined) console.warn(`${event.name} returned before step '${step}' finished, so the step was abandoned; await every step`);
-      outcome ??= result;
-    }, fail);
+    run(event).then((result) => (returned = result), fail);
   };
-  actions.effects = () => {
+  actions.noteRejection = (promise, reason, isHandled) => void (isHandled ? unhandled.delete(promise) : unhandled.set(promise, reason));
+  actions.effects = (hasUnawaitedWork) => {
+    if (returned !== undefined && outcome === undefined) conclude(hasUnawaitedWork);
     const wellFormed = (/** @type {string} */ _, /** @type {unknown} */ value) =>
       typeof value === "string" ? value.toWellFormed() : value;
     const { requests, cancelled, attachments } = actions.take();

@@ -9,7 +9,7 @@
     let isWatched = false;
     // Only an endpoint that looks at the signal waits for it.
     function getSignal() {
-      if (!isWatched) actions.request({ op: "disconnect" }).then(disconnect);
+      if (!isWatched) actions.onDisconnect(disconnect);
       isWatched = true;
       return client.signal;
     }

@@ -8,6 +8,8 @@
   /** @type {((error: unknown) => void) | undefined} */
   let fail;
   let lastId = 0;
+  /** The request that ends when an endpoint's client goes away, which may be never. */
+  let disconnection = 0;
   let lastAttachment = 0;
 
   /** @type {(what: object, done: (value: unknown, error: unknown) => void) => number} */
@@ -36,6 +38,8 @@
   }
 
   actions.guarded = guarded;
+  actions.isWaiting = () => waiting.size > Number(waiting.has(disconnection));
+  actions.onDisconnect = (run) => void (disconnection = send({ op: "disconnect" }, run));
   actions.open = (onError) => {
     actions.startedAt = Date.now();
     fail = onError;

@@ -221,6 +221,9 @@ export interface Actions {
   guarded(callback: () => void): void;
   /** Asks the node to do something. The promise rejects with a `WireError`, or the signal's reason. */
   request(what: object, signal?: AbortSignal | null): Promise<Unchecked>;
+  /** Whether a request or a timer is unfinished. */
+  isWaiting(): boolean;
+  onDisconnect(run: () => void): void;
   /** Sends a request that has no response. */
   notify(what: object): void;
   /** Sends a buffer, which must not change any more. Returns the number by which a request refers to it. */
@@ -259,5 +262,6 @@ export interface Actions {
   methods: Record<string, Method>;
   load(bundle: Bundle): void;
   deliver(event: string, attachment?: ArrayBuffer): void;
-  effects(): { json: string; attachments: Attachment[] };
+  noteRejection(promise: unknown, reason: unknown, isHandled: boolean): void;
+  effects(hasUnawaitedWork: () => boolean): { json: string; attachments: Attachment[] };
 }

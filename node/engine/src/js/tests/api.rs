@@ -47,7 +47,7 @@ const handlers = {
   },
   edit(tx) {
     const id = tx.pets.insert({ owner: 'e', age: 1, tags: ['x'] });
-    tx.pets.patch(id, { age: undefined, owner: 'f' });
+    tx.pets.patch(id, { age: null, owner: 'f' });
     const one = tx.pets.get(id);
     tx.pets.replace(id, { ...one, age: 9, tags: undefined });
     const two = tx.pets.get(id);

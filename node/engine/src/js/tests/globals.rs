@@ -62,12 +62,9 @@ fn crypto_depends_on_its_own_seed_and_not_on_the_stamp() {
         ]
     );
     assert_ne!(draw(0), draw(1));
-    assert!(
-        function(body)
-            .fails("f", json!({}))
-            .detail
-            .contains("no source of entropy")
-    );
+    let mut db = function(body);
+    db.isolate = crate::js::Isolate::new(db.deployment.clone(), &Default::default()).unwrap();
+    assert!((db.fails("f", json!({})).detail).contains("no source of entropy"));
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! The revisions that restores have rolled back, and their effect on receipts.
 //!
-//! A restore leaves receipts in place, so that a client's late retry does not run again. The
-//! partition's own jobs and table imports must instead repeat exactly the writes that were rolled
-//! back. Both number their idempotency keys, so they pass over such a receipt to the next number.
+//! A restore leaves receipts in place, and those of the calls that it has rolled back read as the fault
+//! `rolled-back`. Actions and table imports repeat exactly those calls. They number their idempotency
+//! keys, so they pass over such a receipt to the next number.
 //! No receipt is overwritten, which lets an undo bring it back into force.
 
 use std::{collections::BTreeMap, ops::Bound};
@@ -120,22 +120,8 @@ impl Rollbacks {
             .unwrap_or(first))
     }
 
-    /// Presents a table import's receipt as a failure if its rows were rolled back.
-    pub fn revise_table_import(&self, key: &str, receipt: &mut Receipt) {
-        if is_table_import(&receipt.mutation, key) {
-            self.revise(receipt);
-        }
-    }
-
-    /// Prepares a receipt for an export, which does not record the rollbacks themselves.
-    pub(crate) fn revise_exported(&self, subject: &str, key: &str, receipt: &mut Receipt) {
-        match subject {
-            ACTION_SUBJECT => self.revise(receipt),
-            _ => self.revise_table_import(key, receipt),
-        }
-    }
-
-    fn revise(&self, receipt: &mut Receipt) {
+    /// Presents a receipt as a failure if its call was rolled back.
+    pub fn revise(&self, receipt: &mut Receipt) {
         if self.covers(receipt.revision) {
             let detail = "a restore of the partition has rolled this call back";
             let problem = errors::ROLLED_BACK.problem(detail);

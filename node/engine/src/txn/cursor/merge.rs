@@ -11,7 +11,7 @@ use std::{
 use flower_api::limits::KEY_BYTES;
 use serde_json::Value;
 
-use super::{Cursor, RangeRequest, Scan, refs};
+use super::{Cursor, RangeRequest, Scan, lists, refs};
 use crate::{
     Deployment, Direction,
     data::{
@@ -107,6 +107,10 @@ impl Transaction {
             let conditions = conditions.as_object();
             let conditions = conditions.ok_or_else(|| wrong("each range must be an object"))?;
             let (_, mut prefix, range) = self.source(deployment, wanted, conditions)?;
+            if let Some((_, list)) = lists::spanned(deployment, wanted, conditions) {
+                let why = format!("each range must give one item of the list '{list}'");
+                return Err(wrong(&why));
+            }
             let mut fields = on.len();
             for field in on {
                 let value = conditions.get(field).filter(|value| !value.is_object());

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flower_api::plain;
 use serde_json::{Map, Value, json};
 
-use super::{Cursor, RangeRequest, Source};
+use super::{Cursor, RangeRequest, Source, lists};
 use crate::{
     data::{
         codec,
@@ -75,7 +75,9 @@ impl Transaction {
         field: Option<&str>,
     ) -> Result<Option<(u64, f64)>> {
         let deployment = Arc::clone(&self.deployment);
-        let Some((index, position)) = counted(&deployment, wanted, cursor, field) else {
+        // Totals count entries, of which a row may have several in such a range.
+        let counted = counted(&deployment, wanted, cursor, field);
+        let Some((index, position)) = counted.filter(|_| cursor.spanned.is_none()) else {
             return Ok(None);
         };
         let (fields, has_bounds) = shape(wanted);
@@ -101,7 +103,7 @@ impl Transaction {
         let cursor = self.cursor(wanted)?;
         let deployment = Arc::clone(&self.deployment);
         let wrong =
-            |why| DbError::Wrong(format!("{}.{}.totals: {why}", wanted.table, wanted.index));
+            |why: &str| DbError::Wrong(format!("{}.{}.totals: {why}", wanted.table, wanted.index));
         let Some((index, _)) = counted(&deployment, wanted, &cursor, None) else {
             return Err(wrong("declare the index with count or sum"));
         };
@@ -111,6 +113,14 @@ impl Transaction {
                 true => "the last field of a unique index has one row for each value; use range()",
                 false => "every field has a value; use range() with count() or sum()",
             }));
+        }
+        let conditions = plain::object(wanted.range).unwrap_or_default();
+        if let Some((at, list)) = lists::spanned(&deployment, wanted, &conditions)
+            && at > fields
+        {
+            return Err(wrong(&format!(
+                "a row would count once for each item of '{list}'; use an index without that list"
+            )));
         }
         let mut list = Vec::new();
         self.each_value(&index, &cursor, fields, &mut |key, totals| {

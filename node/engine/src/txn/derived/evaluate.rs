@@ -153,10 +153,10 @@ impl Transaction {
         outcome: &CellOutcome,
     ) -> crate::CallError {
         let message = outcome.message(id, declared);
-        problem::derived_rejected(match outcome.is_fault() {
-            true => self.disclose(message),
-            false => message,
-        })
+        match outcome.fault() {
+            None => problem::derived_rejected(message, None),
+            fault => problem::derived_rejected(self.disclose(message), fault),
+        }
     }
 
     /// The cells whose evaluation is in progress, outermost first.
@@ -383,7 +383,10 @@ impl Transaction {
         } else if empty && declared.materialize == Materialize::Always {
             self.graph.hollow.insert(id.clone());
         }
-        if declared.on_error == OnError::Reject {
+        // A backfill has its own rule for failed cells.
+        let guards_index =
+            self.building.is_none() && self.index_guards.iter().any(|name| name == id.name());
+        if declared.on_error == OnError::Reject || guards_index {
             self.graph.strict.insert(id.clone());
         }
         let before = old.as_ref().map(|cell| &cell.outcome);

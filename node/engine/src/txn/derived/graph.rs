@@ -417,7 +417,7 @@ impl Transaction {
         Ok(target::reader_keys(of, target, id))
     }
 
-    /// Fails if a stored cell with `onError: "reject"` has an error.
+    /// Fails if a stored cell has an error that must reject the mutation.
     pub(super) fn rejected(&mut self) -> Result<()> {
         let deployment = std::sync::Arc::clone(&self.deployment);
         for id in std::mem::take(&mut self.graph.strict) {

@@ -4,6 +4,7 @@
 //! contents of their updates. It evaluates and sends nothing itself. Positions are log indexes.
 
 mod invalidation;
+mod reruns;
 mod sent;
 
 use std::{
@@ -85,6 +86,7 @@ pub struct Hub {
     untracked: BTreeSet<Id>,
     /// Failed queries and their retry times, in milliseconds.
     retries: BTreeMap<Id, u64>,
+    reruns: reruns::Reruns,
     /// Writes through this index have been processed.
     marked: u64,
     revision: Revision,
@@ -97,6 +99,8 @@ struct Watch {
     subscriptions: BTreeMap<Id, Subscription>,
     /// Queries whose result may differ from the one sent.
     due: BTreeSet<Id>,
+    /// Those that time has outdated since the watch began its update, which thus does not settle them.
+    outdated: BTreeSet<Id>,
     /// The revision that the watch has reached, through an update or because nothing changed.
     at: Revision,
     /// The index through which the client has seen everything. No update may show an earlier state.
@@ -141,6 +145,7 @@ impl Hub {
             read_sets: ReadSets::default(),
             untracked: BTreeSet::new(),
             retries: BTreeMap::new(),
+            reruns: reruns::Reruns::default(),
             marked: at,
             revision,
             bytes: 0,
@@ -364,6 +369,7 @@ impl Hub {
         self.read_sets.remove(query);
         self.untracked.remove(&query);
         self.retries.remove(&query);
+        self.reruns.remove(query);
         self.ids.remove(&distinct.key);
         Some(distinct.key)
     }
@@ -376,10 +382,11 @@ impl Hub {
 
     /// The queries to evaluate for a watch's next update, and the minimum index of their view. That
     /// index covers both the invalidating writes and everything that the client has seen.
-    pub fn due(&self, number: Number) -> (Vec<Key>, u64) {
-        let Some(watch) = self.watches.get(&number) else {
+    pub fn due(&mut self, number: Number) -> (Vec<Key>, u64) {
+        let Some(watch) = self.watches.get_mut(&number) else {
             return (Vec::new(), 0);
         };
+        watch.outdated.clear();
         let queries = watch.due.iter().filter_map(|id| self.queries.get(id));
         let mut from = watch.stepped;
         let keys = queries.map(|query| {

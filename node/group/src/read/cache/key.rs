@@ -1,6 +1,6 @@
 //! Query cache keys and ETags.
 
-use std::{fmt, str::FromStr, sync::Arc};
+use std::{fmt, str::FromStr, sync::Arc, time::Duration};
 
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
@@ -128,6 +128,25 @@ pub struct QueryOutcome {
     pub size: u64,
     /// The read set, if known.
     pub reads: Option<Arc<ReadSet>>,
+    /// Present if the passage of time may change it.
+    pub validity: Option<Validity>,
+}
+
+/// The period in which an outcome that depends on the clock holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Validity {
+    /// Its end, in ms since 1970.
+    pub until_ms: u64,
+    /// The time of the evaluation.
+    pub from_ms: u64,
+    /// How long that took.
+    pub cost: Duration,
+}
+
+impl Validity {
+    pub(crate) fn includes(self, wall_ms: u64) -> bool {
+        (self.from_ms..self.until_ms).contains(&wall_ms)
+    }
 }
 
 impl QueryOutcome {
@@ -145,7 +164,18 @@ impl QueryOutcome {
             etag,
             size: size as u64,
             reads: reads.map(Arc::new),
+            validity: None,
         }
+    }
+
+    /// Adds the time of its evaluation, that at which it may change, and how long it took.
+    pub(crate) fn valid(self, from_ms: u64, until_ms: Option<u64>, cost: Duration) -> Arc<Self> {
+        let validity = until_ms.map(|until_ms| Validity {
+            until_ms,
+            from_ms,
+            cost,
+        });
+        Arc::new(Self { validity, ..self })
     }
 
     /// The same result, without a read set that is much larger than a query's own overhead.

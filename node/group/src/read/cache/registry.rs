@@ -243,11 +243,14 @@ impl QueryRegistry {
         deployment: &str,
         at: u64,
         ring: &Ring,
-        now_ms: u64,
+        (now_ms, wall_ms): (u64, u64),
     ) -> Option<Arc<QueryOutcome>> {
         let CacheLookup::Valid(outcome, holds) = self.cache.find(key, deployment, at, ring) else {
             return None;
         };
+        if (outcome.validity).is_some_and(|validity| !validity.includes(wall_ms)) {
+            return None;
+        }
         self.hub.learn(key, holds, &outcome, ring, now_ms);
         Some(outcome)
     }
@@ -352,9 +355,10 @@ impl QueryRegistry {
         self.wake(&invalidated);
     }
 
-    pub(crate) fn tick(&mut self, now_ms: u64) {
+    pub(crate) fn tick(&mut self, (now_ms, wall_ms): (u64, u64), workers: u32) {
         self.cache.expire(now_ms);
-        let invalidated = self.hub.tick(now_ms);
+        let mut invalidated = self.hub.tick(now_ms);
+        invalidated.extend(self.hub.outdate(wall_ms, workers));
         self.wake(&invalidated);
     }
 

@@ -182,13 +182,14 @@ impl Queries {
             let (partition, name) = query.key.split();
             let env = &queries.0.env;
             let started = env.clock.mono();
+            let stamp = queries.stamp(query.view.revision());
             let call = Call {
                 hash: &query.deployment,
                 purpose: Purpose::Query,
                 name,
                 args: &query.key.args,
                 view: partition.view(query.view.clone()),
-                stamp: queries.stamp(query.view.revision()),
+                stamp,
             };
             let caller = query.key.caller.clone();
             let evaluated =
@@ -226,8 +227,10 @@ impl Queries {
                 };
                 observer.evaluated(&call, report);
             }
+            let until_ms = reads.as_ref().and_then(|reads| reads.changes_at_ms);
             let reads = reads.map(|reads| partition.reads(reads));
-            Some(Ok(Arc::new(QueryOutcome::new(&query.key, result, reads))))
+            let outcome = QueryOutcome::new(&query.key, result, reads);
+            Some(Ok(outcome.valid(stamp.now_ms, until_ms, ended - started)))
         }
     }
 }

@@ -143,18 +143,26 @@ fn begin(
         let same = active
             .as_ref()
             .is_some_and(|(hash, ..)| *hash == bundle.hash);
-        if !same {
-            if let Some(problem) = owned_by_another(view, None)? {
+        if !same || !bundle.manifest.dormant.is_empty() {
+            if let Some(problem) = owned_by_another(view, None)?.filter(|_| !same) {
                 return Ok(refuse(problem));
             }
-            if let Some((hash, revision, _)) = active.filter(|_| !view.is_named_partition())
+            if let Some((hash, revision, _)) =
+                active.filter(|_| !same && !view.is_named_partition())
                 && call.replaces != Some(revision)
             {
                 return Ok(refuse(replaces_application(&hash, &bundle.hash)));
             }
-            let manifest = (**manifest).clone();
-            let planned =
-                deploy::plan_deployment(view, &bundle.source, manifest, None, assigned.revision);
+            let mut manifest = (**manifest).clone();
+            manifest.dormant.clone_from(&bundle.manifest.dormant);
+            let (source, manager) = (&bundle.source, deploy::manager(view)?);
+            let planned = deploy::plan_deployment(
+                view,
+                source,
+                manifest,
+                manager.as_deref(),
+                assigned.revision,
+            );
             match planned {
                 // Without rows, no backfill is needed, unless one of the same bundle had already
                 // started.

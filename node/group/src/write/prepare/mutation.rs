@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flower_api::access::Caller;
 use flower_engine::{
     CallError, Deadline, Evaluated, PatchBuilder, ReadSet, ReadSetBuilder, Space, View, ViewError,
+    partition::restore::Rollbacks,
     sequencer::{CommandStamp, Mutation, Prepared, Reply},
     txn::receipt::{self, Ended, Receipt, ReceiptCheck},
 };
@@ -113,12 +114,15 @@ pub(super) fn earlier_outcome(
                 }
                 Some(Prepared::Refuse(problem))
             }
-            ReceiptCheck::Replay(receipt) => Some(Prepared::Answer(Reply::Mutated {
-                receipt,
-                unkept: None,
-                replayed: true,
-                deployment: None,
-            })),
+            ReceiptCheck::Replay(mut receipt) => {
+                Rollbacks::of(view)?.revise(&mut receipt);
+                Some(Prepared::Answer(Reply::Mutated {
+                    receipt,
+                    unkept: None,
+                    replayed: true,
+                    deployment: None,
+                }))
+            }
         },
     )
 }

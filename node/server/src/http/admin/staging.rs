@@ -1,11 +1,8 @@
 //! Admin routes for deployments, rollbacks and canaries.
 
 use crate::http::wire::query;
-use flower_api::requests;
-use flower_cluster::{
-    DeployScope,
-    deploy::canaries::{inspect_canaries, stop_canaries},
-};
+use flower_api::{requests, staging::Accepted};
+use flower_cluster::deploy::canaries::{inspect_canaries, stop_canaries};
 use http::Uri;
 
 use super::call::Result;
@@ -13,9 +10,9 @@ use crate::http::{admin::Table, wire::problem::malformed};
 
 pub(super) fn routes(table: &mut Table) {
     table.add(requests::Deploy, async |call, body| {
-        let reach = reach(&call.parts.uri)?;
+        let accepted = accepted(&call.parts.uri)?;
         let node = call.node()?;
-        node.deployer.deploy(reach, body, call.deadline).await
+        node.deployer.deploy(accepted, body, call.deadline).await
     });
     table.add(requests::ListDeployments, async |call, ()| {
         call.node()?.deployer.deployments(call.deadline).await
@@ -24,9 +21,9 @@ pub(super) fn routes(table: &mut Table) {
         call.node()?.deployer.stage(body, call.deadline).await
     });
     table.add(requests::Activate, async |call, body| {
-        let reach = reach(&call.parts.uri)?;
+        let accepted = accepted(&call.parts.uri)?;
         let node = call.node()?;
-        node.deployer.activate(reach, body, call.deadline).await
+        node.deployer.activate(accepted, body, call.deadline).await
     });
     table.add(requests::CountExpired, async |call, body| {
         let node = call.node()?;
@@ -50,15 +47,21 @@ pub(super) fn routes(table: &mut Table) {
     });
 }
 
-/// Reads the query parameter `partial` of a deployment.
-fn reach(uri: &Uri) -> Result<DeployScope> {
+/// Reads the query parameters of a deployment.
+fn accepted(uri: &Uri) -> Result<Accepted> {
     let pairs = query::pairs(uri)?;
-    let partial = pairs.iter().find(|(name, _)| name == "partial");
-    match partial.map(|(_, value)| value.as_str()) {
-        None | Some("false") => Ok(DeployScope::All),
-        Some("true") => Ok(DeployScope::Partial),
-        Some(_) => Err(malformed(
-            "the query parameter 'partial' must be true or false",
-        )),
-    }
+    let flag = |wanted: &str| {
+        let found = pairs.iter().find(|(name, _)| name == wanted);
+        let value = found.map_or(Ok(false), |(_, value)| value.parse());
+        value.map_err(|_| {
+            malformed(format!(
+                "the query parameter '{wanted}' must be true or false"
+            ))
+        })
+    };
+    Ok(Accepted {
+        partial: flag("partial")?,
+        accept_expiry: flag("acceptExpiry")?,
+        accept_unmigrated: flag("acceptUnmigrated")?,
+    })
 }

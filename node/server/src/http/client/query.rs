@@ -49,7 +49,7 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
     let name = call.function()?;
     let mut class = match call.header(&names::READ)? {
         Some(text) => text.parse::<ReadClass>().map_err(malformed)?,
-        None => ReadClass::Local,
+        None => ReadClass::default(),
     };
     let (args, permit) = args::read(&call, body).await?;
     let args = canonical_args(args)?;
@@ -69,7 +69,7 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
         Some(reply) => {
             observer.count(Kind::Query, &name, false, None, Duration::ZERO);
             if observer.has_readers() {
-                log_hit(&call, &name, observer);
+                log_hit(&call, &name, key.caller.clone(), observer);
             }
             reply
         }
@@ -130,7 +130,7 @@ fn is_anonymous_file_access(name: &str, args: &str) -> bool {
         && flower_api::plain::value(args).is_ok_and(|args| args["caller"] == "anonymous")
 }
 
-fn log_hit(call: &Call, function: &str, observer: &Observer) {
+fn log_hit(call: &Call, function: &str, caller: Caller, observer: &Observer) {
     let ended = FinishedCall {
         kind: Kind::Query,
         partition: call.partition.name(),
@@ -140,5 +140,11 @@ fn log_hit(call: &Call, function: &str, observer: &Observer) {
         problem: None,
         cached: true,
     };
-    observer.evaluated(&ended, Report::default());
+    observer.evaluated(
+        &ended,
+        Report {
+            caller,
+            ..Report::default()
+        },
+    );
 }

@@ -84,7 +84,10 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
     }
     let asks = asks(&call, &caller, &wanted.queries, true)?;
     // A client never sees an earlier revision than before, on any node.
-    let class = ReadClass::Session { min: from };
+    let class = match from {
+        Revision(0) => ReadClass::Fresh,
+        min => ReadClass::Session { min },
+    };
     let view = node
         .group
         .reader

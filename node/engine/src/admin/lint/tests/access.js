@@ -1,6 +1,6 @@
 import { action, endpoint, fault, files, mutation, query, t, table } from "@flower/sdk";
 
-table("notes", { owner: t.text(), at: t.int() }, { indexes: { byAt: ["at"] } });
+table("notes", { owner: t.text(), at: t.int(), due: t.int().optional() }, { indexes: { byAt: ["at"], byDue: ["due"] } });
 const photos = files("photos", { maxBytes: 9, read: (caller, file) => file.owner === caller.id });
 const { hasRole } = { hasRole: (role) => (caller) => caller.claims.role === role };
 const isAdmin = hasRole("admin");
@@ -25,7 +25,7 @@ export const remove = mutation({ args: { id }, allow: "users" }, (tx, args) => {
   relay.schedule(tx, { async: false });
 });
 
-export const inline = query({ args: {}, allow: (caller) => hasRole("admin") && caller.id > "a" }, () => 3); // passes: returns a rule
+export const inline = query({ args: {}, allow: (caller) => hasRole("admin") && caller.id > "a" }, () => 3); // passes: this is a rule
 export const hoisted = query({ args: {}, allow: (caller) => (isAdmin ? caller.id > "b" : false) }, () => 4); // passes: isAdmin is a function
 export const helper = mutation({ args: {} }, (tx) => {
   if (tx.now > 0 && isMember) return 5; // passes: isMember is a function
@@ -51,11 +51,11 @@ export const page = endpoint({ path: "/page" }, async (ctx, request) => { // not
 export const relay = action({ args: { async: t.bool() }, allow: "users" }, async (ctx, options) => {
   await ctx.query(shared);
   await ctx.query(own, {}); // note: its rule applies
-  await ctx.query(backend); // refused: has no `allow`
-  await ctx.query(backend, {}, options); // note: has no `allow`
+  await ctx.query(backend); // refused: has no rule
+  await ctx.query(backend, {}, options); // note: has no rule
   await ctx.query(backend, {}, { ...ctx.asService, partition: "a" });
   await ctx.query(shared, {}, { partition: "a" }); // note: must grant
-  await ctx.writeFile(photos, "");
+  await ctx.writeFile(photos, ""); // refused: has no rule
 });
 export const job = action({ internal: true }, (ctx) => ctx.query(backend));
 
@@ -64,4 +64,20 @@ export const ranges = query({}, (db, { from }) => [
   db.notes.byAt.range({ at: { gte: from } }),
   db.notes.byAt.range({ at: {} }), // refused: no range
   db.notes.byAt.range({ at: { ...(from && { gte: from }) } }), // note: no range
+  db.notes.byDue.range({ due: { lt: from } }), // note: rows without due
+  db.notes.byDue.range({ due: { gte: null, lt: from } }),
+  db.notes.byAt.range({ at: { lt: from } }),
 ]);
+
+const { hasRole: hasRole2, logins } = { hasRole, logins: { hasSession: () => false } };
+export const renamed = query({ args: {}, allow: hasRole2("admin") && "users" }, () => 6); // passes: this is a rule
+export const member = query({ args: {}, allow: (caller) => logins.hasSession && caller.id > "c" }, () => 7); // passes: hasSession(caller
+
+export const edit = mutation({ args: { id, at: t.int(), due: t.int().optional() } }, (tx, { id: note, at, due }) => {
+  tx.notes.patch(note, { at, due }); // note: may be undefined
+  tx.notes.patch(note, { due: undefined }); // refused: write null
+  tx.notes.patch(note, { ...(due !== undefined && { due }) });
+  tx.notes.patch(note, { due: due ?? null });
+  return due === null; // note: .nullable()
+});
+export const clear = mutation({ args: { due: t.int().nullable() } }, (_tx, { due }) => due === null);

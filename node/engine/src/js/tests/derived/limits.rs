@@ -277,7 +277,6 @@ fn strict(total: &str, above: &str) -> TestDb {
 fn only_stored_cells_can_reject_a_write() {
     let (always, each) = ("materialize: 'always'", "materialize: { each: owners }");
     for (total, above, read_before, refused) in [
-        ("", "", true, false),
         (always, "", false, false),
         (always, "", true, true),
         (each, "", false, true),

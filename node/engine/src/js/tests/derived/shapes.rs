@@ -383,7 +383,7 @@ export const watch = mutation({}, (tx, { on }) => tx.tops.insert({ on }));
 export const close = mutation({}, (tx, { id, on, leave }) => {
   for (const row of tx.ends.byName.range({ name: on })) tx.ends.patch(row.id, { on: 'a' });
   if (leave === 'row') tx.tops.delete(id);
-  if (leave === 'value') tx.tops.patch(id, { on: undefined });
+  if (leave === 'value') tx.tops.patch(id, { on: null });
 });
 ";
 

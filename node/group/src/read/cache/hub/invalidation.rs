@@ -85,6 +85,27 @@ impl Hub {
         invalidated
     }
 
+    /// Returns the watches whose results the passage of time may have changed.
+    pub fn outdate(&mut self, wall_ms: u64, workers: u32) -> BTreeSet<Number> {
+        let mut invalidated = BTreeSet::new();
+        for query in self.reruns.take_due(wall_ms, workers) {
+            let distinct = self.queries.get(&query).into_iter();
+            for number in distinct.flat_map(|distinct| &distinct.watchers) {
+                if let Some(watch) = self.watches.get_mut(number) {
+                    watch.due.insert(query);
+                    watch.outdated.insert(query);
+                    invalidated.insert(*number);
+                }
+            }
+        }
+        invalidated
+    }
+
+    /// The time at which [`Self::outdate`] next has work, in ms since 1970.
+    pub fn next_rerun_ms(&self) -> Option<u64> {
+        self.reruns.next_ms()
+    }
+
     fn touch(&mut self, query: Id, index: u64, now_ms: u64, invalidated: &mut BTreeSet<Number>) {
         let Some(distinct) = self.queries.get_mut(&query) else {
             return;
@@ -111,6 +132,9 @@ impl Hub {
         let Some(query) = self.ids.get(key).copied() else {
             return;
         };
+        if let Some(validity) = outcome.validity {
+            self.reruns.schedule(query, validity);
+        }
         let marked = self.marked;
         let Some(distinct) = self.queries.get_mut(&query) else {
             return;

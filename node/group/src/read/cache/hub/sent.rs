@@ -104,7 +104,7 @@ impl Hub {
         }
         let distinct = self.queries.get(query);
         let later = distinct.is_some_and(|d| d.touched > at && d.retry_at == 0);
-        if !later {
+        if !later && !watch.outdated.contains(query) {
             watch.due.remove(query);
         }
     }
