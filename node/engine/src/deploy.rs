@@ -27,6 +27,7 @@ pub use batch::{
 };
 pub use compare::{Difference, Impact, compare, compare_with};
 pub use dormant::dormant_after;
+pub(crate) use dormant::dormant_after_rollback;
 pub use duplicates::DuplicateSearch;
 pub use history::previous;
 pub use injected_bugs::InjectedBug;

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { admin } from "../launcher.mjs";
 import { eventually, startDev } from "./dev-cluster.mjs";
 
 const source = (fields = "", version = 1) => `import { mutation, query, t, table } from "@flower/sdk";
@@ -50,6 +51,19 @@ test("the old code does not see added fields, and the next release gets them bac
   // The operator rolls back by deploying the previous source.
   await dev.deploy(source("", 4));
   await all("rows", hidden);
+});
+
+test("a canary that is stopped keeps the fields that it has added", async (t) => {
+  const dev = await startDev(t, source(), { groups: 2 });
+  await dev.flower("partition create acme --group 1");
+  const acme = dev.client.partition("acme");
+  const canaries = (route, body) => admin(dev, `canaries/${route}`, body);
+  await canaries("start", { fence: {}, partitions: ["acme"], source: source(ADDED, 2) });
+  await acme.mutate("add", { name: "tea", note: "green" });
+  await canaries("stop", {});
+  await eventually(async () => assert.deepEqual(await acme.query("rows"), [{ name: "tea" }]));
+  await dev.deploy(source(ADDED, 3));
+  assert.deepEqual(await acme.query("rows"), [{ name: "tea", unit: "piece", note: "green" }]);
 });
 
 test("a rollback does not hide a renamed field", async (t) => {

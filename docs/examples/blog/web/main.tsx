@@ -7,7 +7,7 @@ import { providerSession, testSession } from "./session";
 
 const config = await (await fetch("config.json")).json();
 const session = config.oidc ? await providerSession(config.oidc) : testSession(config.url);
-const client = connect(config.url, { userToken: session.userToken, ordered: true });
+const client = connect(config.url, { userToken: session.userToken });
 
 createRoot(document.getElementById("root") as HTMLElement).render(
   <StrictMode>

@@ -30,7 +30,7 @@ try {
       {!session && <Login hasProvider={config.hasProvider} />}
       {session && !team && <Teams teams={session.teams} />}
       {session && team && (
-        <FlowerProvider client={connect(location.origin, { userToken, ordered: true, partition: team.partition })}>
+        <FlowerProvider client={connect(location.origin, { userToken, partition: team.partition })}>
           <Board team={team} members={session.members} me={session.user.id} />
         </FlowerProvider>
       )}

@@ -26,26 +26,25 @@ pub fn dormant_after(
     let Some(active) = super::current(view)? else {
         return Ok(DormantFields::new());
     };
+    Ok(match super::previous(view)?.as_deref() == Some(hash) {
+        true => dormant_after_rollback(&active, manifest),
+        false => undeclared(active.all_dormant(), manifest),
+    })
+}
+
+/// The fields that become or stay dormant if `manifest` replaces `active` as a rollback.
+pub(crate) fn dormant_after_rollback(active: &Deployment, manifest: &Manifest) -> DormantFields {
     let mut fields = active.all_dormant();
-    if super::previous(view)?.as_deref() == Some(hash) {
-        for (name, table) in active
-            .manifest
-            .tables
-            .iter()
-            .filter(|(name, _)| !is_hidden(name))
-        {
-            for (field, ty) in table.fields.iter().filter(|(_, ty)| ty.required() != ty) {
-                // The values of a renamed field would be missing under its former name.
-                if !table.renamed.contains_key(field) {
-                    fields
-                        .entry(name.clone())
-                        .or_default()
-                        .insert(field.clone(), ty.clone());
-                }
-            }
-        }
+    let tables = active.manifest.tables.iter();
+    for (name, table) in tables.filter(|(name, _)| !is_hidden(name)) {
+        // The values of a renamed field would be missing under its former name.
+        let may_hide = |(field, ty): &&(String, FieldType)| {
+            ty.required() != ty && !table.renamed.contains_key(field)
+        };
+        let added = table.fields.iter().filter(may_hide).cloned();
+        fields.entry(name.clone()).or_default().extend(added);
     }
-    Ok(undeclared(fields, manifest))
+    undeclared(fields, manifest)
 }
 
 /// Leaves out the fields that a manifest declares, and those of tables that it lacks.

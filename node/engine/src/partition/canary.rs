@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use flower_api::manifest::Manifest;
+use flower_api::{features::FeatureLevel, manifest::Manifest};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -12,7 +12,10 @@ use super::{
     command::{Execution, conflict},
     flag::Flag,
 };
-use crate::{CallError, Deployment, Space, View, ViewError, Write, data::partition::Partition};
+use crate::{
+    CallError, Deployment, Space, View, ViewError, Write, data::partition::Partition,
+    data::view::feature_level, deploy,
+};
 
 /// The key of the [`Mark`] in a partition's metadata.
 pub(super) const KEY: &[u8] = b"canary";
@@ -87,10 +90,25 @@ impl Execution<'_> {
         for partition in Flag::Canaries.first(self.view, usize::MAX)? {
             if partition.refusal(self.view)?.is_none() {
                 self.put_mark(&partition, None)?;
+                self.roll_back(&partition)?;
                 List::Outdated.set(&mut self.patch, &partition, true);
             }
         }
         Ok(())
+    }
+
+    /// Deploys the cluster's bundle now if a canary has added fields, which a rollout would not keep.
+    fn roll_back(&mut self, partition: &Partition) -> Result<(), ViewError> {
+        let active = deploy::current(&partition.within(self.view))?;
+        let Some((active, mut target)) = active.zip(self.target()?) else {
+            return Ok(());
+        };
+        target.manifest.dormant = deploy::dormant_after_rollback(&active, &target.manifest);
+        let is_enabled = feature_level(self.view)? >= FeatureLevel::SUPPORTED;
+        match is_enabled && active.hash != target.hash && !target.manifest.dormant.is_empty() {
+            true => self.deploy(partition, &target, None),
+            false => Ok(()),
+        }
     }
 
     /// Whether a rollout must leave the partition alone.
