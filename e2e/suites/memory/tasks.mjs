@@ -69,7 +69,7 @@ async function importTable(context) {
   const tenant = context.plan.tenants[1];
   const names = Array.from({ length: IMPORTED_ROWS }, (_, row) => `imported-${row}`);
   writeFileSync(join(context.cluster.data, "marks.csv"), `name,note\n${names.map((name) => `${name},${name.repeat(15)}\n`).join("")}`);
-  await runCommand(context, "import", "--partition", tenant, "--table", "marks", "marks.csv");
+  await runCommand(context, "import", "--partition", tenant, "--table", "marks", "--append", "marks.csv");
   for (const name of names) context.ledger.record(tenant, "marks", name);
 }
 

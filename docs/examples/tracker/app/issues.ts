@@ -37,7 +37,7 @@ export const setClosed = mutation({ args: { issue, closed: t.bool() }, allow: "u
 );
 
 export const assign = mutation({ args: { issue, member: t.text(255).optional() }, allow: "users", errors }, (tx, { issue, member }) =>
-  tx.issues.patch(requireIssue(tx, issue).id, { assignee: member }),
+  tx.issues.patch(requireIssue(tx, issue).id, { assignee: member ?? null }),
 );
 
 // The schema's `onDelete` rules delete its comments and attachments.
