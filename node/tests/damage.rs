@@ -177,6 +177,8 @@ fn the_only_member_fails_just_the_damaged_reads_and_can_be_salvaged() {
     let new = Node::start(dir.path(), "new", &[]);
     form(std::slice::from_ref(&new), APP);
     let (code, text) = at(&new, &["import", path]);
+    assert!(code == 3 && text.contains("--accept-incomplete"), "{text}");
+    let (code, text) = at(&new, &["import", path, "--accept-incomplete"]);
     assert!(code == 0 && text.contains("salvage export"), "{text}");
     assert_eq!(
         query(&new, "balances", "{}"),

@@ -23,7 +23,7 @@ const subtotal = derived("subtotal", { order: t.id("orders") }, t.int(),
   (db, key) => db.lines.byOrder.range(key).sum((l) => l.qty * l.cents));
 const total = derived("total", { order: t.id("orders") }, t.int(),
   (db, key, get) => { const s = get(subtotal, key); if (s === 0) throw new Error("no lines"); return s + 490; },
-  { materialize: { each: orders }, index: "byValue" });
+  { materialize: { each: orders }, index: "byValue", onError: "store" });
 const spent = derived("spent", { customer: t.text(40) }, t.int(),
   (db, key, get) => db.orders.byCustomer.range(key).sum((o) => get(subtotal, { order: o.id })),
   { materialize: "always" });

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     ids::{ClusterId, GroupId, MemberId, Revision},
-    manifest::Manifest,
+    manifest::{DormantFields, Manifest},
     report::{BuildInfo, ConfigVersion, FailedBuildInfo, Identity},
     wire::Problem,
 };
@@ -183,6 +183,12 @@ pub struct ActiveDeployment {
     pub managed_by: Option<String>,
     /// The bundle's manifest.
     pub manifest: Manifest,
+    /// The fields that rows keep after a rollback, and that the bundle does not see.
+    #[serde(default, skip_serializing_if = "DormantFields::is_empty")]
+    pub dormant: DormantFields,
+    /// The hash of the previous bundle, if deploying it keeps the fields that this one has added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<String>,
     /// The backfill of the next deployment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<BuildInfo>,

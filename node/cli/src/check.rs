@@ -13,7 +13,7 @@ use flower_api::{growth::Growth, manifest::Manifest, partitions::WARNING};
 use flower_engine::{
     Deployment, Isolate,
     admin::lint::{self, LintReport},
-    deploy::{Difference, Impact, Inputs, compare_with},
+    deploy::{Difference, Impact, Inputs, compare_with, stored_manifests},
     jobs, js,
 };
 use flower_runtime::config::CallLimits;
@@ -99,7 +99,7 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
     let found = lint::run(&source, &manifest, &limits.engine())
         .map_err(|why| Failure::here(why.to_string()))?;
     let against = match args.deployed && args.app.is_some() {
-        true => Some(differences(&args.at, &source, &manifest).await?),
+        true => Some(differences(&args.at, &source, &hash, &manifest).await?),
         false => None,
     };
     let report = Report {
@@ -205,14 +205,17 @@ impl Comparison {
 async fn differences(
     at: &AdminTarget,
     source: &str,
+    hash: &str,
     manifest: &Manifest,
 ) -> Result<Comparison, Failure> {
     let (client, at) = at.client()?;
     let running = requests::GetDeployment.send(&client, &at, &()).await?;
     crate::versions::warn_of_edits(&client, &at, source, manifest).await;
-    let (hash, before) = running.map_or((None, Manifest::default()), |running| {
-        (Some(running.hash), running.manifest)
-    });
+    let [before, after] = match &running {
+        Some(running) => stored_manifests(running, hash, manifest),
+        None => [Manifest::default(), manifest.clone()],
+    };
+    let hash = running.map(|running| running.hash);
     let inputs = match before.derived.values().any(|value| value.version.is_some()) {
         true => requests::GetDerivedInputs.send(&client, &at, &()).await?,
         false => Inputs::new(),
@@ -224,7 +227,7 @@ async fn differences(
     Ok(Comparison {
         hash,
         growth,
-        differences: compare_with(&before, manifest, &inputs),
+        differences: compare_with(&before, &after, &inputs),
     })
 }
 

@@ -368,6 +368,8 @@ mod tests {
             revision: flower_api::Revision(1),
             managed_by: None,
             manifest: flower_api::manifest::Manifest::default(),
+            dormant: Default::default(),
+            previous: None,
             build: None,
             failed_build: None,
         };

@@ -26,7 +26,7 @@ pub use batch::{
     BackfillAbort, BackfillBatch, BatchEnd, BatchError, BatchTask, EvaluatedBatch, run_batch,
 };
 pub use compare::{Difference, Impact, compare, compare_with};
-pub use dormant::dormant_after;
+pub use dormant::{dormant_after, stored_manifests};
 pub(crate) use dormant::dormant_after_rollback;
 pub use duplicates::DuplicateSearch;
 pub use history::previous;

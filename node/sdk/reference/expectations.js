@@ -287,7 +287,8 @@ cases["ranges have bounds, order and pages"] = (is) => {
   is(names({}, true), "cbaz");
   is(names({ n: 1 }), "ab");
   is(names({ n: null }), "z");
-  is(names({ n: { lt: 2 } }), "zab");
+  is(names({ n: { lt: 2 } }), "ab");
+  is(names({ n: { gte: null, lt: 2 } }), "zab");
   is(names({ n: { gt: 1 } }), "c");
   is(names({ n: 1, s: { gt: "a" } }), "b");
   is(world.query("names", { where: { s: "a" } }).internal !== undefined, true);

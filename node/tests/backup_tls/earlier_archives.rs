@@ -18,7 +18,7 @@ use super::{
     },
     encryption::{NEW, OLD, is_blocked, needs, strs},
     groups::{Site, bootstrap, register},
-    in_place::{add, now, restore, restore_fails},
+    in_place::{add, assert_rolled_back, now, restore, restore_fails},
     send,
     tenants::{cluster, count, deploy, form},
     tls::write,
@@ -195,7 +195,7 @@ fn a_partition_goes_back_through_restores_but_not_into_another_history() {
         assert_eq!(count(node, "acme"), rows);
     }
     assert_eq!(call_in(node, "acme/q/version", &json!({}), None), 3);
-    assert_eq!(add(node, "acme", Some("last")), last_id, "receipts stay");
+    assert_rolled_back(node, "last");
     assert!(
         add(node, "acme", None).as_str() > last_id.as_str(),
         "ids are not reused"

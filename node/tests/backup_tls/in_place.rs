@@ -26,6 +26,13 @@ pub fn add(node: &Node, partition: &str, key: Option<&str>) -> Value {
     call_in(node, &format!("{partition}/m/add"), &json!({}), key)
 }
 
+/// A retry of a mutation that was rolled back neither runs again nor succeeds.
+pub fn assert_rolled_back(node: &Node, key: &str) {
+    let response = super::send(node, "acme/m/add", &json!({}), Some(key));
+    let problem: Value = serde_json::from_slice(&response.body).unwrap();
+    assert_eq!(problem["code"], "fault:rolled-back");
+}
+
 pub fn restore(site: &Site, node: &Node, flags: &[&str]) -> Value {
     site.run(
         node,
@@ -92,8 +99,7 @@ fn a_partition_is_rolled_back_once_and_the_restore_is_undone() {
         0
     );
     assert_eq!(call_in(node, "acme/m/take", &none, None), 1);
-    // A retry of a mutation that was rolled back does not run again, and ids are not reused.
-    assert_eq!(add(node, "acme", Some("later")), later_id);
+    assert_rolled_back(node, "later");
     assert_ne!(add(node, "acme", None), later_id);
     restore_fails(&site, node, &flags, "has already run");
     assert_eq!(count(node, "acme"), 3);

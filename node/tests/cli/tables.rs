@@ -167,7 +167,7 @@ fn a_conflict_stops_at_its_line_and_the_corrected_file_resumes() {
     node.text(r#"call add {"email":"p1234@example.com"}"#);
     for _ in 0..2 {
         let stop = ["stopped at line 1236, after 1234 rows", "--skip-line 1236"];
-        node.fails("import --table people people.csv", 3, &stop);
+        node.fails("import --table people people.csv --append", 3, &stop);
         assert_eq!(node.rows("people").len(), 1 + 1_234);
     }
     // A change to the part that is already written must not cause duplicates.
@@ -234,7 +234,9 @@ async fn a_finished_import_is_repeated_only_on_request_or_into_an_empty_table() 
         assert_eq!(done["inserted"], inserted, "{done}");
     }
     node.write("other.csv", "text\na\nc\n");
-    assert_eq!(node.json("import --table values other.csv")["inserted"], 2);
+    node.fails("import --table values other.csv", 3, &["--append"]);
+    let appended = node.json("import --table values other.csv --append");
+    assert_eq!(appended["inserted"], 2);
     node.write("values.csv", "text\nx\nb\ny\n");
     node.fails(
         "import --table values values.csv",
@@ -301,7 +303,7 @@ fn an_export_has_no_formulas_and_imports_back_unchanged() {
         json!({ "text": "" }),
     ]);
     node.write("in.json", json!(rows).to_string());
-    node.text("import --table values in.json");
+    node.text("import --table values in.json --accept-guesses");
     let stored = node.rows("values");
     assert_eq!(stored.len(), rows.len());
     for (stored, text) in stored.iter().zip(AWKWARD_TEXTS) {

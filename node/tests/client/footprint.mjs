@@ -32,14 +32,14 @@ await test("cells stay until their version changes", async () => {
     writeFileSync(`${data}/app.js`, application(version, 5));
     const report = await node.flower(`check ${data}/app.js --deployed`);
     assert.equal(/gross will be recomputed: its version changes/.test(report), version === 2, report);
-    await node.flower(`deploy ${data}/app.js`);
+    await node.flower(`deploy ${data}/app.js --keep-cells`);
     assert.deepEqual(await values(), [expected, expected]);
   }
 });
 
 await test("an edit under the same version is reported", async () => {
   writeFileSync(`${data}/app.js`, application(2, 6));
-  for (const command of [["check", "--deployed"], ["deploy"]]) {
+  for (const command of [["check", "--deployed"], ["deploy", "--keep-cells"]]) {
     const args = [...command, `${data}/app.js`, `--admin-url=${node.adminUrl}`, `--admin-token=${secret("admin")}`];
     const { stderr } = await promisify(execFile)(binary, args);
     assert.match(stderr, /derived value gross has changed, but its version is still 2/);

@@ -54,7 +54,7 @@ await test("ordered mutations outlast a token function that throws for a while",
   let failures = 3;
   const userToken = () => (failures-- > 0 ? Promise.reject(new TypeError("Failed to fetch")) : jwt());
   const save = (db, text) => db.mutate("save", { doc: "offline", text });
-  await assert.rejects(save(client(t, { userToken }), "unordered"), { code: "not-sent" });
+  await assert.rejects(save(client(t, { userToken, ordered: false }), "unordered"), { code: "not-sent" });
   const db = client(t, { userToken, ordered: true });
   await Promise.all(["a", "b", "c"].map((text) => save(db, text)));
   await assert.rejects(save(client(t, { userToken: "no JWT", ordered: true }), "d"), /must be a JWT/);

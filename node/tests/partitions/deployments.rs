@@ -59,7 +59,7 @@ fn a_rollback_that_one_partition_rejects_changes_nothing() {
     node.ok("partition create a --group 1");
     let noted = APP.replace(
         "n: t.int() }, { indexes",
-        "n: t.int(), note: t.text().optional() }, { indexes",
+        "n: t.int(), note: t.text() }, { indexes",
     ) + "export const note = mutation((tx) => tx.items.insert({ list: 'x', n: 0, note: 'y' }));";
     cluster.deploy(&noted).unwrap();
     node.call("a", "note", json!({}));

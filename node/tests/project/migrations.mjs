@@ -220,9 +220,11 @@ test("no partition is left behind in silence", async (t) => {
   });
 
   await t.test("removing the migration names it, and declaring it again covers its old rows only", async () => {
-    assert.match(await dev.deploy(app(NAME, "// Counted.")), /warning: migration count has not finished in partition 'acme'/);
+    assert.match(await dev.deploy(app(NAME, "// Counted."), 3), /migration count has not finished in partition 'acme'/);
+    await dev.flower("deploy next.js --accept-unmigrated");
     await fill("acme", 1);
-    assert.match(await dev.deploy(app(NAME, count)), /warning: adds migration count again.*new name/);
+    assert.match(await dev.deploy(app(NAME, count), 3), /migration count has run before.*new name/);
+    await dev.flower("deploy next.js --accept-unmigrated");
     await dev.flower("migrations --wait");
     assert.deepEqual([await runs(dev, "acme"), await runs(dev, "small")], [[1, 1, 0], [1]]);
   });
@@ -238,12 +240,12 @@ test("no partition is left behind in silence", async (t) => {
     await fill("small", 1, 9);
     await dev.deploy(app(NAME, `migration("again", items, ${blockedAt(6)});`));
     await eventually(async () => assert.equal((await dev.json("migrations --partition small", 3))[0].rows, 6));
-    assert.match(await dev.flower("deploy --rollback"), /warning: migration again has not finished in partition 'small'/);
+    assert.match(await dev.flower("deploy --rollback --accept-unmigrated"), /warning: migration again has not finished in partition 'small'/);
     await fill("small", 10, 3);
     const fixed = app(NAME, `migration("again", items, (item) => ${COUNT});`);
     dev.write("dry.js", fixed);
     assert.match(await dev.flower("migrations --dry-run dry.js --partition small"), /again: 4 rows, 4 would change/);
-    assert.match(await dev.deploy(fixed), /warning: adds migration again again/);
+    assert.match(await dev.flower("deploy dry.js --accept-unmigrated"), /adds migration again again/);
     await dev.flower("migrations --wait");
     assert.deepEqual((await runs(dev, "small")).slice(5), [1, 1, 1, 1, 1, 0, 0, 0]);
   });

@@ -22,6 +22,7 @@ test("the old code does not see added fields, and the next release gets them bac
   const all = (name, expected) => Promise.all(clients.map((db) => eventually(async () => assert.deepEqual(await db.query(name), expected))));
 
   assert.match(await dev.deploy(source("", 3), 3), /removes the field 'unit'/, "only a rollback keeps fields");
+  await dev.flower("check app.js --deployed");
   assert.match(await dev.flower("deploy --rollback"), /hides 'note'/);
   await all("version", 1);
   for (const [n, db] of clients.entries()) {
@@ -44,7 +45,8 @@ test("the old code does not see added fields, and the next release gets them bac
     await all("rows", hidden);
   });
 
-  assert.match(await dev.deploy(source("note: t.int().optional()", 5), 3), /changes 'note'/);
+  assert.match(await dev.deploy(source("note: t.int().optional()", 5), 3), /changes 'note'.*a rollback has hidden this field/);
+  assert.match(await dev.flower("check next.js --deployed", 3), /loses data.*changes 'note'/);
   await dev.deploy(source(ADDED, 6));
   await all("rows", [{ name: "chai", unit: "kg", note: "green" }, { name: "rice", unit: "piece" }]);
 

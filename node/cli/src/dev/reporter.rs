@@ -10,6 +10,7 @@ use flower_api::{
     manifest::{FieldType, FunctionKind, Manifest},
     partitions,
     report::BuildInfo,
+    staging::ACCEPT_EXPIRY,
 };
 use serde_json::{Value, json};
 
@@ -108,6 +109,10 @@ impl Reporter {
         for error in problem.iter().flat_map(|problem| &problem.errors) {
             text += &format!("\n  {}", error.detail);
         }
+        text = text.replace(
+            ACCEPT_EXPIRY,
+            "To accept that, run `flower deploy --accept-expiry` with this file",
+        );
         let data = problem.and_then(|problem| problem.data.as_ref());
         let switched = data.is_none_or(|data| data["deployed"] != false);
         text += match before {

@@ -7,6 +7,7 @@
 use std::{collections::BTreeMap, ops::Bound};
 
 use flower_api::{
+    admin::ActiveDeployment,
     manifest::{DormantFields, FieldType, Manifest, Table},
     plain,
 };
@@ -32,10 +33,27 @@ pub fn dormant_after(
     })
 }
 
+/// The manifests before and after deploying the bundle `hash`, with all the fields that rows store.
+#[must_use]
+pub fn stored_manifests(active: &ActiveDeployment, hash: &str, new: &Manifest) -> [Manifest; 2] {
+    let dormant = active.dormant.clone();
+    let after = match active.previous.as_deref() == Some(hash) {
+        true => rolled_back(&active.manifest, dormant, new),
+        false => undeclared(dormant, new),
+    };
+    [
+        as_stored(&active.manifest, &active.dormant),
+        as_stored(new, &after),
+    ]
+}
+
 /// The fields that become or stay dormant if `manifest` replaces `active` as a rollback.
 pub(crate) fn dormant_after_rollback(active: &Deployment, manifest: &Manifest) -> DormantFields {
-    let mut fields = active.all_dormant();
-    let tables = active.manifest.tables.iter();
+    rolled_back(&active.manifest, active.all_dormant(), manifest)
+}
+
+fn rolled_back(active: &Manifest, mut fields: DormantFields, manifest: &Manifest) -> DormantFields {
+    let tables = active.tables.iter();
     for (name, table) in tables.filter(|(name, _)| !is_hidden(name)) {
         // The values of a renamed field would be missing under its former name.
         let may_hide = |(field, ty): &&(String, FieldType)| {
@@ -112,7 +130,9 @@ impl Deployment {
         records.filter_map(move |(of, field, _)| (of == table).then_some(field))
     }
 
-    pub(crate) fn all_dormant(&self) -> DormantFields {
+    /// The dormant fields of all tables.
+    #[must_use]
+    pub fn all_dormant(&self) -> DormantFields {
         let mut all = DormantFields::new();
         for (table, field, json) in self.dormant_records() {
             let ty = serde_json::from_str::<FieldType>(json)

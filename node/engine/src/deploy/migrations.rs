@@ -14,7 +14,6 @@ use flower_api::{
     Revision,
     manifest::Manifest,
     migrations::{Migration, Progress},
-    partitions::WARNING,
 };
 
 use super::{Deployment, record::damaged, walk};
@@ -108,10 +107,9 @@ pub(super) fn changes(
     let mut lines = Vec::new();
     for Migration { name, table } in only_in(new, old) {
         lines.push(match resumed(view, name)? {
-            Some(_) => format!(
-                "{WARNING}adds migration {name} again, which runs only where it had not finished; \
-                 rows written since its removal need a migration with a new name"
-            ),
+            Some(_) => {
+                format!("adds migration {name} again, which runs only where it had not finished")
+            }
             None => format!("runs migration {name} on {table}; follow it with `flower migrations`"),
         });
     }

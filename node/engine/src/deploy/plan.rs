@@ -367,7 +367,12 @@ impl<'a> Planner<'a> {
                         .retain(|name, _| !name.starts_with(&format!("{table}.")));
                 }
             }
-            Change::Breaks { table, what } => {
+            Change::Breaks { table, mut what } => {
+                let is_named = |field: &str| what.contains(&format!("'{field}'"));
+                if (self.before.iter()).any(|old| old.dormant(&table).any(is_named)) {
+                    what += " (a rollback has hidden this field; to change its values, deploy its \
+                             former declaration first)";
+                }
                 self.changes.push(format!("{}: {what}", label(&table)));
                 self.must_fit(table, what);
             }

@@ -246,9 +246,9 @@ pub(super) fn stopped(
             JsOutcome::Error(json) => ThrownError::of(&json).stack,
             JsOutcome::Broken(why) => {
                 let place = why
-                    .split_once(" (")
+                    .rsplit_once(" (at ")
                     .and_then(|(_, rest)| rest.strip_suffix(')'));
-                place.map_or_default(|place| format!("    {place}"))
+                place.map_or_default(|place| format!("    at {place}"))
             }
             JsOutcome::Result(_) | JsOutcome::Fault(_) => String::new(),
         };

@@ -316,7 +316,13 @@ impl Engine {
                     JsOutcome::Error(error)
                 }
                 (Ok(outcome), _) => outcome,
-                (Err(error), _) => JsOutcome::Broken(why(&ctx, &error)),
+                (Err(error), _) => {
+                    if self.meter.stopped().is_some() {
+                        // Reading the exception's stack is a call, which would be interrupted too.
+                        PollCounter::FULL.set(&ctx);
+                    }
+                    JsOutcome::Broken(why(&ctx, &error))
+                }
             }
         })
     }

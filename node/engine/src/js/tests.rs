@@ -132,6 +132,10 @@ impl TestDb {
 
     fn with_thrown(&self, mut problem: Problem) -> Problem {
         if let Some(thrown) = self.isolate.thrown() {
+            if problem.code == "budget" {
+                assert!(thrown.starts_with(&problem.detail), "{thrown}");
+                return problem;
+            }
             assert_eq!(problem.code, "internal");
             assert!(
                 problem.detail.contains("search the node's log"),

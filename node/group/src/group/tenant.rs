@@ -6,6 +6,7 @@ use std::sync::Arc;
 use flower_api::{
     Revision,
     admin::ActiveDeployment,
+    features::FeatureLevel,
     report::{BuildInfo, FailedBuildInfo},
     wire::{Problem, ReadClass},
 };
@@ -50,17 +51,21 @@ impl<'a> Tenant<'a> {
     /// The active deployment, as this node has applied it.
     pub fn active_deployment(&self) -> Result<Option<ActiveDeployment>, Box<Problem>> {
         let view = self.partition.view(self.group.consensus.view());
+        let keeps_fields = self.group.level()? >= FeatureLevel::SUPPORTED;
         let read = || {
             let Some((hash, revision, managed_by)) = deploy::active(&*view)? else {
                 return Ok(None);
             };
             let loaded = deploy::load(&*view, &hash)?;
+            let previous = deploy::previous(&*view)?.filter(|_| keeps_fields);
             let (build, failed_build) = builds(&*view)?;
             Ok(loaded.map(|loaded| ActiveDeployment {
                 hash,
                 revision,
                 managed_by,
                 manifest: loaded.manifest.clone(),
+                dormant: loaded.all_dormant(),
+                previous,
                 build,
                 failed_build,
             }))

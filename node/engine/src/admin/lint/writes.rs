@@ -51,6 +51,15 @@ fn patched_fields(outline: &Outline, at: usize) -> Vec<Span> {
     }
 }
 
+/// Whether the call of `patch` at `at` writes the rest of the handler's arguments.
+fn patches_rest(outline: &Outline, function: &Span, at: usize) -> bool {
+    is(&outline.tokens, at, &[".", "patch", "("])
+        && let [_, changes] = &outline.items(at + 2)[..]
+        && changes.len() == 1
+        && let rest = [".", ".", ".", outline.text(changes.start), "}", ")"]
+        && (function.start..at).any(|at| is(&outline.tokens, at, &rest))
+}
+
 /// Whether the options before a handler declare any argument as nullable.
 fn may_be_nullable(outline: &Outline, function: &Span) -> bool {
     let head = (0..function.start).rev();
@@ -73,10 +82,18 @@ fn optional_argument(
         let value = outline.text(field.end - 1);
         let is_plain = field.len() == 1 || [":", "."].contains(&outline.text(field.end - 2));
         if is_plain && optional.contains(&value) && outline.text(field.start) != "." {
-            let why =
-                "may be undefined, which patch() refuses; leave it out then, or write ?? null";
+            let why = "may be undefined, which patch() refuses; pass only the arguments that are \
+                       present, as in ({ id, ...changes }) => patch(id, changes)";
             findings.note(field.start, format!("{value} {why}"));
         }
+    }
+    if !optional.is_empty()
+        && patches_rest(outline, function, at)
+        && !may_be_nullable(outline, function)
+    {
+        let why = "null counts as absent, so callers cannot clear these fields; to let them, \
+                   declare the arguments with t.partial() or .nullable()";
+        findings.note(at, why.to_owned());
     }
     let name = outline.text(at);
     let compares = |op| is(&outline.tokens, at + 1, &[op, "=", "=", "null"]);

@@ -46,11 +46,11 @@ impl PartitionSample {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct MigrationSurvey {
     removed: Vec<Migration>,
-    /// Those that are new to `_`.
+    /// Those that the active bundle of `_` lacks.
     added: Vec<String>,
     /// By removed migration, where it has not finished.
     unfinished: BTreeMap<String, PartitionSample>,
-    /// By added migration, where a canary or an import has run it before, and other code since.
+    /// By added migration, where it has run before, and other code since.
     interrupted: BTreeMap<String, PartitionSample>,
 }
 
@@ -71,7 +71,7 @@ impl MigrationSurvey {
             .removed
             .retain(|one| !is_rename(&one.name) && !declares(new, &one.name));
         for Migration { name, .. } in &new.migrations {
-            if !is_rename(name) && !declares(&old.manifest, name) && read(root, name)?.is_none() {
+            if !is_rename(name) && !declares(&old.manifest, name) {
                 survey.added.push(name.clone());
             }
         }

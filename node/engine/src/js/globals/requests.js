@@ -39,7 +39,9 @@
 
   actions.guarded = guarded;
   actions.isWaiting = () => waiting.size > Number(waiting.has(disconnection));
-  actions.onDisconnect = (run) => void (disconnection = send({ op: "disconnect" }, run));
+  actions.onDisconnect = (run) => {
+    disconnection = send({ op: "disconnect" }, run);
+  };
   actions.open = (onError) => {
     actions.startedAt = Date.now();
     fail = onError;

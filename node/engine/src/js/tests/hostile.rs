@@ -672,7 +672,7 @@ fn prototype_tampering_has_no_effect() {
     for (body, expected) in [
         (
             "return Object.keys(tx)",
-            json!(["now", "get", "random", "uuid"]),
+            json!(["now", "get", "hasPassed", "random", "uuid"]),
         ),
         ("return tx.constructor", json!(null)),
         ("return tx.__proto__", json!(null)),

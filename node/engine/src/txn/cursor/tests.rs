@@ -204,6 +204,7 @@ impl RangeSpec {
             _ => order.is_le(),
         };
         let id = self.id(rows);
+        let has_null_bound = self.ops.iter().any(|(_, bound)| bound.is_null());
         found.retain(|(row_id, row)| {
             let equal = fields.iter().zip(&self.equal);
             let mut equal = equal.map(|(f, v)| compare(&row[*f], v));
@@ -211,6 +212,8 @@ impl RangeSpec {
                 .ops
                 .iter()
                 .all(|(op, bound)| match fields.get(self.equal.len()) {
+                    // An absent value is within no bound but `null` itself.
+                    Some(field) if row[*field].is_null() && !has_null_bound => false,
                     Some(field) => fits(op, compare(&row[*field], bound)),
                     None => fits(op, row_id.as_str().cmp(&id)),
                 });

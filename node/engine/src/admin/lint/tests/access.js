@@ -80,4 +80,8 @@ export const edit = mutation({ args: { id, at: t.int(), due: t.int().optional() 
   tx.notes.patch(note, { due: due ?? null });
   return due === null; // note: .nullable()
 });
+export const some = mutation({ args: { id, due: t.int().optional() } }, (tx, { id: note, ...changes }) => {
+  tx.notes.patch(note, changes); // note: cannot clear
+});
+export const any = mutation({ args: { id, due: t.int().nullable() } }, (tx, { id: note, ...changes }) => tx.notes.patch(note, changes));
 export const clear = mutation({ args: { due: t.int().nullable() } }, (_tx, { due }) => due === null);

@@ -276,7 +276,8 @@ fn existing_errors_do_not_block_a_deployment() {
         "return s < 5000",
         "if (s > 4000) throw new Error('dear'); return s < 5000",
     );
-    let mut db = TestDb::deployed(&failing);
+    let storing = failing.replace("index: 'byValue'", "index: 'byValue', onError: 'store'");
+    let mut db = TestDb::deployed(&storing);
     let order = db.mutate("place", json!({ "customer": "ann", "lines": [4500] }));
     assert!(db.begin(&format!("{failing}\n// again")));
     assert_eq!(db.backfill(10), BatchEnd::Active);

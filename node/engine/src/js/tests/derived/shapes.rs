@@ -22,7 +22,7 @@ const value = derived('value', { name: t.text() }, t.number().optional(), (db, {
       : part === '' || !isNaN(part) ? Number(part) : get(value, { name: part }) ?? 0;
   }
   return sum;
-}, { materialize: 'always', index: 'byValue' });
+}, { materialize: 'always', index: 'byValue', onError: 'store' });
 const tried = (get, name) => { try { return get(value, { name }) ?? 0 } catch { return -1 } };
 export const set = mutation({}, (tx, cells) => {
   for (const name of Object.keys(cells)) {
