@@ -60,6 +60,16 @@ spec:
                 description: The application to deploy. If absent, deploy with `flower deploy`.
                 nullable: true
                 properties:
+                  acceptExpiry:
+                    description: |-
+                      Deploys a bundle whose `expires` deletes existing rows at once. By default, such a bundle is
+                      rejected. Remove it again afterwards.
+                    type: boolean
+                  acceptUnmigrated:
+                    description: |-
+                      Deploys a bundle that stops an unfinished migration, or adds one that would skip rows. By
+                      default, such a bundle is rejected. Remove it again afterwards.
+                    type: boolean
                   allowPartial:
                     description: |-
                       Deploys a bundle although the rows of some partitions do not fit it. Those partitions keep
@@ -185,11 +195,6 @@ spec:
                     description: |-
                       Deploys a bundle at once, whatever its indexes and derived values are predicted to take. By
                       default, a bundle waits for volumes that are growing, and one that clearly cannot fit is held.
-                    type: boolean
-                  refuseExpiry:
-                    description: |-
-                      Rejects a bundle whose `expires` would delete existing rows at once. By default, such a
-                      bundle is deployed, with a warning event.
                     type: boolean
                 required:
                 - bundle

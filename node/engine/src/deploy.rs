@@ -26,8 +26,8 @@ pub use batch::{
     BackfillAbort, BackfillBatch, BatchEnd, BatchError, BatchTask, EvaluatedBatch, run_batch,
 };
 pub use compare::{Difference, Impact, compare, compare_with};
-pub use dormant::{dormant_after, stored_manifests};
 pub(crate) use dormant::dormant_after_rollback;
+pub use dormant::{dormant_after, stored_manifests};
 pub use duplicates::DuplicateSearch;
 pub use history::previous;
 pub use injected_bugs::InjectedBug;

@@ -98,7 +98,8 @@ test("tables of two groups", async (t) => {
     await post("p/copy/import", `${JSON.stringify({ fence: {}, import: "0".repeat(64), step: { begin: JSON.parse(header).header } })}\n${bundle}\n`);
 
     const out = workspace(t);
-    const printed = await dev.flower(command(out));
+    assert.match(await dev.flower(command(out), 3), /nothing was exported.*--accept-incomplete/);
+    const printed = await dev.flower(`${command(out)} --accept-incomplete`);
     for (const warning of [/\(a, b.*migration stuck has not/, /\(b\): another bundle/, /\(bare\): table notes is not/, /\(copy\): an import/]) {
       assert.match(printed, warning);
     }

@@ -73,7 +73,8 @@ test("restores and imports report expired rows, and a restore can hold them", as
   await shop.kill();
   shop.start({ FLOWER_HOLD_JOBS: "false" });
   await shop.ready();
-  await shop.deploy(app("made"));
+  shop.write("made.js", app("made"));
+  await shop.flower("deploy made.js --accept-expiry");
   await shrinksTo(acme, 0);
   await shop.archived();
 

@@ -19,7 +19,7 @@ const count = (db, key) => {
 derived("named", { name: t.text() }, t.int(), count, { materialize: "always", onError: "reject" });
 
 export const insert = mutation({ args: { table: t.text(), rows: t.list(t.json()) } }, (tx, { table, rows }) => rows.map((row) => tx[table].insert(row)));
-export const change = mutation({ args: { id: t.text(), until: t.time().optional() } }, (tx, { id, until }) => tx.sessions.patch(id, { until }));
+export const change = mutation({ args: { id: t.text(), until: t.time().optional() } }, (tx, { id, until }) => tx.sessions.patch(id, { until: until ?? null }));
 export const clear = mutation({ args: { table: t.text() } }, (tx, { table }) => tx[table].all().forEach(({ id }) => tx[table].delete(id)));
 export const track = mutation({ args: { name: t.text() } }, (tx, key) => tx.named.get(key));
 export const named = query({ args: { name: t.text() } }, (db, key) => db.named.get(key));

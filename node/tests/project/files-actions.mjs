@@ -29,9 +29,9 @@ export const invert = action({ ...long, args: { id: t.text() } }, async (ctx, { 
   return ctx.writeFile(blobs, (await ctx.readFile(blobs, id, { range: { end: 100000 } })).body.pipeThrough(inverted));
 });
 export const box = endpoint({ ...long, maxBodyBytes: 32 << 20 }, async (ctx, request) => {
-  if (request.method === "POST") return new Response(await ctx.writeFile(blobs, request));
+  if (request.method === "POST") return new Response(await ctx.asService.writeFile(blobs, request));
   const id = new URL(request.url).searchParams.get("id");
-  return (await ctx.readFile(blobs, id, { range: request.headers.get("range") })) ?? new Response("none", { status: 404 });
+  return (await ctx.asService.readFile(blobs, id, { range: request.headers.get("range") })) ?? new Response("none", { status: 404 });
 });
 export const small = action(async (ctx) => {
   const ids = await Promise.all(["é", new Uint8Array([65]), new File(["b"], "b.csv", { type: "text/csv" }), ""].map((body) => ctx.writeFile(blobs, body)));

@@ -309,7 +309,7 @@ await test("files in two groups", async (t) => {
     assert.match(await dev.deploy(plain, 3), /blobs/);
     assert.match(await dev.deploy(APP.replace('expires: "until"', 'expires: "createdAt"'), 3), /as soon as they are created/);
     dev.write("rows.csv", "name,type,size,sha256,createdAt,__object\na,a/b,0,0,1800000000000,x\n");
-    assert.match(await dev.flower("import --table blobs rows.csv", 3), /created by an upload/);
+    assert.match(await dev.flower("import --table blobs rows.csv --append", 3), /created by an upload/);
     assert.match(await dev.deploy(APP.replace("2 ** 31", "2 ** 40"), 3), /maxBytes/);
     assert.match(await dev.deploy(APP.replace('read: "anyone"', "read: async () => true"), 3), /synchronous/);
   });

@@ -56,7 +56,7 @@ export const write = mutation({ args: _, returns: _, errors: _, allow: _, intern
   const row: RowOf<typeof items> = tx.items.get(second) ?? fault.throw("missing", _);
   tx.items.replace(second, { ...row, n: 8 });
   tx.items.patch(second, { ...row, n: 9 });
-  tx.items.patch(second, { note: null, place: _ });
+  tx.items.patch(second, { note: null, place: null });
   tx.items.patch(first, { n: _, tags: null });
   return [first, second];
 });

@@ -54,7 +54,7 @@ await test("an import", async (t) => {
     });
   }
 
-  await t.test("resumes as advised without its receipts, and any other run warns", async () => {
+  await t.test("resumes as advised without its receipts, and any other run is refused", async () => {
     const { flags } = await stop("friday", "d.csv", csv(NUMBERS), "");
     await dev.flower("partition create monday");
     const command = `import --table items ${folder}/d.csv --partition monday`;
@@ -62,9 +62,10 @@ await test("an import", async (t) => {
     // The same rows without receipts, as after a day.
     const writes = (await stored("friday")).map((n) => ({ op: "insert", row: { n } }));
     await fetch(`${dev.adminUrl}/v1/admin/call/v1/p/monday/m/__tables.write`, { method: "POST", body: JSON.stringify({ table: "items", writes }) });
-    assert.match(await dev.flower(`${command} ${flags}`), /warning: the receipts of the stopped import have expired/);
+    assert.match(await dev.flower(`${command} ${flags}`, 3), /the receipts of the stopped import have expired.*--append/);
+    await dev.flower(`${command} ${flags} --append`);
     assert.deepEqual(await stored("monday"), NUMBERS);
-    assert.match(await dev.flower(command), /warning: items already has rows/);
+    assert.match(await dev.flower(command, 3), /items already has rows/);
     assert.match(await dev.flower(`${command} --from-item 2`, 1), /needs a JSON array/);
     assert.match(await dev.flower(`${command} --from-line 2 --after-batch 1-2-3`, 2), /the stopped import has printed/);
   });

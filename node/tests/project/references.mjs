@@ -22,8 +22,8 @@ test("references follow their rows to the new ids", async (t) => {
   assert.deepEqual(await dev.client.query("links"), [["issue 1500", "issue 2", "issue 1"], ["issue 3"]]);
 
   await dev.flower("export --table comments comments.csv");
-  const warned = await dev.flower("import --table comments comments.csv --dry-run");
-  assert.match(warned, /warning: 'issue' refers to rows of issues .* --save-ids FILE, and pass --map-ids issues=FILE/);
+  const warned = await dev.flower("import --table comments comments.csv --dry-run", 1);
+  assert.match(warned, /'issue' refers to rows of issues .* --save-ids FILE, and pass --map-ids issues=FILE/);
 
   dev.write("orphan.csv", "issue\n1501\n");
   dev.write("twice.csv", "id,title\n1,a\n1,b\n,c\n");

@@ -78,7 +78,7 @@ async fn a_deployment_keeps_versioned_values_and_repeats_no_migration() {
     let app = dir.path().join("app.js");
     let deploy = |source: &str| {
         std::fs::write(&app, source).unwrap();
-        admin(&node, &["deploy", app.to_str().unwrap()]);
+        admin(&node, &["deploy", app.to_str().unwrap(), "--keep-cells"]);
         admin(&node, &["migrations", "--wait"]);
     };
     deploy(&source);

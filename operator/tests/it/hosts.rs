@@ -72,7 +72,7 @@ async fn a_pod_that_outgrows_its_node_restarts_only_if_it_can_move() {
         };
         assert_eq!(
             Vec::from_iter(effects.iter().map(|effect| effect.kind)),
-            vec![expected; replicas]
+            [vec![expected; replicas], vec![EffectKind::Info]].concat()
         );
         env.run(5).await;
         assert_eq!(env.uids("pods") == pods, is_kept, "{topology}");

@@ -135,7 +135,7 @@ async fn a_tag_above_0_6_0_reaches_no_pod_until_all_have_stopped() {
     let mut env = running(OLD, json!({})).await;
     let effects = planned(&env, |spec| spec["image"] = json!(NEW));
     assert!(
-        matches!(&effects[..], [(EffectKind::Refused, why)] if why.contains(NEW)),
+        matches!(&effects[..], [(EffectKind::Refused, why), (EffectKind::Info, _)] if why.contains(NEW)),
         "{effects:?}"
     );
     assert_untouched(&mut env).await;
@@ -182,7 +182,7 @@ async fn a_removed_variable_keeps_a_new_image_from_the_pods() {
             spec["pod"]["labels"] = json!({ "team": "shop" });
         });
         assert!(
-            matches!(&effects[..], [(EffectKind::Refused, why)] if why.contains(REMOVED)),
+            matches!(&effects[..], [(EffectKind::Refused, why), (EffectKind::Info, _)] if why.contains(REMOVED)),
             "{effects:?}"
         );
         assert_untouched(&mut env).await;

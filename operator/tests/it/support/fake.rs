@@ -91,13 +91,15 @@ fn unreachable(at: &Endpoint) -> AdminError {
 
 #[async_trait]
 impl AdminTransport for Fake {
-    /// The partition routes are unreachable.
+    /// No rows expire, and the partition routes are unreachable.
     async fn exchange(
         &self,
         at: &Endpoint,
         request: AdminRequest,
     ) -> Result<AdminResponse, AdminError> {
+        let nothing_expires = |_: &_| Ok(Default::default());
         self.serve(at, &request)
+            .or_else(|| route::<requests::CountExpired>(&request, nothing_expires))
             .unwrap_or_else(|| Err(unreachable(at)))
     }
 }

@@ -42,22 +42,26 @@ fn is_optional(ty: &FieldType) -> bool {
     matches!(ty, FieldType::Optional { .. })
 }
 
+/// The second argument of the call of `patch` at `at`.
+fn changes(outline: &Outline, at: usize) -> Option<Span> {
+    let arguments = is(&outline.tokens, at, &[".", "patch", "("]).then(|| outline.items(at + 2));
+    let [_, changes] = <[Span; 2]>::try_from(arguments?).ok()?;
+    Some(changes)
+}
+
 /// The fields that the call of `patch` at `at` writes out.
 fn patched_fields(outline: &Outline, at: usize) -> Vec<Span> {
-    let arguments = is(&outline.tokens, at, &[".", "patch", "("]).then(|| outline.items(at + 2));
-    match arguments.as_deref() {
-        Some([_, changes]) if outline.text(changes.start) == "{" => outline.items(changes.start),
-        _ => Vec::new(),
-    }
+    let literal = changes(outline, at).filter(|changes| outline.text(changes.start) == "{");
+    literal.map_or_default(|changes| outline.items(changes.start))
 }
 
 /// Whether the call of `patch` at `at` writes the rest of the handler's arguments.
 fn patches_rest(outline: &Outline, function: &Span, at: usize) -> bool {
-    is(&outline.tokens, at, &[".", "patch", "("])
-        && let [_, changes] = &outline.items(at + 2)[..]
-        && changes.len() == 1
-        && let rest = [".", ".", ".", outline.text(changes.start), "}", ")"]
-        && (function.start..at).any(|at| is(&outline.tokens, at, &rest))
+    let Some(changes) = changes(outline, at).filter(|changes| changes.len() == 1) else {
+        return false;
+    };
+    let rest = [".", ".", ".", outline.text(changes.start), "}", ")"];
+    (function.start..at).any(|at| is(&outline.tokens, at, &rest))
 }
 
 /// Whether the options before a handler declare any argument as nullable.

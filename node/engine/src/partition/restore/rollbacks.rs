@@ -123,7 +123,8 @@ impl Rollbacks {
     /// Presents a receipt as a failure if its call was rolled back.
     pub fn revise(&self, receipt: &mut Receipt) {
         if self.covers(receipt.revision) {
-            let detail = "a restore of the partition has rolled this call back; to repeat it, use a new key";
+            let detail =
+                "a restore of the partition has rolled this call back; to repeat it, use a new key";
             let problem = errors::ROLLED_BACK.problem(detail);
             receipt.ended = Ended::Fault(Box::new(problem));
         }
