@@ -62,7 +62,7 @@ export const getBriefly = action({ timeoutMs: 1_000 }, request);
 
 export const deliver = action({ args, internal: true, attempts: 3, backoffMs: 10 }, async (ctx, { tag }) => {
   const { id, attempt } = ctx.job;
-  const row = await ctx.mutation(mark, { tag, attempt });
+  const row = await ctx.mutation(mark, { tag, attempt: await ctx.step("first", () => attempt) });
   const response = await fetch(`${service.get(ctx)}/${tag}`, { method: "POST", body: JSON.stringify({ id, attempt, row }) });
   if (!response.ok) throw new Error(`status ${response.status} with the key ${apiKey.get(ctx)}`);
   for (const key of ["a", "b"]) await ctx.mutation(mark, { tag: `${tag} done`, attempt }, { key });

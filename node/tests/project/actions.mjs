@@ -55,7 +55,8 @@ await test("one node", async (t) => {
     for (const n of [1, 1, 2]) await assert.rejects(db.action("passGate", { n }), { code: "fault:closed" });
     await db.mutate("mark", { tag: "open" });
     const id = await db.action("passGate", { n: 1 });
-    for (const n of [1, 3]) assert.equal(await db.action("passGate", { n }), id);
+    assert.equal(await db.action("passGate", { n: 1 }), id);
+    await assert.rejects(db.action("passGate", { n: 3 }), { code: "different-arguments" });
     assert.equal((await db.query("marks", { tag: "passed" })).length, 1);
   });
 

@@ -114,7 +114,8 @@ test("existing, restored, imported and moved rows expire, even over a quota", as
   await dev.flower("partition quota acme --stored-bytes 1");
   await assert.rejects(insert("acme", { name: "more" }), { code: "storage-quota-exceeded" });
 
-  assert.match(await dev.deploy(app()), /deletes its rows once 'until' has passed/);
+  dev.write("next.js", app());
+  assert.match(await dev.flower("deploy next.js --accept-expiry"), /deletes its rows once 'until' has passed/);
   await onlyKept("_");
   await onlyKept("acme");
 
@@ -124,7 +125,7 @@ test("existing, restored, imported and moved rows expire, even over a quota", as
   await onlyKept("acme");
 
   await dev.flower("partition create copy --for-import");
-  await dev.flower("import acme.ndjson --partition copy");
+  await dev.flower("import acme.ndjson --partition copy --accept-expiry");
   await onlyKept("copy");
 
   // The lock keeps an expired row through the move.
@@ -147,9 +148,9 @@ test("a new expiry is reported as a loss, and waits for migrations, also in an i
     migration("later", "sessions", ({ name }) => (name === "kept" ? { until: 4e12 } : undefined));`;
   dev.write("next.js", next);
   assert.match(await dev.flower("check next.js --deployed", 3), /loses data.*deletes its rows once 'until' has passed/);
-  await dev.deploy(next);
+  await dev.flower("deploy next.js --accept-expiry");
   await dev.flower("partition create copy --for-import");
-  await dev.flower("import old.ndjson --partition copy");
+  await dev.flower("import old.ndjson --partition copy --accept-expiry");
   for (const name of ["old", "copy"]) {
     const names = () => dev.client.partition(name).query("names", {}, { read: "fresh" });
     await eventually(async () => assert.ok(!(await names()).includes("due")));

@@ -57,7 +57,7 @@ export const write = mutation({ args: _, returns: _, errors: _, allow: _, intern
   tx.items.replace(second, { ...row, n: 8 });
   tx.items.patch(second, { ...row, n: 9 });
   tx.items.patch(second, { note: null, place: null });
-  tx.items.patch(first, { n: _, tags: null });
+  tx.items.patch(first, { n: null, tags: null });
   return [first, second];
 });
 
