@@ -179,7 +179,7 @@ fn the_only_member_fails_just_the_damaged_reads_and_can_be_salvaged() {
     let (code, text) = at(&new, &["import", path]);
     assert!(code == 3 && text.contains("--accept-incomplete"), "{text}");
     let (code, text) = at(&new, &["import", path, "--accept-incomplete"]);
-    assert!(code == 0 && text.contains("salvage export"), "{text}");
+    assert!(code == 0 && text.contains("imported"), "{text}");
     assert_eq!(
         query(&new, "balances", "{}"),
         serde_json::json!([1_000_000, 7])

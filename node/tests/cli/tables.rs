@@ -326,7 +326,7 @@ fn an_export_has_no_formulas_and_imports_back_unchanged() {
         assert!(!formula || cell.parse::<f64>().is_ok(), "{cell}");
     }
     node.text("partition create copy");
-    node.text("import --table values out.csv --partition copy");
+    node.text("import --table values out.csv --partition copy --accept-guesses");
     assert_eq!(node.rows("values --partition copy"), stored);
     assert!(
         node.text("export --table values -")

@@ -29,9 +29,9 @@ export const invert = action({ ...long, args: { id: t.text() } }, async (ctx, { 
   return ctx.writeFile(blobs, (await ctx.readFile(blobs, id, { range: { end: 100000 } })).body.pipeThrough(inverted));
 });
 export const box = endpoint({ ...long, maxBodyBytes: 32 << 20 }, async (ctx, request) => {
-  if (request.method === "POST") return new Response(await ctx.asService.writeFile(blobs, request));
+  if (request.method === "POST") return new Response(await ctx.writeFile(blobs, request, ctx.asService));
   const id = new URL(request.url).searchParams.get("id");
-  return (await ctx.asService.readFile(blobs, id, { range: request.headers.get("range") })) ?? new Response("none", { status: 404 });
+  return (await ctx.readFile(blobs, id, { ...ctx.asService, range: request.headers.get("range") })) ?? new Response("none", { status: 404 });
 });
 export const small = action(async (ctx) => {
   const ids = await Promise.all(["é", new Uint8Array([65]), new File(["b"], "b.csv", { type: "text/csv" }), ""].map((body) => ctx.writeFile(blobs, body)));
@@ -89,7 +89,9 @@ await test("actions and files", async (t) => {
 
   await t.test("and between an endpoint and the store", async () => {
     const url = `${dev.url}/v1/p/far/http/box`;
-    const id = await (await fetch(url, { method: "POST", body: LARGE, headers: { "content-type": "text/html" } })).text();
+    const posted = await fetch(url, { method: "POST", body: LARGE, headers: { "content-type": "text/html" } });
+    const id = await posted.text();
+    assert.equal(posted.status, 200, id);
     const response = await fetch(`${url}?id=${id}`);
     assert.equal(response.headers.get("content-type"), "application/octet-stream");
     assert.ok((await bytesOf(response)).equals(LARGE));

@@ -67,6 +67,27 @@ async fn members_are_replaced_one_at_a_time_and_the_leader_last() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_scale_down_keeps_the_last_copy_when_the_claim_that_stays_is_deleted() {
+    for delay in 0..12 {
+        let mut env = cluster("1Gi rigid").await;
+        let claims = env.uids(CLAIMS);
+        env.edit(|spec| spec["replicas"] = json!(1));
+        env.run(delay).await;
+        let (voters, copies) = (env.voters(), env.uids(CLAIMS));
+        env.change(&claim(0), |claim| {
+            claim["metadata"]["deletionTimestamp"] = json!("2026-01-02T03:04:07Z");
+        });
+        env.run(40).await;
+        if voters.len() == 3 {
+            assert!(env.is("Ready") && env.voters() == [0], "after {delay}");
+            assert!(matches!(&env.uids(CLAIMS)[..], [new] if !claims.contains(new)));
+        } else {
+            assert_eq!(env.uids(CLAIMS), copies, "after {delay}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_unsafe_replacement_holds_and_can_be_reverted() {
     let nothing: fn(&TestEnv) = |_| {};
     for (wanted, prepare, why) in [

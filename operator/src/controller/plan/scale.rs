@@ -81,6 +81,9 @@ pub(super) fn next_removal(
             ),
         )));
     }
+    if let Some(hold) = lasting_claims(facts) {
+        return Err(Verdict::Wait(hold));
+    }
     if view.leader_ordinal >= replicas {
         let why = "the leader's pod is being removed";
         return Err(transfer(facts, view, why, |to| to < replicas));
@@ -95,6 +98,17 @@ pub(super) fn next_removal(
         )));
     }
     Ok((ordinal, member))
+}
+
+/// A hold while a pod that stays is about to lose its volume. The surplus volumes may then be the only
+/// ones that last.
+pub(super) fn lasting_claims(facts: Facts<'_>) -> Option<Hold> {
+    let ordinal = (0..facts.cluster.replicas).find(|at| super::rollout::claim_goes(facts, *at))?;
+    let message = format!(
+        "claim {} was deleted, so scaling down waits until its replacement has the data",
+        facts.claim(ordinal)
+    );
+    Some(Hold::new(Reason::Scaling, message))
 }
 
 /// Transfers leadership to the voter with the least lag among the ordinals that `may` accepts,

@@ -121,6 +121,9 @@ pub fn leftovers(facts: Facts<'_>, view: &RaftView) -> Verdict {
     let Some((ordinal, claim)) = leftover else {
         return Verdict::Pass;
     };
+    if let Some(hold) = super::scale::lasting_claims(facts) {
+        return Verdict::Wait(hold);
+    }
     // Until the StatefulSet is scaled down, it would recreate the pods and their claims.
     if observed
         .statefulset_replicas()
