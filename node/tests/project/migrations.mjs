@@ -103,14 +103,14 @@ test("migrations in four partitions of two groups", async (t) => {
     await dev.deploy(app(TITLE));
     await dev.flower("partition create late --group 1");
     await dev.client.partition("late").mutate("fill", { from: 0, count: 1 });
-    await dev.deploy(
-      app(
-        TITLE,
-        `migration("count", items, (item) => ${COUNT});
-        migration("tenfold", items, (item) => ({ runs: item.runs * 10 }));
-        migration("add-two", items, (item) => ({ runs: item.runs + 2 }));`,
-      ),
+    const again = app(
+      TITLE,
+      `migration("count", items, (item) => ${COUNT});
+      migration("tenfold", items, (item) => ({ runs: item.runs * 10 }));
+      migration("add-two", items, (item) => ({ runs: item.runs + 2 }));`,
     );
+    assert.match(await dev.deploy(again, 3), /migration count has run before/);
+    await dev.flower("deploy next.js --accept-unmigrated");
     await dev.flower("migrations --wait");
     await expectRuns((n) => (n < 300 ? 12 : 2));
     assert.deepEqual(await runs(dev, "late"), [2], "a partition created after its removal does not run it either");
@@ -233,7 +233,8 @@ test("no partition is left behind in silence", async (t) => {
     const moved = app(NAME, 'migration("count", "notes", () => {});');
     assert.match(await dev.deploy(moved, 3), /cannot change its table from items to notes/);
     assert.doesNotMatch(await dev.deploy(app(NAME)), /warning/);
-    assert.match(await dev.deploy(moved, 3), /cannot change its table from items to notes/);
+    dev.write("next.js", moved);
+    assert.match(await dev.flower("deploy next.js --accept-unmigrated", 3), /cannot change its table from items to notes/);
   });
 
   await t.test("after a failure and a rollback, the dry run counts the rows that will change", async () => {
@@ -258,7 +259,8 @@ test("a former name cannot be reused while rows may have it", async (t) => {
   const waiting = (name) => app(name).replace("const field", `migration("first", "items", ${blockedAt(0)});\nconst field`);
   await dev.deploy(waiting('login: t.text().optional().renamedFrom("name")'));
   for (const other of [OLD, 'alias: t.text().optional().renamedFrom("name")']) {
-    assert.match(await dev.deploy(app(`login: t.text().optional(), ${other}`), 3), /acme.*cannot reuse the name 'name'/s);
+    dev.write("next.js", app(`login: t.text().optional(), ${other}`));
+    assert.match(await dev.flower("deploy next.js --accept-unmigrated", 3), /acme.*cannot reuse the name 'name'/s);
   }
   await dev.client.partition("acme").mutate("note", { n: 0 });
   await eventually(() => dev.flower("migrations --wait"));

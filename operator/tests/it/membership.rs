@@ -3,9 +3,9 @@
 //! panics if one does), and the cluster must converge on the spec and stay there.
 
 use proptest::{prelude::*, sample::select};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::support::test_env::{TestEnv, address, pod};
+use super::support::test_env::{TestEnv, address, claim, pod};
 
 #[derive(Debug, Clone)]
 enum Act {
@@ -78,9 +78,12 @@ fn may_lose(env: &TestEnv, ordinal: u32) -> bool {
         .filter(|id| {
             Some(**id) != victim
                 && (0..7).any(|at| {
-                    // A deleted pod may take its volume with it in the next step.
+                    // A deleted pod may take its volume with it in the next step, and a deleted
+                    // claim goes with its pod.
+                    let lasts = |claim: Value| claim["metadata"]["deletionTimestamp"].is_null();
                     let node = env.api.get(&pod(at)).and(group.nodes.get(&address(at)));
                     node.is_some_and(|node| node.member == **id && node.up && !node.broken)
+                        && env.api.get(&claim(at)).is_some_and(lasts)
                 })
         })
         .count();

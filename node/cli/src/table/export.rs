@@ -74,6 +74,8 @@ impl Export<'_> {
             false => ProgressBar::new_spinner(),
         };
         let ((client, at), parameters) = (target.client()?, format!("tables={}", self.table));
+        // Unlike a whole export, this one takes `_` by default.
+        let client = client.in_partition(Some(target.chosen().cloned().unwrap_or_default()));
         let open = async || {
             client
                 .export(&at, &parameters, self.read)

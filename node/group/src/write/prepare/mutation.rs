@@ -9,7 +9,7 @@ use flower_engine::{
     sequencer::{CommandStamp, Mutation, Prepared, Reply},
     txn::receipt::{self, Ended, Receipt, ReceiptCheck},
 };
-use flower_store::sabotage::{Bug, has_bug};
+use flower_store::sabotage::{Bug, Fix, has_bug, is_reverted};
 
 use super::{Outcome, application, cancel, commit, refuse, with_readers};
 use crate::workers::{Call, Isolates, Purpose};
@@ -115,7 +115,9 @@ pub(super) fn earlier_outcome(
                 Some(Prepared::Refuse(problem))
             }
             ReceiptCheck::Replay(mut receipt) => {
-                Rollbacks::of(view)?.revise(&mut receipt);
+                if !is_reverted(Fix::RestoreRollsBackJobReceipts) {
+                    Rollbacks::of(view)?.revise(&mut receipt);
+                }
                 Some(Prepared::Answer(Reply::Mutated {
                     receipt,
                     unkept: None,
