@@ -29,7 +29,8 @@ const SECOND: Operation = Pause { ms: 1_000 };
 /// How the model reports the bug that a fix has removed.
 fn symptom(fix: Fix) -> &'static str {
     match fix {
-        Fix::StepsKept => "jobs: a retry's write was dropped",
+        // The retry has other arguments, so its job becomes a dead letter.
+        Fix::StepsKept => "liveness: AwaitJobs",
         Fix::RestoreRollsBackJobReceipts => "jobs: a finished job's write is missing",
         Fix::MovedAttemptsConfirmLease => "jobs: a restore removed the job that wrote",
         Fix::RestoredJobsWait => "jobs: the restored bundle wrote",
