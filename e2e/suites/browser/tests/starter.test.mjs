@@ -59,10 +59,10 @@ test("the starter with tenants", async (t) => {
   });
 
   await t.test("a user switches between organizations", async () => {
-    await submit(bob, "Create", { "New organization": "Globex" });
-    await lists(bob, "Tasks", ["Invite your team"]);
-    await bob.getByRole("combobox").selectOption({ label: "Acme" });
-    await lists(bob, "Tasks", ["<b>Water</b> the plants", "Invite your team"]);
+    await submit(ann, "Create", { "New organization": "Globex" });
+    await lists(ann, "Tasks", ["Invite your team"]);
+    await ann.getByRole("combobox").selectOption({ label: "Acme" });
+    await lists(ann, "Tasks", ["<b>Water</b> the plants", "Invite your team"]);
   });
 
   await t.test("the console names organizations, folds login tables, and deletes a user with their access", async () => {

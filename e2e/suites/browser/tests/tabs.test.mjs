@@ -1,16 +1,22 @@
 // The client in more tabs than a browser has HTTP/1.1 connections to one host.
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { eventually, openPage, startBrowser, startDev } from "./support.mjs";
 
 const root = new URL("../../../../", import.meta.url);
 
 test("tabs", async (t) => {
-  const { url, stop } = await startDev(fileURLToPath(new URL("docs/examples/counter.js", root)));
+  const folder = mkdtempSync(join(tmpdir(), "flower-tabs-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  // A page is an anonymous caller.
+  const counter = readFileSync(new URL("docs/examples/counter.js", root), "utf8");
+  writeFileSync(join(folder, "app.js"), counter.replaceAll("args:", 'allow: "anyone", args:'));
+  const { url, stop } = await startDev(join(folder, "app.js"));
   t.after(stop);
   const script = `import { connect } from "/client.js";
     window.db = connect("${url}", { ordered: true });
