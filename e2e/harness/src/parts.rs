@@ -186,6 +186,10 @@ pub const ALL: &[Part] = &[
                 Selection::Ignored("project::every_better_auth"),
             ),
             Check::rust_tests(
+                "old-logins",
+                Selection::Ignored("project::users_sign_in_to_an_application"),
+            ),
+            Check::rust_tests(
                 "tenant-model",
                 Selection::Ignored("project::longer_histories_of_tenants"),
             ),
