@@ -97,7 +97,8 @@ test("a partition passes through the wider schemas that its migrations need", as
   await t.test("a removed one is named, and runs once it is declared again", async () => {
     await dev.release(app("rank: t.int()"));
     assert.match(await dev.restore("acme", dev.before), /warning: .*stays on an earlier application.*migration 'priority'/);
-    await dev.deploy(app("rank: t.int()", priority));
+    assert.match(await dev.deploy(app("rank: t.int()", priority), 3), /migration priority has run before/);
+    await dev.flower("deploy next.js --accept-unmigrated");
     await eventually(async () => assert.ok(await dev.isCurrent()));
     assert.deepEqual(await dev.rows(), Array(1200).fill({ rank: 1 }));
   });
