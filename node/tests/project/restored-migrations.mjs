@@ -35,6 +35,12 @@ async function start(t, source, items, groups = 1) {
         await dev.flower("migrations --wait");
       }
     },
+    /** Deploys a version that declares a removed migration again, and waits for that. */
+    async declareAgain(version) {
+      assert.match(await dev.deploy(version, 3), /has run before/);
+      await dev.flower("deploy next.js --accept-unmigrated");
+      await dev.flower("migrations --wait");
+    },
     async importCopy() {
       await dev.flower(`partition create copy --for-import --group ${groups - 1}`);
       return dev.flower("import old.ndjson --partition copy");
@@ -97,8 +103,7 @@ test("a partition passes through the wider schemas that its migrations need", as
   await t.test("a removed one is named, and runs once it is declared again", async () => {
     await dev.release(app("rank: t.int()"));
     assert.match(await dev.restore("acme", dev.before), /warning: .*stays on an earlier application.*migration 'priority'/);
-    assert.match(await dev.deploy(app("rank: t.int()", priority), 3), /migration priority has run before/);
-    await dev.flower("deploy next.js --accept-unmigrated");
+    await dev.declareAgain(app("rank: t.int()", priority));
     await eventually(async () => assert.ok(await dev.isCurrent()));
     assert.deepEqual(await dev.rows(), Array(1200).fill({ rank: 1 }));
   });
@@ -112,7 +117,7 @@ test("a partition does not switch past a migration that was removed", async (t) 
   assert.match(await dev.flower("migrations --wait", 3), /to-cents in acme: .*to-cents in copy: /s);
   assert.deepEqual([await dev.isCurrent(), await dev.isCurrent("copy")], [false, false]);
   await dev.undo("acme");
-  await dev.release(app(AMOUNT, TO_CENTS));
+  await dev.declareAgain(app(AMOUNT, TO_CENTS));
   for (const partition of ["acme", "copy"]) assert.deepEqual(await dev.rows("items", partition), [{ amount: 500 }]);
 
   await t.test("it is also named if the cluster has returned to the bundle in the data", async () => {
@@ -141,7 +146,7 @@ test("the jobs of a restored partition wait for the cluster's bundle", async (t)
   const report = await dev.restore("acme", planned);
   for (const job of ["timer 'once'", "cron 'often'", "action 'work'"]) assert.match(report, new RegExp(`${job} was overdue`));
   assert.match(report, /its jobs wait/);
-  await dev.release(app(AMOUNT, jobs(3) + TO_CENTS));
+  await dev.declareAgain(app(AMOUNT, jobs(3) + TO_CENTS));
   await eventually(async () => assert.equal((await dev.rows("lines")).length, 2));
   assert.deepEqual(await dev.rows("lines"), [{ amount: 3 }, { amount: 3 }]);
 
