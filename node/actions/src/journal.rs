@@ -21,7 +21,7 @@ struct Entry {
     result: Option<String>,
 }
 
-/// What an earlier attempt did with a mutation.
+/// The outcome of a mutation in an earlier attempt.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Earlier {
     Returned(String),

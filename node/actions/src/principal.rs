@@ -16,7 +16,7 @@ const MAX_CLAIMS_BYTES: usize = 8 << 10;
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Principal {
-    /// Whoever has called the action. This is the default.
+    /// The caller of the action. This is the default.
     Caller,
     /// The application itself, to which no rule applies.
     Service,

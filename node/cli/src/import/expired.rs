@@ -23,7 +23,7 @@ use flower_runtime::{
 use super::{REACH, Sender, bad};
 use crate::{Failure, expiry, export::check::kind, progress};
 
-/// What expires once a verified export is imported.
+/// The rows that expire once a verified export is imported.
 #[derive(Default)]
 pub(super) struct Expired {
     /// Rows that the export's own application would have deleted by now.

@@ -73,7 +73,7 @@ pub(crate) async fn data(args: DataArgs, output: Output) -> Result<(), Failure> 
 fn is_orphan(table: &Table, field: &str) -> Result<Value, Failure> {
     let target = (table.target(field)).ok_or_else(|| {
         Failure::here(format!(
-            "--orphans needs a field with t.id(); '{field}' is none"
+            "'{field}' is not a reference; pass --orphans a field that is declared with t.id()"
         ))
     })?;
     Ok(json!({ "field": field, "op": "missingFrom", "value": target }))

@@ -57,7 +57,7 @@ pub struct Finding {
     pub file: Option<String>,
     /// The 1-based source line.
     pub line: usize,
-    /// What is wrong, and what to write instead.
+    /// The mistake, and how to correct it.
     pub what: String,
 }
 

@@ -73,7 +73,7 @@ fn reads_arguments(outline: &Outline, function: &Span) -> bool {
 
 /// A call of a function or on a file that does not say whose rules apply.
 struct Call {
-    /// What it calls, for a message.
+    /// The name of the callee, for a message.
     target: String,
     allow: Option<Allow>,
     /// Whether it may be in another partition.

@@ -1,8 +1,8 @@
 //! Tells the developer's own programs from other callers of a node without tokens.
 //!
-//! Only those programs are the service. A page has the rights of its user, as in production. Whoever
-//! comes through a proxy from another computer cannot use test tokens or file links either,
-//! whose keys are public.
+//! Only those programs are the service. A page has the rights of its user, as in production. A request
+//! that comes through a proxy from another computer cannot use test tokens or file links either,
+//! because their keys are public.
 
 use std::net::IpAddr;
 
