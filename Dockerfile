@@ -1,6 +1,6 @@
 # Release images for linux/amd64 and linux/arm64. See docs/install.md.
-#   docker build --target flower -t flowerdb.dev/flower:0.7.0 .
-#   docker build --target flower-operator -t flowerdb.dev/flower-operator:0.7.0 .
+#   docker build --target flower -t localhost/flower:0.7.0 .
+#   docker build --target flower-operator -t localhost/flower-operator:0.7.0 .
 
 ARG RUST_IMAGE=docker.io/library/rust:1.100.1-trixie
 ARG RUNTIME_IMAGE=docker.io/library/debian:trixie-slim
@@ -28,8 +28,7 @@ RUN --mount=type=cache,id=flower-registry-${TARGETARCH},target=/usr/local/cargo/
 
 FROM ${RUNTIME_IMAGE} AS runtime
 LABEL org.opencontainers.image.version="0.7.0" \
-      org.opencontainers.image.licenses="Apache-2.0" \
-      org.opencontainers.image.url="https://flowerdb.dev"
+      org.opencontainers.image.licenses="Apache-2.0"
 RUN install -d -o 65532 -g 65532 /var/lib/flower
 COPY LICENSE /usr/share/doc/flower/
 USER 65532:65532

@@ -5,6 +5,5 @@ type: application
 version: 0.7.0
 appVersion: 0.7.0
 kubeVersion: ">=1.33.0-0"
-home: https://flowerdb.dev
 annotations:
   artifacthub.io/license: Apache-2.0

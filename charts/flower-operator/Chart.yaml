@@ -6,7 +6,6 @@ version: 0.7.0
 appVersion: 0.7.0
 # Bound by the API that the operator is built against, and by pod security fields it sets.
 kubeVersion: ">=1.33.0-0"
-home: https://flowerdb.dev
 keywords: [database, raft, operator]
 annotations:
   artifacthub.io/license: Apache-2.0

@@ -2,7 +2,7 @@
 replicas: 2
 
 image:
-  repository: flowerdb.dev/flower-operator
+  repository: localhost/flower-operator
   # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
@@ -11,7 +11,7 @@ imagePullSecrets: []
 
 # Default database image for new clusters without spec.image. Existing clusters keep theirs.
 nodeImage:
-  repository: flowerdb.dev/flower
+  repository: localhost/flower
   tag: ""
 
 # Namespaces to watch; all if empty. If set, the operator gets a Role in each of them instead

@@ -51,7 +51,7 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            default_image: format!("flowerdb.dev/flower:{}", env!("CARGO_PKG_VERSION")),
+            default_image: format!("localhost/flower:{}", env!("CARGO_PKG_VERSION")),
             pod_monitor_labels: Vec::new(),
             namespace: "default".to_owned(),
             report_timeout: Duration::from_secs(2),

@@ -48,7 +48,7 @@ impl Flavor {
 
     /// The image reference of `flower` or `flower-operator`.
     pub fn image(self, name: &str) -> String {
-        format!("flowerdb.dev/{name}:{}", self.tag())
+        format!("localhost/{name}:{}", self.tag())
     }
 
     /// The image's archive file.

@@ -449,7 +449,7 @@ spec:
                     app.kubernetes.io/instance: flower-operator
       containers:
         - name: operator
-          image: flowerdb.dev/flower-operator:0.7.0
+          image: localhost/flower-operator:0.7.0
           imagePullPolicy: IfNotPresent
           args: [run]
           env:
@@ -466,7 +466,7 @@ spec:
             - name: FLOWER_OPERATOR_WATCH_NAMESPACES
               value: ""
             - name: FLOWER_OPERATOR_NODE_IMAGE
-              value: flowerdb.dev/flower:0.7.0
+              value: localhost/flower:0.7.0
             - name: FLOWER_OPERATOR_LOG
               value: "info,kube_runtime=warn"
           ports:
@@ -1269,7 +1269,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: call
-          image: flowerdb.dev/flower:0.7.0
+          image: localhost/flower:0.7.0
           imagePullPolicy: IfNotPresent
           # A mutation: it is answered only by a cluster that has formed and runs the bundle.
           args: [call, greet, '{"name": "helm"}', --timeout, "60"]

@@ -25,7 +25,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower.ready().await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(50)).await?;
     flower
-        .change(json!({"image": "flowerdb.dev/flower:there-is-none"}))
+        .change(json!({"image": "localhost/flower:there-is-none"}))
         .await?;
     let stuck = wait_for("a pod that waits for its image", || async {
         let waiting = waiting(&flower).await?;

@@ -82,7 +82,7 @@ async fn restore(source: &Flower, copy: &Flower) -> Result<()> {
     copy.fixture.apply(&secret).await?;
     // With an absent image the volumes are provisioned, but nothing writes to them.
     copy.apply(
-        json!({"replicas": 3, "image": "flowerdb.dev/absent:0", "imagePullPolicy": "Never"}),
+        json!({"replicas": 3, "image": "localhost/absent:0", "imagePullPolicy": "Never"}),
     )
     .await?;
     let original = source.pod(0);

@@ -20,7 +20,7 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const GOOD: &str = "flowerdb.dev/flower:test-next";
+const GOOD: &str = "localhost/flower:test-next";
 
 /// Imports the database under another tag, and returns that.
 pub async fn next_image(fixture: &Fixture) -> Result<&'static str> {

@@ -68,7 +68,7 @@ async fn replace_stuck_pod(fixture: &Fixture) -> Result<()> {
     let spec = json!({
         "replicas": 1,
         "networkPolicy": {},
-        "image": "flowerdb.dev/absent:0",
+        "image": "localhost/absent:0",
         "imagePullPolicy": "Never",
     });
     flower.apply(spec).await?;

@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn only_a_tag_of_three_numbers_names_a_release() {
         for (image, minor) in [
-            ("flowerdb.dev/flower:0.6.0", Some(6)),
+            ("localhost/flower:0.6.0", Some(6)),
             ("registry:5000/flower:v0.10.2-rc.1@sha256:0123", Some(10)),
             ("registry:5000/flower", None),
             ("flower@sha256:0123", None),

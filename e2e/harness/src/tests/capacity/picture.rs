@@ -26,7 +26,7 @@ pub const TEST: Test = Test {
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const IMAGE: &str = "flowerdb.dev/flower:test-picture";
+const IMAGE: &str = "localhost/flower:test-picture";
 /// `nonce` defeats the query cache.
 const READER: &str = r#"
 import { mutation, query, t, table } from "@flower/sdk";
