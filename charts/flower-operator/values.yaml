@@ -77,8 +77,9 @@ monitoring:
   rules:
     enabled: true
     labels: {}
-    # Base URL of the runbooks. Each alert links to ALERT.md under it.
-    runbookBase: https://flowerdb.dev/docs/runbooks
+    # The URL where you host docs/runbooks. Each alert's runbook_url is then ALERT.md under it.
+    # If empty, the annotation `runbook` has the path in the repository instead.
+    runbookBase: ""
     thresholds:
       # FlowerCallsFailing: the share of queries, or of mutations, that fail.
       failedCallRatio: 0.05

@@ -1,5 +1,6 @@
 # Alerts on Flower clusters and their operator. Tests: tests/rules.yaml beside the chart's
-# templates, run by promtool. RUNBOOKS stands for the value monitoring.rules.runbookBase. The chart
+# templates, run by promtool. RUNBOOKS stands for the value monitoring.rules.runbookBase; without
+# one, the chart turns runbook_url into the annotation runbook, a path in the repository. The chart
 # replaces a number before "# thresholds.NAME" with that value of monitoring.rules.
 # Every rule keeps the label cluster, by which a shared store tells Kubernetes clusters apart.
 groups:

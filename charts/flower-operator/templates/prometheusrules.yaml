@@ -14,5 +14,9 @@ spec:
   {{- range $name, $value := .Values.monitoring.rules.thresholds }}
   {{- $rules = regexReplaceAll (printf "[0-9.]+ # thresholds\\.%s" $name) $rules (toString $value) }}
   {{- end }}
-  {{- $rules | replace "RUNBOOKS/" (printf "%s/" (trimSuffix "/" .Values.monitoring.rules.runbookBase)) | nindent 2 }}
+  {{- $runbooks := "runbook: docs/runbooks/" }}
+  {{- with .Values.monitoring.rules.runbookBase }}
+  {{- $runbooks = printf "runbook_url: %s/" (trimSuffix "/" .) }}
+  {{- end }}
+  {{- $rules | replace "runbook_url: RUNBOOKS/" $runbooks | nindent 2 }}
 {{- end }}

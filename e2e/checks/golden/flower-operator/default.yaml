@@ -534,7 +534,8 @@ metadata:
     helm.sh/chart: flower-operator-0.7.0
 spec:
   # Alerts on Flower clusters and their operator. Tests: tests/rules.yaml beside the chart's
-  # templates, run by promtool. RUNBOOKS stands for the value monitoring.rules.runbookBase. The chart
+  # templates, run by promtool. RUNBOOKS stands for the value monitoring.rules.runbookBase; without
+  # one, the chart turns runbook_url into the annotation runbook, a path in the repository. The chart
   # replaces a number before "# thresholds.NAME" with that value of monitoring.rules.
   # Every rule keeps the label cluster, by which a shared store tells Kubernetes clusters apart.
   groups:
@@ -616,7 +617,7 @@ spec:
           annotations:
             summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no leader
             description: No leader has a quorum. Mutations and fresh reads are refused.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerNoLeader.md
+            runbook: docs/runbooks/FlowerNoLeader.md
         - alert: FlowerQuorumAtRisk
           # A rolling update keeps one pod down from its first restart to its last.
           expr: |
@@ -631,7 +632,7 @@ spec:
           annotations:
             summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
             description: Only a bare majority of the voters is healthy. One more failure stops mutations.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerQuorumAtRisk.md
+            runbook: docs/runbooks/FlowerQuorumAtRisk.md
         - alert: FlowerMemberUnhealthy
           # FlowerNoLeader covers a group in which no member has a quorum.
           expr: |
@@ -644,7 +645,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.pod }} cannot serve: {{ $labels.reason }}'
             description: It leaves its clients and its leadership to a healthier member, if there is one.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerMemberUnhealthy.md
+            runbook: docs/runbooks/FlowerMemberUnhealthy.md
         - alert: FlowerMemberUnhealthy
           expr: flower_health_fault{reason="lagging"} == 1
           for: 30m
@@ -653,7 +654,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.pod }} cannot serve: {{ $labels.reason }}'
             description: It has been behind in applying commits for 30 minutes.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerMemberUnhealthy.md
+            runbook: docs/runbooks/FlowerMemberUnhealthy.md
         - alert: FlowerDiskFillingUp
           expr: flower_disk_until_full_seconds < 4 * 86400
           for: 1h
@@ -662,7 +663,7 @@ spec:
           annotations:
             summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is filling up
             description: At the current growth, it will be full in {{ $value | humanizeDuration }}.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerDiskFillingUp.md
+            runbook: docs/runbooks/FlowerDiskFillingUp.md
         - alert: FlowerDiskFull
           expr: flower_disk_free_bytes < 2 * flower_disk_reserve_bytes
           for: 5m
@@ -671,7 +672,7 @@ spec:
           annotations:
             summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is nearly full
             description: '{{ $value | humanize1024 }}B are free. Below the reserve, mutations are refused as storage-full.'
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerDiskFull.md
+            runbook: docs/runbooks/FlowerDiskFull.md
         - alert: FlowerDiskFull
           expr: flower_disk_free_bytes < flower_disk_reserve_bytes
           for: 1m
@@ -680,7 +681,7 @@ spec:
           annotations:
             summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is full
             description: '{{ $value | humanize1024 }}B are free, below the reserve. Mutations are refused if the leader or a majority is out of space.'
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerDiskFull.md
+            runbook: docs/runbooks/FlowerDiskFull.md
         # It outlasts the member, which the operator can replace within a minute.
         - alert: FlowerStorageDamaged
           expr: |
@@ -694,7 +695,7 @@ spec:
           annotations:
             summary: A state file of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is damaged
             description: A member has found damage in its data. The operator replaces it if a majority has a sound copy.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerStorageDamaged.md
+            runbook: docs/runbooks/FlowerStorageDamaged.md
         # Busy members can be compared only now and then.
         - alert: FlowerStatesDiffer
           expr: max by (cluster, namespace, flower_cluster) (max_over_time(flower_operator_cluster_condition{condition="Degraded", reason="StatesDiffer"}[30m])) == 1
@@ -703,7 +704,7 @@ spec:
           annotations:
             summary: Members of {{ $labels.namespace }}/{{ $labels.flower_cluster }} hold different data
             description: Two members have different state checksums after the same log entry. Neither is replaced.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerStatesDiffer.md
+            runbook: docs/runbooks/FlowerStatesDiffer.md
         - alert: FlowerRssNearLimit
           expr: flower_resident_bytes / flower_cgroup_limit_bytes > 0.9
           for: 5m
@@ -712,7 +713,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.pod }} uses {{ $value | humanizePercentage }} of its memory limit'
             description: Resident memory is close to the container limit, at which the process is OOM-killed.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerRssNearLimit.md
+            runbook: docs/runbooks/FlowerRssNearLimit.md
         - alert: FlowerOOMKilled
           # The operator's count persists across failovers, so it is compared across its replicas. The
           # node counts only kills that its container survives. kube-state-metrics is optional.
@@ -732,7 +733,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ or $labels.pod $labels.flower_cluster }} had an OOM kill'
             description: The kernel killed a process in a database container that ran out of memory.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerOOMKilled.md
+            runbook: docs/runbooks/FlowerOOMKilled.md
         - alert: FlowerOperatorDown
           # In a shared store, another Kubernetes cluster's operator makes absent() false.
           expr: |
@@ -747,7 +748,7 @@ spec:
           annotations:
             summary: The Flower operator is down
             description: No operator replica holds the Lease. Clusters keep serving, but are not repaired, scaled or updated.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerOperatorDown.md
+            runbook: docs/runbooks/FlowerOperatorDown.md
         - alert: FlowerOperatorStalled
           # Clusters without a running pod are reconciled only every few hours.
           expr: |
@@ -768,7 +769,7 @@ spec:
           annotations:
             summary: The Flower operator is stalled
             description: It holds the Lease, but its reconciliations or watches keep failing, or have stopped. Statuses may be stale.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerOperatorStalled.md
+            runbook: docs/runbooks/FlowerOperatorStalled.md
         - alert: FlowerMetricsMissing
           expr: |
             count by (cluster, namespace, flower_cluster) (
@@ -782,7 +783,7 @@ spec:
           annotations:
             summary: Prometheus does not scrape all pods of {{ $labels.namespace }}/{{ $labels.flower_cluster }}
             description: The pods respond to the operator. Alerts on their calls, disks and memory cannot fire.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerMetricsMissing.md
+            runbook: docs/runbooks/FlowerMetricsMissing.md
         - alert: FlowerCallsFailing
           # Callers' mistakes count as refused. They can neither raise the share nor dilute it.
           expr: |
@@ -799,7 +800,7 @@ spec:
           annotations:
             summary: '{{ $value | humanizePercentage }} of the {{ $labels.kind }} calls of {{ $labels.namespace }}/{{ $labels.flower_cluster }} fail'
             description: They end with status 5xx, or with an unknown outcome.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerCallsFailing.md
+            runbook: docs/runbooks/FlowerCallsFailing.md
         - alert: FlowerOverloaded
           expr: |
             sum by (cluster, namespace, flower_cluster) (rate(flower_overloaded_requests_total[3m]))
@@ -813,7 +814,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} refuses work for lack of capacity'
             description: '{{ $value | printf "%.1f" }} requests a second get the error overloaded.'
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerOverloaded.md
+            runbook: docs/runbooks/FlowerOverloaded.md
         - alert: FlowerCallsSlow
           expr: |
             histogram_quantile(0.99, sum by (cluster, namespace, flower_cluster, kind, le) (rate(flower_client_call_duration_seconds_bucket[3m])))
@@ -824,7 +825,7 @@ spec:
           annotations:
             summary: The {{ $labels.kind }} calls of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are slow
             description: One in a hundred takes {{ $value | humanizeDuration }} or longer.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerCallsSlow.md
+            runbook: docs/runbooks/FlowerCallsSlow.md
         - alert: FlowerAuditLinesLost
           expr: |
             sum by (cluster, namespace, flower_cluster, pod) (increase(flower_log_lines_dropped_total{stream="audit"}[1h])) > 0
@@ -833,7 +834,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.pod }} has dropped lines of its audit log'
             description: Whatever reads its log stalled within the last hour. The requests were served, but left no record.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerAuditLinesLost.md
+            runbook: docs/runbooks/FlowerAuditLinesLost.md
         - alert: FlowerNoRoomForSnapshot
           expr: |
             max by (cluster, namespace, flower_cluster) (
@@ -845,7 +846,7 @@ spec:
           annotations:
             summary: A volume of {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no room for a snapshot
             description: A member that falls far behind must grow or be replaced before it can catch up.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerNoRoomForSnapshot.md
+            runbook: docs/runbooks/FlowerNoRoomForSnapshot.md
         # Every member reports on timers and queues. The minimum ignores a member that lags.
         - alert: FlowerTimersLate
           expr: min by (cluster, namespace, flower_cluster, flower_group, timer) (flower_timer_overdue_seconds) > 60
@@ -855,7 +856,7 @@ spec:
           annotations:
             summary: Timer {{ $labels.timer }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is late
             description: A due timer has not run for more than a minute.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerTimersLate.md
+            runbook: docs/runbooks/FlowerTimersLate.md
         - alert: FlowerQueueStalled
           expr: min by (cluster, namespace, flower_cluster, flower_group, queue) (flower_queue_oldest_age_seconds) > 600
           for: 5m
@@ -864,7 +865,7 @@ spec:
           annotations:
             summary: Queue {{ $labels.queue }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is stalled
             description: An available message has waited more than ten minutes for a worker.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerQueueStalled.md
+            runbook: docs/runbooks/FlowerQueueStalled.md
         - alert: FlowerQueueBacklog
           expr: |
             min by (cluster, namespace, flower_cluster, flower_group, queue) (flower_queue_messages{state="pending"}) > 100000
@@ -876,7 +877,7 @@ spec:
           annotations:
             summary: Queue {{ $labels.queue }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} keeps growing
             description: The queue holds more than 100,000 pending messages.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerQueueBacklog.md
+            runbook: docs/runbooks/FlowerQueueBacklog.md
         - alert: FlowerJobsFailed
           expr: |
             min by (cluster, namespace, flower_cluster, flower_group, timer) (flower_timers{state="failed"}) > 0
@@ -888,7 +889,7 @@ spec:
           annotations:
             summary: Jobs of {{ or $labels.timer $labels.queue }} in {{ $labels.namespace }}/{{ $labels.flower_cluster }} have failed
             description: They have used all their attempts and will not run again until they are retried.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerJobsFailed.md
+            runbook: docs/runbooks/FlowerJobsFailed.md
         - alert: FlowerRetryMismatch
           expr: sum by (cluster, namespace, flower_cluster) (increase(flower_retry_mismatches_total[1h])) > 0
           labels:
@@ -896,7 +897,7 @@ spec:
           annotations:
             summary: An action in {{ $labels.namespace }}/{{ $labels.flower_cluster }} repeated a mutation with different arguments
             description: The repeated call was not applied, so the data may not show what the action did.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerRetryMismatch.md
+            runbook: docs/runbooks/FlowerRetryMismatch.md
         - alert: FlowerPartitionsFailed
           expr: min by (cluster, namespace, flower_cluster, flower_group) (flower_partitions_failed) > 0
           for: 5m
@@ -905,7 +906,7 @@ spec:
           annotations:
             summary: Partitions of {{ $labels.namespace }}/{{ $labels.flower_cluster }} rejected the application
             description: They keep serving their previous version.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerPartitionsFailed.md
+            runbook: docs/runbooks/FlowerPartitionsFailed.md
         # The alerts on backups fall back on the conditions of a running cluster whose leader is not scraped.
         - alert: FlowerBackupFailing
           expr: |
@@ -921,7 +922,7 @@ spec:
           annotations:
             summary: Backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are failing
             description: Recent writes may not be recoverable from the backup store.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupFailing.md
+            runbook: docs/runbooks/FlowerBackupFailing.md
         - alert: FlowerBackupGap
           expr: max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_gaps > 0 and time() - flower_backup_window_start_timestamp_seconds < 3600)
           labels:
@@ -929,7 +930,7 @@ spec:
           annotations:
             summary: The backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} have a gap
             description: A period that ended within the last hour cannot be restored.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupGap.md
+            runbook: docs/runbooks/FlowerBackupGap.md
         - alert: FlowerBackupKeyMissing
           expr: |
             max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_keys_missing) > 0
@@ -944,7 +945,7 @@ spec:
           annotations:
             summary: The backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} lack an encryption key
             description: Uploads have stopped, or a part of the archive cannot be restored.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupKeyMissing.md
+            runbook: docs/runbooks/FlowerBackupKeyMissing.md
         - alert: FlowerBackupUnverified
           expr: |
             max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_drill_failed) == 1
@@ -959,7 +960,7 @@ spec:
           annotations:
             summary: A restore drill of {{ $labels.namespace }}/{{ $labels.flower_cluster }} failed
             description: The backup may not be restorable.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupUnverified.md
+            runbook: docs/runbooks/FlowerBackupUnverified.md
         - alert: FlowerBackupKeepFailing
           expr: |
             max by (cluster, namespace, flower_cluster) (flower_backup_keep_failing) == 1
@@ -974,7 +975,7 @@ spec:
           annotations:
             summary: A kept snapshot of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is missing or damaged
             description: A state beyond the recovery window may not be restorable.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupKeepFailing.md
+            runbook: docs/runbooks/FlowerBackupKeepFailing.md
         - alert: FlowerBackupCopyFailing
           expr: |
             max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_copy_failing == 1 or flower_backup_copy_lag_seconds > 300)
@@ -989,7 +990,7 @@ spec:
           annotations:
             summary: The second backup store of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is behind
             description: Recent writes can be restored only from the first store.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupCopyFailing.md
+            runbook: docs/runbooks/FlowerBackupCopyFailing.md
         - alert: FlowerFilesMissing
           expr: sum by (cluster, namespace, flower_cluster) (increase(flower_files_missing_total[6h])) > 0
           labels:
@@ -997,7 +998,7 @@ spec:
           annotations:
             summary: Files of {{ $labels.namespace }}/{{ $labels.flower_cluster }} have lost their bytes
             description: A download, a sweep or a check found an object missing or changed. Backups do not hold these bytes.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerFilesMissing.md
+            runbook: docs/runbooks/FlowerFilesMissing.md
         - alert: FlowerFileStoreFailing
           expr: |
             max by (cluster, namespace, flower_cluster) (
@@ -1009,7 +1010,7 @@ spec:
           annotations:
             summary: The file store of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is failing
             description: Uploads or downloads fail, or deleted files stay in the store.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerFileStoreFailing.md
+            runbook: docs/runbooks/FlowerFileStoreFailing.md
         - alert: FlowerUnavailable
           # The other reasons are intended, or have an alert of their own.
           expr: |
@@ -1022,7 +1023,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} should accept writes, but does not'
             description: The condition Available says why.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerUnavailable.md
+            runbook: docs/runbooks/FlowerUnavailable.md
         - alert: FlowerStandbyBehind
           expr: |
             max by (cluster, namespace, flower_cluster) (flower_standby_lag_seconds) > 180
@@ -1034,7 +1035,7 @@ spec:
           annotations:
             summary: The standby {{ $labels.namespace }}/{{ $labels.flower_cluster }} is not keeping up
             description: A promotion would lose recent writes, or cannot proceed. The condition Following says why.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerStandbyBehind.md
+            runbook: docs/runbooks/FlowerStandbyBehind.md
         - alert: FlowerClockSkewed
           expr: max by (cluster, namespace, flower_cluster, flower_group, pod) (flower_clock_skew_seconds) > 5
           for: 5m
@@ -1043,7 +1044,7 @@ spec:
           annotations:
             summary: The clock of {{ $labels.namespace }}/{{ $labels.pod }} is wrong
             description: It is {{ $value | humanizeDuration }} from those of a majority of its group.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerClockSkewed.md
+            runbook: docs/runbooks/FlowerClockSkewed.md
         - alert: FlowerTimestampsAhead
           # The minimum ignores a member whose own clock is slow.
           expr: min by (cluster, namespace, flower_cluster, flower_group) (flower_clock_commit_lead_seconds) > 60
@@ -1053,7 +1054,7 @@ spec:
           annotations:
             summary: Commit timestamps of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are in the future
             description: tx.now stands still, and restores to recent times are refused.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerTimestampsAhead.md
+            runbook: docs/runbooks/FlowerTimestampsAhead.md
         - alert: FlowerCertificateExpiring
           # A certificate is renewed with a third of its lifetime left, which may be less than a week.
           expr: |
@@ -1071,7 +1072,7 @@ spec:
           annotations:
             summary: A TLS certificate of {{ $labels.namespace }}/{{ $labels.flower_cluster }} expires soon
             description: After it expires, peers, clients and the operator cannot connect.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerCertificateExpiring.md
+            runbook: docs/runbooks/FlowerCertificateExpiring.md
         - alert: FlowerMisconfigured
           expr: |
             max by (cluster, namespace, flower_cluster, condition, reason) (
@@ -1089,7 +1090,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} reports {{ $labels.reason }}'
             description: The message of the condition {{ $labels.condition }} names the object to correct.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerMisconfigured.md
+            runbook: docs/runbooks/FlowerMisconfigured.md
         - alert: FlowerNotReady
           expr: max by (cluster, namespace, flower_cluster) (flower:cluster_condition{condition="Ready", reason!="Hibernated"}) == 0
           for: 30m
@@ -1098,7 +1099,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} has not been Ready for 30 minutes'
             description: A change or a repair is slow or stuck. status.plan says what the operator is waiting for.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerNotReady.md
+            runbook: docs/runbooks/FlowerNotReady.md
         - alert: FlowerRolledBack
           expr: |
             max by (cluster, namespace, flower_cluster, condition, reason) (
@@ -1112,7 +1113,7 @@ spec:
           annotations:
             summary: A new bundle or image of {{ $labels.namespace }}/{{ $labels.flower_cluster }} failed its checks
             description: The spec is not in effect. The message of the condition {{ $labels.condition }} says what failed.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerRolledBack.md
+            runbook: docs/runbooks/FlowerRolledBack.md
         - alert: FlowerTenantStalled
           expr: max by (cluster, namespace, flower_cluster, name, reason) (flower:object_unready_timestamp_seconds{kind="FlowerPartition", state="Stalled"})
           for: 5m
@@ -1121,7 +1122,7 @@ spec:
           annotations:
             summary: FlowerPartition {{ $labels.namespace }}/{{ $labels.name }} is stalled with {{ $labels.reason }}
             description: Nothing in its spec is applied until someone corrects it.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerTenantStalled.md
+            runbook: docs/runbooks/FlowerTenantStalled.md
         - alert: FlowerRestoreFailed
           expr: time() - max by (cluster, namespace, flower_cluster, name) (flower:object_unready_timestamp_seconds{kind="FlowerRestore", state="Stalled"}) < 86400
           labels:
@@ -1129,7 +1130,7 @@ spec:
           annotations:
             summary: FlowerRestore {{ $labels.namespace }}/{{ $labels.name }} has failed
             description: status.message says why.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerRestoreFailed.md
+            runbook: docs/runbooks/FlowerRestoreFailed.md
         - alert: FlowerRestoreFailed
           expr: max by (cluster, namespace, flower_cluster, reason) (flower:cluster_condition{condition="Stalled", reason="RestoreFailed"}) == 1
           for: 1m
@@ -1138,7 +1139,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot be restored from its backup'
             description: The cluster serves nothing until then. status.plan.message says why.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerRestoreFailed.md
+            runbook: docs/runbooks/FlowerRestoreFailed.md
         - alert: FlowerManualBackupFailed
           expr: time() - max by (cluster, namespace, flower_cluster, name) (flower:object_unready_timestamp_seconds{kind="FlowerBackup", state="Stalled"}) < 86400
           labels:
@@ -1146,7 +1147,7 @@ spec:
           annotations:
             summary: FlowerBackup {{ $labels.namespace }}/{{ $labels.name }} has failed
             description: It is not retried. status.message says why.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerManualBackupFailed.md
+            runbook: docs/runbooks/FlowerManualBackupFailed.md
         - alert: FlowerObjectNotReady
           expr: |
             time() - min by (cluster, namespace, flower_cluster, kind, name, reason) (
@@ -1162,7 +1163,7 @@ spec:
           annotations:
             summary: '{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} has not been Ready for an hour'
             description: Its condition Reconciling says what it is waiting for.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerObjectNotReady.md
+            runbook: docs/runbooks/FlowerObjectNotReady.md
         - alert: FlowerQuotaFull
           expr: |
             max by (cluster, namespace, flower_cluster, partition, quota) (
@@ -1176,7 +1177,7 @@ spec:
           annotations:
             summary: Partition {{ $labels.partition }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is at its {{ $labels.quota }} quota
             description: Its requests are being refused, or soon will be.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerQuotaFull.md
+            runbook: docs/runbooks/FlowerQuotaFull.md
         - alert: FlowerDeletionUnprotected
           expr: |
             count by (cluster, namespace, flower_cluster) (
@@ -1190,7 +1191,7 @@ spec:
           annotations:
             summary: The deletion protection of {{ $labels.namespace }}/{{ $labels.flower_cluster }} or its tenants is not enforced
             description: spec.deletionProtection is set, but the API server would delete the object.
-            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerDeletionUnprotected.md
+            runbook: docs/runbooks/FlowerDeletionUnprotected.md
 ---
 # Source: flower-operator/templates/tests/cluster.yaml
 # `helm test` brings up a cluster of one replica with a small application, calls it through its
