@@ -67,13 +67,16 @@ podDisruptionBudget:
   enabled: true
 
 monitoring:
+  # Copies the matchLabels of the Prometheus objects' podMonitorSelector and ruleSelector, where the
+  # labels below are empty. Whoever installs the chart must be allowed to list Prometheus objects in
+  # all namespaces. Skipped in a fully namespaced installation; `helm template` finds nothing.
+  discoverLabels: true
   # Created only if the PodMonitor CRD is installed. The labels also go on the PodMonitor of
-  # every FlowerCluster. For kube-prometheus-stack, set `release` to its Helm release name.
+  # every FlowerCluster, and replace the discovered ones.
   podMonitor:
     enabled: true
     labels: {}
-  # Created only if the PrometheusRule CRD is installed. kube-prometheus-stack needs the
-  # `release` label here too.
+  # Created only if the PrometheusRule CRD is installed. The labels replace the discovered ones.
   rules:
     enabled: true
     labels: {}

@@ -26,6 +26,54 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_." }}
 {{- end -}}
 
+{{/*
+The labels by which Prometheus selects an object, as YAML: the user's, or else the matchLabels of the
+Prometheus objects, without the keys that the chart sets itself. Takes the root context, the user's
+labels and the name of the selector.
+*/}}
+{{- define "flower-operator.prometheusLabels" -}}
+{{- $root := index . 0 -}}
+{{- $labels := index . 1 | default dict -}}
+{{- $selector := index . 2 -}}
+{{- /* With neither of the operator's own ClusterRoles, the installer may lack cluster-wide rights. */ -}}
+{{- $clusterWide := or $root.Values.volumesRole.enabled (not $root.Values.watchNamespaces) -}}
+{{- $installed := $root.Capabilities.APIVersions.Has "monitoring.coreos.com/v1/Prometheus" -}}
+{{- if and (not $labels) $root.Values.monitoring.discoverLabels $clusterWide $installed -}}
+  {{- /*
+  Of two values for one key, the first wins. An alert needs its rule and its series in the same
+  Prometheus, so those that take both kinds come first. Without a namespace selector, a Prometheus
+  takes only the objects of its own namespace.
+  */ -}}
+  {{- $selectors := dict -}}
+  {{- range (lookup "monitoring.coreos.com/v1" "Prometheus" "" "").items -}}
+    {{- $spec := .spec | default dict -}}
+    {{- $rank := 0 -}}
+    {{- range list "podMonitorSelector" "ruleSelector" "podMonitorNamespaceSelector" "ruleNamespaceSelector" -}}
+      {{- if not (hasKey $spec .) }}{{ $rank = add1 $rank }}{{ end -}}
+    {{- end -}}
+    {{- $_ := set $selectors (printf "%d %s %s" $rank .metadata.namespace .metadata.name) (get $spec $selector | default dict) -}}
+  {{- end -}}
+  {{- $own := include "flower-operator.labels" $root | fromYaml -}}
+  {{- $labels = dict -}}
+  {{- /* A range over a map goes by the order of its keys. */ -}}
+  {{- range $selectors -}}
+    {{- range $key, $value := .matchLabels -}}
+      {{- if not (or (hasKey $own $key) (hasKey $labels $key)) }}{{ $_ := set $labels $key $value }}{{ end -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- toYaml $labels -}}
+{{- end -}}
+
+{{/* All labels of a PodMonitor or a PrometheusRule, each key once. Takes the same arguments. */}}
+{{- define "flower-operator.monitoringLabels" -}}
+{{- $labels := include "flower-operator.labels" (first .) | fromYaml -}}
+{{- range $key, $value := include "flower-operator.prometheusLabels" . | fromYaml -}}
+{{- $_ := set $labels $key $value -}}
+{{- end -}}
+{{- toYaml $labels -}}
+{{- end -}}
+
 {{/* The IDs in podSecurityContext that are not null, as YAML lines. */}}
 {{- define "flower-operator.ids" -}}
 {{- $lines := list -}}

@@ -85,7 +85,11 @@ spec:
               value: {{ include "flower-operator.nodeImage" . }}
             - name: FLOWER_OPERATOR_LOG
               value: {{ .Values.logFilter | quote }}
-            {{- with .Values.monitoring.podMonitor.labels }}
+            {{- $inEnv := false }}
+            {{- range .Values.env }}
+            {{- $inEnv = or $inEnv (eq .name "FLOWER_OPERATOR_POD_MONITOR_LABELS") }}
+            {{- end }}
+            {{- with and (not $inEnv) (include "flower-operator.prometheusLabels" (list . .Values.monitoring.podMonitor.labels "podMonitorSelector") | fromYaml) }}
             {{- $pairs := list }}
             {{- range $key, $value := . }}
             {{- $pairs = append $pairs (printf "%s=%s" $key $value) }}

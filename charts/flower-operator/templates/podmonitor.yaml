@@ -5,10 +5,7 @@ metadata:
   name: {{ include "flower-operator.fullname" . }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "flower-operator.labels" . | nindent 4 }}
-    {{- with .Values.monitoring.podMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "flower-operator.monitoringLabels" (list . .Values.monitoring.podMonitor.labels "podMonitorSelector") | nindent 4 }}
 spec:
   selector:
     matchLabels:

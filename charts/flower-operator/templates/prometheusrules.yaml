@@ -5,10 +5,7 @@ metadata:
   name: {{ include "flower-operator.fullname" . }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "flower-operator.labels" . | nindent 4 }}
-    {{- with .Values.monitoring.rules.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "flower-operator.monitoringLabels" (list . .Values.monitoring.rules.labels "ruleSelector") | nindent 4 }}
 spec:
   {{- $rules := .Files.Get "rules/flower.yaml" }}
   {{- range $name, $value := .Values.monitoring.rules.thresholds }}

@@ -5,9 +5,6 @@ grafana:
 prometheus:
   prometheusSpec:
     scrapeInterval: 10s
-    # Also select the PodMonitors and rules that lack this release's label.
-    podMonitorSelectorNilUsesHelmValues: false
-    ruleSelectorNilUsesHelmValues: false
 alertmanager: {enabled: false}
 defaultRules: {create: false}
 kubernetesServiceMonitors: {enabled: false}

@@ -502,11 +502,11 @@ metadata:
   name: flower-operator
   namespace: flower-system
   labels:
-    app.kubernetes.io/name: flower-operator
-    app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
+    app.kubernetes.io/instance: flower-operator
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: flower-operator
+    app.kubernetes.io/version: 0.7.0
     helm.sh/chart: flower-operator-0.7.0
 spec:
   selector:
@@ -526,11 +526,11 @@ metadata:
   name: flower-operator
   namespace: flower-system
   labels:
-    app.kubernetes.io/name: flower-operator
-    app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/component: operator
+    app.kubernetes.io/instance: flower-operator
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: flower-operator
+    app.kubernetes.io/version: 0.7.0
     helm.sh/chart: flower-operator-0.7.0
 spec:
   # Alerts on Flower clusters and their operator. Tests: tests/rules.yaml beside the chart's
