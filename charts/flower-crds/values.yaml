@@ -1,4 +1,4 @@
 deletionProtection:
-  # Installs the admission policies that enforce spec.deletionProtection and the namespace label
-  # flowerdb.dev/deletion-protection. They affect no other object.
+  # Installs the admission policies that refuse to delete an object with spec.deletionProtection, its
+  # namespace, or a namespace with the label flowerdb.dev/deletion-protection.
   enabled: true

@@ -62,4 +62,45 @@ metadata:
 spec:
   policyName: namespace-deletion-protection.flowerdb.dev
   validationActions: [Deny]
+{{- range $kind := list "FlowerCluster" "FlowerPartition" }}
+{{- $name := printf "namespace-of-%s.flowerdb.dev" (lower $kind) }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: "{{ $name }}"
+spec:
+  # This policy sees every namespace, so a failure, such as a missing CRD, must not refuse.
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: flowerdb.dev/v1alpha1
+    kind: "{{ $kind }}"
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [namespaces]
+        operations: [DELETE]
+  validations:
+    # The namespace controller deletes a terminating namespace again when it has emptied it.
+    - expression: >-
+        has(oldObject.metadata.deletionTimestamp) ||
+        !has(params.spec) || !has(params.spec.deletionProtection) || !params.spec.deletionProtection
+      reason: Forbidden
+      messageExpression: >-
+        '{{ $kind }} ' + params.metadata.name +
+        ' has spec.deletionProtection; set it to false before you delete the namespace'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: "{{ $name }}"
+spec:
+  policyName: "{{ $name }}"
+  # Selects every object of the kind in the request's namespace, which for a Namespace is its own name.
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  validationActions: [Deny]
+{{- end }}
 {{- end }}

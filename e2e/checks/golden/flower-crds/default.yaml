@@ -63,6 +63,60 @@ spec:
 ---
 # Source: flower-crds/templates/deletion-protection.yaml
 apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: "namespace-of-flowercluster.flowerdb.dev"
+spec:
+  # This policy sees every namespace, so a failure, such as a missing CRD, must not refuse.
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: flowerdb.dev/v1alpha1
+    kind: "FlowerCluster"
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [namespaces]
+        operations: [DELETE]
+  validations:
+    # The namespace controller deletes a terminating namespace again when it has emptied it.
+    - expression: >-
+        has(oldObject.metadata.deletionTimestamp) ||
+        !has(params.spec) || !has(params.spec.deletionProtection) || !params.spec.deletionProtection
+      reason: Forbidden
+      messageExpression: >-
+        'FlowerCluster ' + params.metadata.name +
+        ' has spec.deletionProtection; set it to false before you delete the namespace'
+---
+# Source: flower-crds/templates/deletion-protection.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: "namespace-of-flowerpartition.flowerdb.dev"
+spec:
+  # This policy sees every namespace, so a failure, such as a missing CRD, must not refuse.
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: flowerdb.dev/v1alpha1
+    kind: "FlowerPartition"
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [namespaces]
+        operations: [DELETE]
+  validations:
+    # The namespace controller deletes a terminating namespace again when it has emptied it.
+    - expression: >-
+        has(oldObject.metadata.deletionTimestamp) ||
+        !has(params.spec) || !has(params.spec.deletionProtection) || !params.spec.deletionProtection
+      reason: Forbidden
+      messageExpression: >-
+        'FlowerPartition ' + params.metadata.name +
+        ' has spec.deletionProtection; set it to false before you delete the namespace'
+---
+# Source: flower-crds/templates/deletion-protection.yaml
+apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: deletion-protection.flowerdb.dev
@@ -77,4 +131,30 @@ metadata:
   name: namespace-deletion-protection.flowerdb.dev
 spec:
   policyName: namespace-deletion-protection.flowerdb.dev
+  validationActions: [Deny]
+---
+# Source: flower-crds/templates/deletion-protection.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: "namespace-of-flowercluster.flowerdb.dev"
+spec:
+  policyName: "namespace-of-flowercluster.flowerdb.dev"
+  # Selects every object of the kind in the request's namespace, which for a Namespace is its own name.
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  validationActions: [Deny]
+---
+# Source: flower-crds/templates/deletion-protection.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: "namespace-of-flowerpartition.flowerdb.dev"
+spec:
+  policyName: "namespace-of-flowerpartition.flowerdb.dev"
+  # Selects every object of the kind in the request's namespace, which for a Namespace is its own name.
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
   validationActions: [Deny]
