@@ -98,6 +98,15 @@ groups:
           summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
           description: Only a bare majority of the voters is healthy. One more failure stops mutations.
           runbook_url: RUNBOOKS/FlowerQuorumAtRisk.md
+      - alert: FlowerVotersColocated
+        expr: max by (cluster, namespace, flower_cluster) (flower:cluster_condition{condition="QuorumAtRisk", reason="VotersColocated"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A quorum of {{ $labels.namespace }}/{{ $labels.flower_cluster }} runs on one Kubernetes node
+          description: Losing that node stops mutations. With local volumes, it can lose acknowledged writes.
+          runbook_url: RUNBOOKS/FlowerVotersColocated.md
       - alert: FlowerMemberUnhealthy
         # FlowerNoLeader covers a group in which no member has a quorum.
         expr: |
@@ -312,9 +321,21 @@ groups:
           summary: A volume of {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no room for a snapshot
           description: A member that falls far behind must grow or be replaced before it can catch up.
           runbook_url: RUNBOOKS/FlowerNoRoomForSnapshot.md
-      # Every member reports on timers and queues. The minimum ignores a member that lags.
+      - alert: FlowerJobsHeld
+        expr: max by (cluster, namespace, flower_cluster) (flower:cluster_condition{condition="JobsHeld"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The jobs of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are held
+          description: Timers, cron schedules, scheduled actions, queue deliveries and expiry wait until they are released.
+          runbook_url: RUNBOOKS/FlowerJobsHeld.md
+      # Every member reports on timers and queues. The minimum ignores a member that lags. Held jobs
+      # are late on purpose.
       - alert: FlowerTimersLate
-        expr: min by (cluster, namespace, flower_cluster, flower_group, timer) (flower_timer_overdue_seconds) > 60
+        expr: |
+          min by (cluster, namespace, flower_cluster, flower_group, timer) (flower_timer_overdue_seconds) > 60
+          unless on (cluster, namespace, flower_cluster) flower:cluster_condition{condition="JobsHeld"} == 1
         for: 5m
         labels:
           severity: warning
@@ -323,7 +344,9 @@ groups:
           description: A due timer has not run for more than a minute.
           runbook_url: RUNBOOKS/FlowerTimersLate.md
       - alert: FlowerQueueStalled
-        expr: min by (cluster, namespace, flower_cluster, flower_group, queue) (flower_queue_oldest_age_seconds) > 600
+        expr: |
+          min by (cluster, namespace, flower_cluster, flower_group, queue) (flower_queue_oldest_age_seconds) > 600
+          unless on (cluster, namespace, flower_cluster) flower:cluster_condition{condition="JobsHeld"} == 1
         for: 5m
         labels:
           severity: warning
@@ -336,6 +359,7 @@ groups:
           min by (cluster, namespace, flower_cluster, flower_group, queue) (flower_queue_messages{state="pending"}) > 100000
           and
           min by (cluster, namespace, flower_cluster, flower_group, queue) (delta(flower_queue_messages{state="pending"}[15m])) > 0
+          unless on (cluster, namespace, flower_cluster) flower:cluster_condition{condition="JobsHeld"} == 1
         for: 30m
         labels:
           severity: warning
@@ -547,7 +571,9 @@ groups:
             or
             flower:cluster_condition{condition="AppDeployed", reason=~"BundleRefused|BundleTooLarge|PartitionsRejected"} == 0
             or
-            flower:cluster_condition{condition=~"MemoryAtRisk|StaleSpec"} == 1
+            flower:cluster_condition{condition="Ready", reason="RestoreIgnored"} == 0
+            or
+            flower:cluster_condition{condition=~"MemoryAtRisk|PlaintextExposed|StaleSpec"} == 1
           )
         for: 5m
         labels:

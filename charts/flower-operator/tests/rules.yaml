@@ -56,6 +56,26 @@ tests:
               summary: Group 0 of shop/orders cannot tolerate another failure
               description: Only a bare majority of the voters is healthy. One more failure stops mutations.
               runbook_url: RUNBOOKS/FlowerQuorumAtRisk.md
+  - name: VotersColocated, and not for another risk to the quorum
+    interval: 1m
+    input_series:
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="QuorumAtRisk", reason="VotersColocated"}
+        values: 1x20 stale
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="other", condition="QuorumAtRisk", reason="NoFailureTolerated"}
+        values: 1x30
+      - series: flower_operator_is_leader{pod="a"}
+        values: 1x30
+    alert_rule_test:
+      - { eval_time: 14m, alertname: FlowerVotersColocated, exp_alerts: [] }
+      - eval_time: 16m
+        alertname: FlowerVotersColocated
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: A quorum of shop/orders runs on one Kubernetes node
+              description: Losing that node stops mutations. With local volumes, it can lose acknowledged writes.
+              runbook_url: RUNBOOKS/FlowerVotersColocated.md
+      - { eval_time: 22m, alertname: FlowerVotersColocated, exp_alerts: [] }
   - name: DiskFull warns first and is critical below the reserve
     interval: 1m
     input_series:
@@ -227,6 +247,61 @@ tests:
               description: At the current growth, it will be full in 2d 0h 0m 0s.
               runbook_url: RUNBOOKS/FlowerDiskFillingUp.md
       - { eval_time: 75m, alertname: FlowerDiskFillingUp, exp_alerts: [] }
+  - name: JobsHeld, until the release
+    interval: 1m
+    input_series:
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="JobsHeld", reason="JobsHeld"}
+        values: 1x10 stale
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="JobsHeld", reason="Released"}
+        values: _x11 0x10
+    alert_rule_test:
+      - { eval_time: 4m, alertname: FlowerJobsHeld, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: FlowerJobsHeld
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: The jobs of shop/orders are held
+              description: Timers, cron schedules, scheduled actions, queue deliveries and expiry wait until they are released.
+              runbook_url: RUNBOOKS/FlowerJobsHeld.md
+      - { eval_time: 12m, alertname: FlowerJobsHeld, exp_alerts: [] }
+  - name: Held jobs are not late, but those of other clusters are, and so are released ones
+    interval: 1m
+    input_series:
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="copy", condition="JobsHeld", reason="JobsHeld"}
+        values: 1x45 stale
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="copy", condition="JobsHeld", reason="Released"}
+        values: _x46 0x45
+      - series: flower_timer_overdue_seconds{namespace="shop", flower_cluster="copy", pod="a", timer="mail"}
+        values: 0+60x90
+      - series: flower_queue_oldest_age_seconds{namespace="shop", flower_cluster="copy", pod="a", queue="mail"}
+        values: 0+60x90
+      - series: flower_queue_messages{namespace="shop", flower_cluster="copy", pod="a", queue="mail", state="pending"}
+        values: 100000+100x90
+      - series: flower_timer_overdue_seconds{namespace="shop", flower_cluster="orders", pod="a", timer="mail"}
+        values: 0+60x90
+      - series: flower_queue_oldest_age_seconds{namespace="shop", flower_cluster="orders", pod="a", queue="mail"}
+        values: 0+60x90
+      - series: flower_queue_messages{namespace="shop", flower_cluster="orders", pod="a", queue="mail", state="pending"}
+        values: 100000+100x90
+      - series: flower_timer_overdue_seconds{cluster="west", namespace="shop", flower_cluster="copy", pod="a", timer="mail"}
+        values: 0+60x90
+      - series: flower_queue_oldest_age_seconds{cluster="west", namespace="shop", flower_cluster="copy", pod="a", queue="mail"}
+        values: 0+60x90
+      - series: flower_queue_messages{cluster="west", namespace="shop", flower_cluster="copy", pod="a", queue="mail", state="pending"}
+        values: 100000+100x90
+    promql_expr_test:
+      - expr: count by (cluster, flower_cluster) (ALERTS{alertname=~"FlowerTimersLate|FlowerQueueStalled|FlowerQueueBacklog", alertstate="firing"})
+        eval_time: 45m
+        exp_samples:
+          - { labels: '{flower_cluster="orders"}', value: 3 }
+          - { labels: '{cluster="west", flower_cluster="copy"}', value: 3 }
+      - expr: count by (cluster, flower_cluster) (ALERTS{alertname=~"FlowerTimersLate|FlowerQueueStalled|FlowerQueueBacklog", alertstate="firing"})
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{flower_cluster="copy"}', value: 3 }
+          - { labels: '{flower_cluster="orders"}', value: 3 }
+          - { labels: '{cluster="west", flower_cluster="copy"}', value: 3 }
   - name: TimersLate
     interval: 1m
     input_series:
@@ -769,6 +844,32 @@ tests:
             exp_annotations:
               summary: shop/orders reports UpgradeRequired
               description: The message of the condition BackupsSuspended names the object to correct.
+              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+  - name: Misconfigured by exposed plaintext or an ignored restore, and not by another wait for Ready
+    interval: 1m
+    input_series:
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="PlaintextExposed", reason="PlaintextExposed"}
+        values: 1x10
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="Ready", reason="RestoreIgnored"}
+        values: 0x10
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="fine", condition="PlaintextExposed", reason="Encrypted"}
+        values: 0x10
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="fine", condition="Ready", reason="Restoring"}
+        values: 0x10
+    alert_rule_test:
+      - { eval_time: 4m, alertname: FlowerMisconfigured, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: FlowerMisconfigured
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: PlaintextExposed, reason: PlaintextExposed }
+            exp_annotations:
+              summary: shop/orders reports PlaintextExposed
+              description: The message of the condition PlaintextExposed names the object to correct.
+              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: Ready, reason: RestoreIgnored }
+            exp_annotations:
+              summary: shop/orders reports RestoreIgnored
+              description: The message of the condition Ready names the object to correct.
               runbook_url: RUNBOOKS/FlowerMisconfigured.md
   - name: RolledBack
     interval: 1m

@@ -116,7 +116,13 @@ const mutations = (pod) => `flower_client_calls_total{flower_group="0", kind="mu
 const HUNDRED_A_SECOND = "0+6000x5";
 const forwarded = { [mutations("follower")]: HUNDRED_A_SECOND, [mutations("leader")]: "0x5" };
 const lagging = { 'flower_follower_lag_entries{member="7a", pod="leader"': "9x5" };
+/** @param {string} type */
+const condition = (type) => `flower_operator_cluster_condition{condition="${type}", reason="R"`;
 const tests = [
+  ...["JobsHeld", "PlaintextExposed"].flatMap((type) => [
+    shows("Failing conditions", { [condition(type)]: "1x5" }, `{condition="${type}", reason="R"}`, 1),
+    shows("Failing conditions", { [condition(type)]: "0x5" }, '{condition="None"}', 0),
+  ]),
   leaders({ 'flower_is_leader{flower_group="1"': "1x5" }, 1, "green"),
   leaders({ 'flower_is_leader{flower_group="1"': "0x5" }, 0, "red"),
   // No pod of group 1 can be scraped.
