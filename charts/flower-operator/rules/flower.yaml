@@ -486,7 +486,7 @@ groups:
           severity: critical
         annotations:
           summary: Files of {{ $labels.namespace }}/{{ $labels.flower_cluster }} have lost their bytes
-          description: A download, a sweep or a check found an object missing or changed. Backups do not hold these bytes.
+          description: A download, a sweep or a check found an object missing or changed, and the backups have no copy of it.
           runbook_url: RUNBOOKS/FlowerFilesMissing.md
       - alert: FlowerFileStoreFailing
         expr: |

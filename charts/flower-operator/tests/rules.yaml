@@ -407,7 +407,7 @@ tests:
           - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders }
             exp_annotations:
               summary: Files of shop/orders have lost their bytes
-              description: A download, a sweep or a check found an object missing or changed. Backups do not hold these bytes.
+              description: A download, a sweep or a check found an object missing or changed, and the backups have no copy of it.
               runbook_url: RUNBOOKS/FlowerFilesMissing.md
   - name: FileStoreFailing
     interval: 1m

@@ -1021,7 +1021,7 @@ spec:
             severity: critical
           annotations:
             summary: Files of {{ $labels.namespace }}/{{ $labels.flower_cluster }} have lost their bytes
-            description: A download, a sweep or a check found an object missing or changed. Backups do not hold these bytes.
+            description: A download, a sweep or a check found an object missing or changed, and the backups have no copy of it.
             runbook: docs/runbooks/FlowerFilesMissing.md
         - alert: FlowerFileStoreFailing
           expr: |
