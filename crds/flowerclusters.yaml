@@ -308,8 +308,9 @@ spec:
                     type: string
                   autoRestore:
                     description: |-
-                      Makes a new cluster restore the newest archive at `store`, and start empty only if there is
-                      none. It has no effect on a cluster with data, and changing it restarts no pod.
+                      A new cluster restores the archive at `store` that a cluster of its namespace and name has
+                      written. With this, it also takes one of another name. It has no effect on a cluster with
+                      data, and changing it restarts no pod.
                     type: boolean
                   copy:
                     description: A second store that receives a copy of the archive. Flower never deletes there.
@@ -366,7 +367,9 @@ spec:
                     - store
                     type: object
                   drillSchedule:
-                    description: Cron schedule of restore drills, in UTC. Disabled when absent. Changing it restarts no pod.
+                    description: |-
+                      Cron schedule of restore drills, in UTC; weekly when absent. The first follows the first
+                      snapshot. Changing it restarts no pod.
                     maxLength: 128
                     nullable: true
                     type: string
@@ -618,6 +621,9 @@ spec:
                   Refuses the deletion of this object. The condition DeletionProtected says whether that is
                   enforced.
                 type: boolean
+              disableTls:
+                description: Uses no TLS at all, for a service mesh that encrypts the traffic. It excludes `tls`.
+                type: boolean
               endUsers:
                 description: Lets end users call the functions that allow them. Changing it restarts the pods.
                 nullable: true
@@ -728,6 +734,11 @@ spec:
                 description: Routes to the client port from outside Kubernetes. None when absent.
                 nullable: true
                 properties:
+                  allowPlaintext:
+                    description: |-
+                      Allows an Ingress without `tlsSecretName`, and a LoadBalancer Service for a client port that
+                      takes plaintext. Tokens and rows are then readable on the way, unless something else encrypts.
+                    type: boolean
                   httpRoute:
                     description: Creates the Gateway API HTTPRoute `NAME`.
                     nullable: true
@@ -839,6 +850,12 @@ spec:
                 description: The store for the application's files. Disabled when absent. Changing it restarts the pods.
                 nullable: true
                 properties:
+                  backup:
+                    description: |-
+                      Whether backups hold the bytes of files; true when absent. Turn it off only for a store that
+                      is replicated.
+                    nullable: true
+                    type: boolean
                   grace:
                     default: 24h
                     description: How long the bytes of a deleted file outlast the last state that has it, from 1h to 87600h.
@@ -846,7 +863,7 @@ spec:
                     pattern: ^([0-9]+[hms])+$
                     type: string
                   store:
-                    description: The store. Several clusters may share it, and a restored cluster needs that of its source.
+                    description: The store. Several clusters may share it.
                     properties:
                       claimName:
                         description: For a `file://` URL, a claim that all pods can mount.
@@ -1141,7 +1158,7 @@ spec:
                 description: Pod template settings.
                 properties:
                   affinity:
-                    description: Affinity. By default, pods of a group prefer different nodes.
+                    description: Affinity. It adds to the operator's, by which the pods of a group prefer different nodes.
                     nullable: true
                     properties:
                       nodeAffinity:
@@ -3382,12 +3399,14 @@ spec:
                     type: string
                 type: object
               tls:
-                description: Encrypts the client, admin and peer ports. Disabled when absent.
+                description: |-
+                  Requires TLS on all ports. When absent, the members and the operator use TLS, and the client
+                  port takes plaintext too.
                 nullable: true
                 properties:
                   allowPlaintextClients:
                     default: false
-                    description: Also accepts plaintext on the client port, while clients migrate.
+                    description: Also accepts plaintext on the client port, and on the admin port from loopback.
                     type: boolean
                   caOverlap:
                     default: 720h
@@ -3396,9 +3415,11 @@ spec:
                     pattern: ^([0-9]+[hms])+$
                     type: string
                   duration:
-                    default: 2160h
-                    description: Lifetime of the generated certificate, from 1h to 8760h. It is renewed after two thirds.
+                    description: |-
+                      Lifetime of the generated certificate, from 1h to the default of 26280h (three years). It is
+                      renewed after two thirds.
                     maxLength: 16
+                    nullable: true
                     pattern: ^([0-9]+[hms])+$
                     type: string
                   extraNames:
@@ -3438,6 +3459,8 @@ spec:
             x-kubernetes-validations:
             - message: restore cannot be added to an existing cluster; create a new FlowerCluster
               rule: "!has(self.restore) || has(oldSelf.restore)"
+            - message: set only one of tls and disableTls
+              rule: "!(has(self.tls) && has(self.disableTls) && self.disableTls)"
             - message: set only one of restore and backup.autoRestore
               rule: "!(has(self.restore) && has(self.backup) && has(self.backup.autoRestore) && self.backup.autoRestore)"
           status:
@@ -4394,6 +4417,9 @@ spec:
                 - mode
                 - serverName
                 type: object
+              tlsWasDisabled:
+                description: Whether `spec.disableTls` has ever been applied. Removing it then turns TLS on at once.
+                type: boolean
             type: object
             default:
               observedGeneration: -1
@@ -4557,12 +4583,13 @@ spec:
                 type: integer
               phase:
                 default: Pending
-                description: Pending, Running, Completed or Failed.
+                description: Pending, Running, Completed, Failed or Expired.
                 enum:
                 - Pending
                 - Running
                 - Completed
                 - Failed
+                - Expired
                 type: string
               pin:
                 description: The state that `keepFor` pins.

@@ -1,4 +1,4 @@
-# A production cluster with TLS, a NetworkPolicy and verified backups.
+# A production cluster with TLS for clients, a NetworkPolicy and backups.
 # Before applying it, set your bucket and create the Secret shop-s3 as ../backup.md describes.
 apiVersion: flowerdb.dev/v1alpha1
 kind: FlowerCluster
@@ -26,4 +26,3 @@ spec:
       region: eu-west-1
       secretName: shop-s3
     retention: 336h
-    drillSchedule: "0 4 * * 0"

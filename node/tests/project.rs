@@ -33,6 +33,16 @@ fn a_new_project_installs_and_builds() {
 }
 
 #[test]
+fn a_restore_gives_the_right_data_and_holds_its_jobs() {
+    node_test("restored-copies.mjs");
+}
+
+#[test]
+fn backups_hold_the_bytes_of_files() {
+    node_test("files-backup.mjs");
+}
+
+#[test]
 fn projects_are_bundled_and_checked() {
     node_test("bundler.mjs");
 }

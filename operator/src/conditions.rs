@@ -66,6 +66,12 @@ pub enum Type {
     BackupsAtRisk,
     /// The memory limit in the spec is above the highest that autoscaling may choose.
     ScalingLimited,
+    /// Timers, jobs and expiry are held. Present only while True.
+    JobsHeld,
+    /// A route publishes plaintext without `spec.expose.allowPlaintext`. Present only while True.
+    PlaintextExposed,
+    /// Something reads the pods' metrics.
+    Scraped,
 }
 
 impl Type {
@@ -99,6 +105,9 @@ impl Type {
             Self::FileStoreReady => "FileStoreReady",
             Self::BackupsAtRisk => "BackupsAtRisk",
             Self::ScalingLimited => "ScalingLimited",
+            Self::JobsHeld => "JobsHeld",
+            Self::PlaintextExposed => "PlaintextExposed",
+            Self::Scraped => "Scraped",
         }
     }
 }
@@ -390,6 +399,15 @@ reasons! {
     EditKept,
     // ScalingLimited
     LimitAboveMax,
+    // The hold for a spec.restore that came too late
+    RestoreIgnored,
+    // Archiving
+    CopyingFiles,
+    // The conditions of the same names
+    JobsHeld,
+    PlaintextExposed,
+    Scraped,
+    NotScraped,
 }
 
 impl Reason {

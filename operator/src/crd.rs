@@ -92,6 +92,8 @@ pub const API_VERSION: &str = "flowerdb.dev/v1alpha1";
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.restore) || has(oldSelf.restore)")
     .message("restore cannot be added to an existing cluster; create a new FlowerCluster"))]
+#[x_kube(validation = Rule::new("!(has(self.tls) && has(self.disableTls) && self.disableTls)")
+    .message("set only one of tls and disableTls"))]
 #[x_kube(validation = Rule::new("!(has(self.restore) && has(self.backup) && has(self.backup.autoRestore) && self.backup.autoRestore)")
     .message("set only one of restore and backup.autoRestore"))]
 pub struct FlowerClusterSpec {
@@ -215,9 +217,14 @@ pub struct FlowerClusterSpec {
     #[serde(default)]
     pub hibernated: bool,
 
-    /// Encrypts the client, admin and peer ports. Disabled when absent.
+    /// Requires TLS on all ports. When absent, the members and the operator use TLS, and the client
+    /// port takes plaintext too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<security::Tls>,
+
+    /// Uses no TLS at all, for a service mesh that encrypts the traffic. It excludes `tls`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disable_tls: bool,
 
     /// Lets end users call the functions that allow them. Changing it restarts the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -85,6 +85,8 @@
     backup: { store: { url: "s3://b/p", secretName: s3 }, autoRestore: true }
     restore: { store: { url: "s3://b/p", secretName: s3 } }
   accepted: false
+- { case: no TLS, spec: { disableTls: true }, accepted: true }
+- { case: TLS both on and off, spec: { disableTls: true, tls: {} }, accepted: false }
 - case: a sidecar with a port and the data volume
   spec:
     pod:

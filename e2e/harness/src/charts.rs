@@ -145,6 +145,15 @@ fn abridged(mut rendering: String) -> Result<String> {
     Ok(documents.join("\n---\n") + "\n")
 }
 
+/// Checks the labels that the chart copies from Prometheus objects, and its runbook links.
+pub async fn monitoring() -> Result<String> {
+    prepare().await?;
+    let helm = programs::path("helm")?;
+    let line = format!("node e2e/checks/charts/monitoring.mjs {}", helm.display());
+    crate::checks::execute(&line).await?;
+    Ok("the labels follow the selectors".to_owned())
+}
+
 /// Runs the alert rules' unit tests on the chart's rendered rules.
 pub async fn alert_rules() -> Result<String> {
     let promtool = PROMETHEUS.program("promtool");

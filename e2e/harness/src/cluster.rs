@@ -111,11 +111,17 @@ impl Fixture {
         }
         // Delete FlowerClusters first, so that the operator finalizes them while the namespace is
         // intact.
+        let unprotect = json!({"spec": {"deletionProtection": false}});
+        for tenant in self.list("FlowerPartition", "").await.unwrap_or_default() {
+            if tenant["spec"]["deletionProtection"] == true {
+                let name = tenant["metadata"]["name"].as_str().unwrap_or_default();
+                self.merge("FlowerPartition", name, &unprotect).await?;
+            }
+        }
         if let Ok(clusters) = self.api("FlowerCluster").list(&ListParams::default()).await {
             for cluster in clusters {
                 if cluster.data["spec"]["deletionProtection"] == true {
-                    let change = json!({"spec": {"deletionProtection": false}});
-                    self.merge("FlowerCluster", &cluster.name_any(), &change)
+                    self.merge("FlowerCluster", &cluster.name_any(), &unprotect)
                         .await?;
                 }
                 self.delete("FlowerCluster", &cluster.name_any()).await?;

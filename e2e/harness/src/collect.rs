@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use anyhow::Result;
+use flower_api::{request::Request, requests};
 use futures::future::join_all;
-use serde_json::Value;
 
 use crate::cluster::Fixture;
 use crate::deploy::OPERATOR_NAMESPACE;
-use crate::flower::{Flower, report};
+use crate::flower::{Flower, admin_endpoint};
 use crate::paths::target;
 
 /// Removes the folder of a test's earlier failure, which could pass for the result of this run.
@@ -100,12 +100,13 @@ async fn reports(fixture: &Fixture, folder: &std::path::Path) -> Result<()> {
         let token = flower.token("admin").await.unwrap_or_default();
         for pod in flower.pods().await.unwrap_or_default() {
             let name = pod["metadata"]["name"].as_str().unwrap_or_default();
-            let text = match &pod["status"]["podIP"] {
-                Value::String(address) => match report(address, &token).await {
-                    Ok(report) => serde_json::to_string_pretty(&report)?,
-                    Err(error) => format!("not to be had: {error:#}"),
-                },
-                _ => "the pod has no address".to_owned(),
+            let report = async {
+                let (admin, at) = (flower.admin(&token).await?, admin_endpoint(&pod)?);
+                anyhow::Ok(requests::GetReport.send(&*admin, &at, &()).await?)
+            };
+            let text = match report.await {
+                Ok(report) => serde_json::to_string_pretty(&report)?,
+                Err(error) => format!("not to be had: {error:#}"),
             };
             std::fs::write(folder.join(format!("report.{name}.json")), text)?;
         }

@@ -4,19 +4,23 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine as _;
 use flower_api::ids::MemberId;
 use flower_api::report::{Report, Role};
-use http_body_util::Full;
+use flower_api::{admin::Endpoint, request::Request, requests, transport::AdminTransport};
+use flower_operator::{
+    admin::HttpConnect,
+    context::{Connect, Trust},
+};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 
 use crate::cluster::{Fixture, ensure_condition};
-use crate::http::{http1, send};
 use crate::kube::{cgroups, namespaces};
 use crate::progress::{WAIT_LIMIT, wait_for, wait_within};
 
@@ -245,15 +249,33 @@ impl Flower {
             .await
     }
 
+    /// The CA bundle and the server name of the pods' certificate, if the cluster has one.
+    pub async fn trust(&self) -> Option<Trust> {
+        let name = format!("{}-pki", self.name);
+        let secret = self.fixture.get("Secret", &name).await.ok()?;
+        let bundle = secret["data"]["ca.crt"].as_str()?;
+        let bundle = base64::engine::general_purpose::STANDARD
+            .decode(bundle)
+            .ok()?;
+        Some(Trust {
+            ca_bundle: String::from_utf8(bundle).ok()?,
+            server_name: format!("{}.{}.svc", self.name, self.fixture.namespace),
+        })
+    }
+
+    /// The operator's client of the admin ports, with this token.
+    pub async fn admin(&self, token: &str) -> Result<Arc<dyn AdminTransport>> {
+        Ok(HttpConnect::new()?.connect(&[token.to_owned()], self.trust().await))
+    }
+
     async fn reports_of(&self, pods: Vec<Value>) -> Result<BTreeMap<String, Report>> {
-        let token = self.token("admin").await?;
+        let admin = self.admin(&self.token("admin").await?).await?;
         let mut reports = BTreeMap::new();
         for pod in pods {
             let name = pod["metadata"]["name"].as_str().unwrap_or_default();
-            let Some(address) = pod["status"]["podIP"].as_str() else {
-                continue;
-            };
-            if let Ok(report) = report(address, &token).await {
+            if let Ok(at) = admin_endpoint(&pod)
+                && let Ok(report) = requests::GetReport.send(&*admin, &at, &()).await
+            {
                 reports.insert(name.to_owned(), report);
             }
         }
@@ -390,19 +412,23 @@ impl Flower {
     }
 }
 
-/// Fetches a node's report.
-pub async fn report(address: &str, token: &str) -> Result<Report> {
-    let url = format!(
-        "http://{address}:{}{}",
-        flower_api::ports::ADMIN,
-        flower_api::admin::path::REPORT
-    );
-    let request = http::Request::get(&url)
-        .header("authorization", format!("Bearer {token}"))
-        .body(Full::default())?;
-    let (status, body) = send(&http1(), request, Duration::from_secs(3)).await?;
-    ensure!(status.is_success(), "{url}: {status}: {body}");
-    Ok(serde_json::from_str(&body)?)
+/// The URL of a pod's admin port.
+pub fn admin_endpoint(pod: &Value) -> Result<Endpoint> {
+    let address = pod["status"]["podIP"]
+        .as_str()
+        .context("the pod has no address")?;
+    let mut variables = pod["spec"]["containers"][0]["env"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let scheme = match variables.any(|one| one["name"] == "FLOWER_TLS_DIR") {
+        true => "https",
+        false => "http",
+    };
+    Ok(Endpoint(format!(
+        "{scheme}://{address}:{}",
+        flower_api::ports::ADMIN
+    )))
 }
 
 /// Merges one JSON object into another. A null removes the key.

@@ -124,7 +124,6 @@ impl Image {
             "org.opencontainers.image.description": self.description,
             "org.opencontainers.image.version": crate::version::VERSION,
             "org.opencontainers.image.licenses": env!("CARGO_PKG_LICENSE"),
-            "org.opencontainers.image.url": env!("CARGO_PKG_REPOSITORY"),
             "org.opencontainers.image.vendor": "Flower",
         });
         let config = json!({

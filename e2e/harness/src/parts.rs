@@ -122,6 +122,7 @@ const CI: Part = Part {
         Check::function("helm-packaging", |run| {
             Box::pin(charts::packaging::check(&run.paths))
         }),
+        Check::function("helm-monitoring", |_| Box::pin(charts::monitoring())),
         Check::function("alert-rules", |_| Box::pin(charts::alert_rules())),
         Check::command("dashboards", "e2e/checks/dashboards/check"),
         Check::command("links", "node e2e/checks/docs/check-links.mjs"),

@@ -6,14 +6,12 @@ use anyhow::{Result, ensure};
 use flower_api::{
     ids::GroupId,
     partitions::{Placement, path},
-    ports,
+    transport::{AdminRequest, TimeoutClass},
 };
-use http_body_util::Full;
 use serde_json::json;
 
-use crate::flower::Flower;
-use crate::http::{http1, send};
-use crate::progress::{WAIT_LIMIT, wait_for};
+use crate::flower::{Flower, admin_endpoint};
+use crate::progress::wait_for;
 use crate::workload::{Caller, Workload};
 
 /// Creates a partition in `group`.
@@ -38,30 +36,14 @@ pub async fn relocate(flower: &Flower, name: &str, group: u32) -> Result<()> {
     place(flower, path::MOVE, name, group).await
 }
 
-/// The admin URL of the first pod.
-pub async fn admin_url(flower: &Flower) -> Result<String> {
-    Ok(format!(
-        "http://{}:{}",
-        flower.address(&flower.pod(0)).await?,
-        ports::ADMIN
-    ))
-}
-
-async fn place(flower: &Flower, path: &str, name: &str, group: u32) -> Result<()> {
-    let token = flower.token("admin").await?;
+async fn place(flower: &Flower, path: &'static str, name: &str, group: u32) -> Result<()> {
+    let admin = flower.admin(&flower.token("admin").await?).await?;
     wait_for(&format!("partition {name} is in group {group}"), || async {
-        let request = http::Request::post(admin_url(flower).await? + path)
-            .header("authorization", format!("Bearer {token}"))
-            .header("content-type", "application/json")
-            .body(Full::from(
-                json!({"name": name, "group": group}).to_string(),
-            ))?;
-        let (status, body) = send(&http1(), request, WAIT_LIMIT).await?;
-        ensure!(
-            status.is_success()
-                && serde_json::from_str::<Placement>(&body)?.group == GroupId(group),
-            "{status}: {body}"
-        );
+        let at = admin_endpoint(&flower.fixture.get("Pod", &flower.pod(0)).await?)?;
+        let body = json!({"name": name, "group": group});
+        let request = AdminRequest::with(&at, path, TimeoutClass::Long, &body)?;
+        let placed: Placement = admin.exchange(&at, request).await?.decoded(&at)?;
+        ensure!(placed.group == GroupId(group), "{placed:?}");
         Ok(())
     })
     .await

@@ -72,6 +72,8 @@ pub mod path {
     pub const JOBS_CANCEL: &str = "/v1/admin/jobs/cancel";
     /// Makes timers or messages due now.
     pub const JOBS_RETRY: &str = "/v1/admin/jobs/retry";
+    /// Ends the hold on the jobs of a restored or forked cluster.
+    pub const JOBS_RELEASE: &str = "/v1/admin/jobs/release";
     /// The preStop hook: transfers leadership, turns unready, and responds when it is safe to stop.
     pub const PREPARE_STOP: &str = "/v1/admin/prepare-stop";
 }

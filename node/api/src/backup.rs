@@ -2,6 +2,7 @@
 
 mod copy;
 pub mod encryption;
+pub mod hold;
 pub mod kept;
 mod lineage;
 pub mod moved;
@@ -24,6 +25,8 @@ pub const MAX_NAME_BYTES: usize = 253;
 /// Most windows in a [`BackupStatus`].
 pub const MAX_WINDOWS: usize = 16;
 
+/// When restore drills run, unless a setting says otherwise.
+pub const DRILL_SCHEDULE: &str = "0 4 * * 0";
 /// Stands for the bucket in an endpoint such as `https://{bucket}.s3.example.com`.
 pub const BUCKET_PLACEHOLDER: &str = "{bucket}";
 
@@ -174,7 +177,7 @@ pub struct Schedules {
     /// The cron schedule of snapshots. If present, it and `drill_schedule` replace both settings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
-    /// The cron schedule of restore drills. Requires `schedule`.
+    /// The cron schedule of restore drills; by default [`DRILL_SCHEDULE`]. Requires `schedule`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drill_schedule: Option<String>,
     /// Skips scheduled snapshots and drills.
@@ -276,7 +279,7 @@ pub struct Restored {
     pub source: ClusterId,
     /// Its last restored revision.
     pub revision: Revision,
-    /// Its state checksum at that point, in hex.
+    /// Its state checksum at that point, in hex. Empty after a drill that had no room for a copy.
     pub state_checksum: String,
     /// The commit timestamp of that revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -365,6 +368,16 @@ pub struct BackupStatus {
     /// The state that this group was restored from. Every member reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_from: Option<Source>,
+    /// Why the group runs no timers, jobs or expiry. Every member reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jobs_held: Option<hold::JobHold>,
+    /// Whether this restored cluster has yet to copy its files to its own folder in the file store.
+    /// Every member of group 0 reports it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub restoring_files: bool,
+    /// Whether the archive has yet to get the files from before it was used, on the leader of group 0.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub copying_files: bool,
     /// The progress of this node, while it follows an archive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub follower: Option<standby::FollowerStatus>,

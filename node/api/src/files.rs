@@ -118,6 +118,8 @@ pub struct Outcome {
     pub verified_bytes: u64,
     /// Files that it has copied from another cluster or partition.
     pub copied: u64,
+    /// Files that it has fetched from a backup.
+    pub recovered: u64,
     /// Files whose object is absent, or has the wrong size or hash.
     pub missing: u64,
     /// The first of those, as `PARTITION/TABLE/ID` for a live row.

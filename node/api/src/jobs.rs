@@ -22,7 +22,7 @@ pub const MAX_BACKOFF_MS: u64 = 3_600_000;
 /// Jobs listed or changed by one admin request.
 pub const MAX_PAGE: u64 = 1_000;
 
-/// Error code for a claim while the leader has `FLOWER_HOLD_JOBS`.
+/// Error code for a claim while jobs are held.
 pub const HELD: &str = "jobs-held";
 
 /// The kind of a declaration.

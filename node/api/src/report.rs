@@ -417,6 +417,10 @@ pub struct Report {
     /// The result of its health check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<crate::report::health::Health>,
+    /// Whether its metrics were read in the last ten minutes. Absent until they were, or until the
+    /// node has run that long.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scraped: Option<bool>,
 }
 
 /// The names of the variables and secrets that a group's active and backfilling bundles require.
@@ -479,6 +483,7 @@ impl Report {
             catch_up: None,
             storage: None,
             health: None,
+            scraped: None,
         }
     }
 

@@ -416,6 +416,14 @@ impl Request for CancelJobs {
         .audit("name filter filter.id", "count");
 }
 
+/// Starts the timers, jobs and expiry of a restored or forked cluster, in all groups.
+pub struct ReleaseJobs;
+impl Request for ReleaseJobs {
+    type Body = ();
+    type Response = Done;
+    const ROUTE: Route = post(path::JOBS_RELEASE, Admins).scope(Root).on_leader();
+}
+
 /// Makes jobs due now.
 pub struct RetryJobs;
 impl Request for RetryJobs {

@@ -146,7 +146,7 @@ pub mod code {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Problem {
-    /// A URI that names the kind: `https://flowerdb.dev/problems/<code>`.
+    /// A URI that names the kind: `urn:flower:problem:<code>`.
     #[serde(rename = "type")]
     pub kind: String,
     /// The same for every problem of this kind.
@@ -196,7 +196,7 @@ impl Problem {
     /// A problem with `outcome: not-applied` and no retry; refine with the methods below.
     pub fn new(status: u16, code: &str, title: &str, detail: impl Into<String>) -> Self {
         Self {
-            kind: format!("https://flowerdb.dev/problems/{code}"),
+            kind: format!("urn:flower:problem:{code}"),
             title: title.to_owned(),
             status,
             detail: detail.into(),

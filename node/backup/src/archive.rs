@@ -9,6 +9,7 @@ pub(crate) mod chunk;
 pub(crate) mod clock;
 pub(crate) mod dates;
 pub(crate) mod encryption;
+pub mod files;
 pub(crate) mod format;
 pub(crate) mod health;
 pub(crate) mod inventory;
@@ -31,7 +32,7 @@ use std::sync::{
 };
 
 use anyhow::{Context, Result, ensure};
-use flower_api::ClusterId;
+use flower_api::{ClusterId, backup::Store};
 use flower_engine::{
     Space, View,
     data::key::meta,
@@ -62,6 +63,8 @@ pub(crate) struct Archive {
     pub settings: BackupSettings,
     pub options: ArchiveOptions,
     root: Mutex<Option<Folder>>,
+    second_root: Mutex<Option<Folder>>,
+    pub files: files::FileCopier,
     pub salts: Mutex<StdRng>,
     pub uploaded_bytes: AtomicU64,
 }
@@ -81,6 +84,8 @@ impl Archive {
             settings,
             options,
             root: Mutex::default(),
+            second_root: Mutex::default(),
+            files: files::FileCopier::default(),
             salts: Mutex::new(env.seeds.child("backup salts").rng()),
             uploaded_bytes: AtomicU64::new(0),
         }
@@ -130,9 +135,9 @@ impl Archive {
 
     /// Fails if this node would add plaintext to an archive that `is_encrypted`.
     pub fn refuse_plaintext(&self, is_encrypted: bool) -> Result<()> {
-        let why = "the archive is encrypted, but FLOWER_BACKUP_KEYS_FILE (spec.backup.encryption) \
-                   is not set on this node; set it again. To back up without encryption, change \
-                   the backup URL to a new prefix";
+        let why = "the archive, or the one that this cluster was restored from, is encrypted, but \
+                   FLOWER_BACKUP_KEYS_FILE (spec.backup.encryption) is not set on this node; set \
+                   it. To back up without encryption, change the backup URL to a new prefix";
         ensure!(self.encrypts() || !is_encrypted, KeyError(why.into()));
         Ok(())
     }
@@ -154,9 +159,28 @@ impl Archive {
         Ok(self.root.lock().insert(root).clone())
     }
 
+    /// The second store, with the keys of the first.
+    pub async fn second_root(&self) -> Result<Option<Folder>> {
+        let known = self.second_root.lock().clone();
+        let (None, Some(store)) = (&known, self.options.copy.clone()) else {
+            return Ok(known);
+        };
+        let (keys_file, cluster) = (self.settings.store.keys_file.clone(), self.cluster()?);
+        let open = move || Folder::create(&Store { keys_file, ..store }, &cluster);
+        let root = self.env.run_on(ThreadId::Backup, open).await??;
+        Ok(Some(self.second_root.lock().insert(root).clone()))
+    }
+
+    /// This member's peer address.
+    pub fn address(&self) -> Option<String> {
+        let mut configuration = self.consensus.reporter().summary().configuration?;
+        configuration.members.remove(&self.consensus.me().member)
+    }
+
     /// Makes the next request reread the credentials.
     pub fn disconnect(&self) {
         *self.root.lock() = None;
+        *self.second_root.lock() = None;
     }
 
     /// Every write and deletion goes through this folder.

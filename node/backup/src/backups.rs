@@ -3,6 +3,8 @@
 //! The leader archives the log and takes snapshots. All progress is recorded in the archive, and
 //! only the group's id is replicated.
 
+pub(crate) mod files;
+mod hold;
 pub(crate) mod kept;
 pub(crate) mod listed;
 pub(crate) mod partition;
@@ -13,21 +15,29 @@ pub(crate) mod standby;
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use flower_api::{
+    GroupId,
+    admin::Bootstrap,
     backup::{BackupStatus, Job, MAX_NAME_BYTES, Restore, Schedules, TakeBackup},
     errors,
     wire::Problem,
 };
-use flower_engine::{View, partition::Successor};
+use flower_engine::{
+    View,
+    partition::{
+        Successor,
+        restored::{self, Pending},
+    },
+};
 use flower_group::write::route::Router;
 use flower_raft::{Consensus, Rejoined};
 use flower_runtime::{
     config::{ArchiveOptions, BackupSettings},
-    env::Env,
+    env::{Env, ThreadId},
 };
 use parking_lot::Mutex;
 
 use crate::{
-    archive::{Archive, job::Tracker, origin::restored_from},
+    archive::{Archive, catalog, job::Tracker, origin::restored_from, store::Folder},
     leader::{Leader, schedules::Timetable, startup},
     standby::Standby,
 };
@@ -42,7 +52,7 @@ pub struct Backups {
 }
 
 impl Backups {
-    /// Starts no task unless there are settings.
+    /// Archives nothing unless there are settings.
     pub fn start(
         env: &Env,
         consensus: &Consensus,
@@ -50,6 +60,12 @@ impl Backups {
         settings: Option<BackupSettings>,
         options: ArchiveOptions,
     ) -> Arc<Self> {
+        let watch = hold::SourceWatch {
+            env: env.clone(),
+            consensus: consensus.clone(),
+            router: router.clone(),
+        };
+        env.tasks.spawn("job hold", watch.run());
         let Some(settings) = settings else {
             return Arc::default();
         };
@@ -102,11 +118,22 @@ impl Backups {
                 .as_ref()
                 .map_or(0, |a| a.uploaded_bytes.load(Relaxed)),
             restore: self.restore.lock().as_ref().map(|(_, job)| job.get()),
-            ..self
-                .leader()
-                .map(|leader| leader.status())
-                .unwrap_or_default()
+            jobs_held: stored.jobs_held,
+            restoring_files: stored.restoring_files,
+            ..self.leader_status().unwrap_or_default()
         }
+    }
+
+    fn leader_status(&self) -> Option<BackupStatus> {
+        let leader = self.leader()?;
+        let mut status = leader.status();
+        let files = leader.base.archive.files.progress.lock();
+        status.copying_files = files.is_behind;
+        status.error = status.error.or(files.error(0));
+        if let Some(copy) = &mut status.copy {
+            copy.error = copy.error.take().or(files.error(1));
+        }
+        Some(status)
     }
 
     /// The fields of [`Self::status`] that are read from the state.
@@ -119,6 +146,8 @@ impl Backups {
                 .ok()
                 .flatten()
                 .map(|successor| successor.cluster),
+            jobs_held: restored::job_hold(view).ok().flatten(),
+            restoring_files: Pending::Files.is_in(view).unwrap_or(false),
             ..BackupStatus::default()
         }
     }
@@ -133,6 +162,42 @@ impl Backups {
     /// Fails if this node has no backup store.
     pub fn check_enabled(&self) -> Result<(), Problem> {
         self.archive().map(drop)
+    }
+
+    /// Refuses to start an empty cluster under an id that has an archive, whose data it would hide.
+    pub async fn check_unused(&self, call: &Bootstrap) -> Result<(), Problem> {
+        let Some(Archive {
+            env,
+            consensus,
+            settings,
+            ..
+        }) = self.archive.as_deref()
+        else {
+            return Ok(());
+        };
+        let has_data = consensus.me().cluster().is_some() || consensus.view().applied().is_some();
+        // A later group may take the number of one that was removed.
+        if has_data || call.group != GroupId(0) {
+            return Ok(());
+        }
+        let (store, cluster) = (settings.store.clone(), &call.cluster);
+        let list = async {
+            let open = move || Folder::open(&store);
+            let root = env.run_on(ThreadId::Backup, open).await??;
+            catalog::timelines(&catalog::group_folder(&root, cluster, call.group)).await
+        };
+        let timelines = list.await.map_err(|why| {
+            let why = format!("cannot tell whether cluster {cluster} has backups: {why:#}");
+            errors::BACKUP_STORE_UNAVAILABLE.problem(why).retryable()
+        })?;
+        if timelines.is_empty() {
+            return Ok(());
+        }
+        let why = format!(
+            "the backup store holds an archive of cluster {cluster}; to get its data back, run \
+             `flower restore`. To start empty, choose another cluster id or FLOWER_BACKUP_URL"
+        );
+        Err(errors::UNSAFE.titled("Bootstrap refused").problem(why))
     }
 
     /// Starts or polls a snapshot or drill.

@@ -1,5 +1,6 @@
 //! Runs the components of one term as leader. Losing leadership cancels all their work.
 
+mod drill;
 pub(crate) mod fencing;
 pub(crate) mod maintenance;
 pub(crate) mod probe;
@@ -23,7 +24,7 @@ use schedules::Scheduler;
 const MAX_WARNINGS: usize = 8;
 
 pub(crate) struct Leader {
-    base: Base,
+    pub base: Base,
     pub scheduler: Arc<Scheduler>,
     pub maintenance: Maintenance,
     pub promotions: PromotionWatch,

@@ -29,6 +29,7 @@ mod tests;
 pub use archive::encryption::read_keys;
 pub use archive::job::Tracker;
 pub use backups::Backups;
+pub use backups::files::{FileArchive, FileListing, FileSource};
 pub use backups::partition::Archived;
 pub use backups::restore::Mode;
 pub use kept::files::KeptFiles;

@@ -1,6 +1,7 @@
 //! Plans and downloads the state of a group at one time, for restores, drills and standbys.
 
 pub(crate) mod ancestry;
+mod copy;
 pub(crate) mod download;
 pub mod plan;
 

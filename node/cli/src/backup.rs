@@ -58,7 +58,7 @@ enum Action {
     Prune(prune::PruneArgs),
     /// Check a file of encryption keys, and show the id of each key.
     Keys(keys::KeysArgs),
-    /// Accept mutations again after the promotion of a standby. Delete the standby first.
+    /// Accept calls again after the promotion of a standby. Delete the standby first.
     CancelPromotion(AdminTarget),
     /// Tell standbys that this archive ends. Run it before you change or remove FLOWER_BACKUP_URL.
     MarkMoved(moved::MovedArgs),
@@ -66,21 +66,11 @@ enum Action {
 
 #[derive(Debug, Args)]
 struct CreateArgs {
-    /// Name of the snapshot. If one has this name already, no other is taken.
+    /// Name of the snapshot. No other snapshot may have it.
     #[arg(long)]
     name: Option<String>,
     #[command(flatten)]
     at: AdminTarget,
-}
-
-/// A job that has completed.
-#[derive(Serialize)]
-struct JobReport {
-    #[serde(flatten)]
-    job: Job,
-    /// Whether its snapshot is an earlier one of the same name.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    existed: bool,
 }
 
 pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failure> {
@@ -102,28 +92,31 @@ pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failu
     let (client, at) = target.client()?;
     let call = TakeBackup { name, verify };
     let label = if verify { "Verifying" } else { "Uploading" };
-    let mut report = complete(label, || requests::TakeBackup.send(&client, &at, &call)).await?;
-    report.existed &= is_named;
-    if report.existed {
-        print::error_line(format_args!(
-            "warning: nothing new was taken, because a backup named '{}' exists already; use another \
-             name, or none",
+    let (job, has_worked) =
+        complete(label, || requests::TakeBackup.send(&client, &at, &call)).await?;
+    if let Some(earlier) = job.snapshot.as_ref().filter(|_| is_named && !has_worked) {
+        return Err(Failure::refused(format!(
+            "nothing was backed up, because the snapshot at {} is named '{}' already; use another name, or none",
+            format_time(earlier.at_ms),
             call.name
-        ));
+        )));
     }
     if output == Output::Json {
-        return print::json(&report);
+        return print::json(&job);
     }
-    let JobReport { job, existed } = report;
     if let Some(snapshot) = &job.snapshot {
-        let verb = if existed { "Found" } else { "Backed up" };
-        print::line(format!("{verb} {}.", describe(snapshot)));
+        print::line(format!("Backed up {}.", describe(snapshot)));
     }
     if let Some(restored) = &job.restored {
-        print::line(format!(
-            "Verified revision {}: the restored and live states both have checksum {}.",
-            restored.revision.0, restored.state_checksum
-        ));
+        let revision = restored.revision.0;
+        print::line(match restored.state_checksum.as_str() {
+            "" => format!(
+                "Verified the objects up to revision {revision}. The volume has no room to restore them and compare the states."
+            ),
+            checksum => format!(
+                "Verified revision {revision}: the restored and live states both have checksum {checksum}."
+            ),
+        });
     }
     Ok(())
 }
@@ -134,31 +127,29 @@ async fn cancel_promotion(target: &AdminTarget, output: Output) -> Result<(), Fa
     if output == Output::Json {
         return print::json(&done);
     }
-    print::line(
-        "Any promotion is now cancelled. Every group accepts mutations within a few seconds.",
-    );
+    print::line("Any promotion is now cancelled. Every group accepts calls within a few seconds.");
     Ok(())
 }
 
-/// Repeats a request until its job has ended.
+/// Repeats a request until its job has ended. Also returns whether it has uploaded anything for this
+/// caller, since a leader answers a name that it knows with the earlier result.
 async fn complete<F: Future<Output = Result<Job, AdminError>>>(
     label: &'static str,
     request: impl Fn() -> F,
-) -> Result<JobReport, Failure> {
+) -> Result<(Job, bool), Failure> {
     let mut job = request().await?;
-    let was_complete = job.phase == Phase::Completed;
+    let mut has_worked = false;
     let bar = progress::bytes(label, 0);
     while job.phase == Phase::Running {
         bar.set_length(job.total_bytes.max(1));
         bar.set_position(job.done_bytes);
         job = poll::again(POLL_INTERVAL, async || request().await).await?;
+        has_worked |= job.total_bytes > 0;
     }
     if let Some(why) = job.error {
         return Err(Failure::refused(why));
     }
-    // A leader that does not remember the request finds the snapshot, and uploads nothing.
-    let existed = was_complete || job.total_bytes == 0;
-    Ok(JobReport { job, existed })
+    Ok((job, has_worked))
 }
 
 fn describe(snapshot: &Snapshot) -> String {
@@ -219,18 +210,17 @@ async fn show_status(target: &AdminTarget, output: Output) -> Result<(), Failure
     ] {
         print::line(format!("{label:<15}{}", value.as_deref().unwrap_or("none")));
     }
-    if let Some(source) = &status.restored_from {
-        print::line(format!(
-            "{:<15}{}",
-            "Restored from",
-            describe_source(source)
-        ));
+    if let Some(source) = status.restored_from.as_ref().map(describe_source) {
+        print::line(format!("{:<15}{source}", "Restored from"));
     }
     if let Some(standby) = &status.superseded_by {
         print::line(format!(
-            "{:<15}cluster {standby}; mutations are refused",
+            "{:<15}cluster {standby}; calls are refused",
             "Superseded by"
         ));
+    }
+    if status.copying_files {
+        print::line(format!("{:<15}the first copy is not complete yet", "Files"));
     }
     if let Some(moved) = &status.moved {
         print::line(format!("{:<15}this cluster {moved}", "Marked"));

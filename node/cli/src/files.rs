@@ -77,6 +77,12 @@ pub(super) async fn files(command: FilesCommand, output: Output) -> Result<(), F
     print::line(format_args!(
         "Files: {files}, of which {copied} were copied from another cluster or partition{finding}."
     ));
+    if outcome.recovered > 0 {
+        print::line(format_args!(
+            "Fetched from a backup: {}.",
+            outcome.recovered
+        ));
+    }
     if outcome.restorable > 0 {
         let count = outcome.restorable;
         print::line(format_args!(

@@ -22,7 +22,7 @@ const COMMAND_GROUPS: &[Group] = &[
     },
     Group {
         heading: "Inspect an application",
-        names: "logs explain migrations timers queues",
+        names: "logs explain migrations timers queues jobs",
     },
     Group {
         heading: "Manage data",

@@ -1,6 +1,7 @@
 //! `flower timers` and `flower queues`.
 
 mod all_partitions;
+pub(super) mod hold;
 
 use clap::{Args, Subcommand};
 use flower_api::{

@@ -133,6 +133,8 @@ enum Command {
     Timers(jobs::JobsArgs),
     /// Show queues and scheduled actions, or list, cancel and retry their messages.
     Queues(jobs::JobsArgs),
+    /// Show whether a restored or forked cluster holds its timers, jobs and expiry, or release them.
+    Jobs(jobs::hold::HoldArgs),
     /// Create, list, delete and move partitions, and set their quotas.
     Partition(partition::PartitionArgs),
     /// Show the rows of a table.
@@ -256,6 +258,7 @@ pub fn run() -> ExitCode {
         Command::Explain(what) => block_on(explain::explain(what, output)),
         Command::Timers(args) => block_on(jobs::jobs(Kind::Timer, args, output)),
         Command::Queues(args) => block_on(jobs::jobs(Kind::Queue, args, output)),
+        Command::Jobs(args) => block_on(jobs::hold::run(args, output)),
         Command::Partition(args) => block_on(partition::partition(args, output)),
         Command::Data(args) => block_on(table::data::data(args, output)),
         Command::Openapi(args) => block_on(openapi::openapi(args)),

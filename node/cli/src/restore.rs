@@ -12,24 +12,21 @@ use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
 use flower_api::{
     ClusterId, GroupId, MemberId, Revision,
-    backup::{Restored, Store, Target},
+    backup::{Restored, Store, Target, hold::JobHold},
     limits::MIB,
 };
 use flower_backup::{
-    archive::{catalog, kept_index, lineage, store::Folder},
+    archive::{catalog, kept_index, store::Folder},
     rejoin_timeline,
     restore::plan::Plan,
 };
-use flower_engine::{admin::expired::expired_in_group, partition::Partition};
-use flower_raft::{Detached, Founder};
+use flower_engine::partition::{Partition, restored};
+use flower_raft::{Detached, Founder, UNKNOWN_ADDRESS};
 use flower_runtime::env::{Clock, Env, RealClock};
 use flower_store::{DataDir, DirSettings, FileName, OpenDir, Opened, RealDisk};
 use serde::Serialize;
 
 use super::{Failure, Output, print, progress, serve::Signals};
-
-/// No node has this address, so the first start forks the directory to the node's own.
-const UNKNOWN_ADDRESS: &str = "0.0.0.0:0";
 
 #[derive(Debug, Args)]
 pub(super) struct StoreArgs {
@@ -56,13 +53,22 @@ pub(super) struct StoreArgs {
 
 impl StoreArgs {
     pub fn open(&self) -> Result<Folder> {
-        Folder::open(&Store {
+        Folder::open(&self.store()?)
+    }
+
+    /// With absolute paths, since a restored node reads its files from there too.
+    fn store(&self) -> Result<Store> {
+        let absolute = |path: &Option<String>| {
+            let path = path.as_ref().map(std::path::absolute).transpose()?;
+            anyhow::Ok(path.map(|path| path.to_string_lossy().into_owned()))
+        };
+        Ok(Store {
             url: self.from.clone(),
             endpoint: self.endpoint.clone(),
             region: self.region.clone(),
-            credentials_dir: self.credentials_dir.clone(),
+            credentials_dir: absolute(&self.credentials_dir)?,
             workload_identity: self.workload_identity,
-            keys_file: self.keys_file.clone(),
+            keys_file: absolute(&self.keys_file)?,
         })
     }
 }
@@ -149,6 +155,7 @@ pub(super) fn parse_time(text: &str) -> Result<u64, &'static str> {
 }
 
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct RestoreSummary {
     #[serde(flatten)]
     restored: Restored,
@@ -157,6 +164,7 @@ struct RestoreSummary {
     group: GroupId,
     /// Absent if the node chooses it at its first start.
     cluster: Option<ClusterId>,
+    jobs_held: Option<JobHold>,
 }
 
 pub(super) async fn restore(mut args: RestoreArgs, output: Output) -> Result<(), Failure> {
@@ -177,13 +185,16 @@ pub(super) async fn restore(mut args: RestoreArgs, output: Output) -> Result<(),
     print::line(format!(
         "Restored revision {} of cluster {}, written at {time}.\n\
          Start it with: flower serve --data {data} --group {}{} --auth-dir DIR\n\
-         To inspect it without tokens, use --listen 127.0.0.1 instead of --auth-dir.\n\
-         Overdue timers fire at once, unless you add --hold-jobs true.",
+         To inspect it without tokens, use --listen 127.0.0.1 instead of --auth-dir.",
         restored.revision,
         restored.source,
         outcome.group.0,
         advertise.unwrap_or_default()
     ));
+    print::line(match outcome.jobs_held {
+        Some(hold) => format!("Its {hold}."),
+        None => "Its overdue timers and jobs run as soon as it starts.".to_owned(),
+    });
     if args.rejoin {
         print::line("Then register the groups again; see docs/runbooks/GroupLost.md.");
     } else if outcome.groups > 1 {
@@ -216,13 +227,13 @@ async fn run(args: &RestoreArgs, data: &Path) -> Result<RestoreSummary> {
     let random = || uuid::Uuid::new_v4().to_string();
     let cluster = ClusterId(args.cluster.clone().unwrap_or_else(random));
     let group = GroupId(args.group.unwrap_or(0));
-    let (mut plan, source, groups) =
+    let ((mut plan, hold), source, groups) =
         progress::with_spinner("Reading the archive", plan(args, &cluster, group)).await?;
     let cluster = if args.rejoin { source } else { cluster };
     let env = Env::real(Arc::new(open_empty(data)?))?;
     let mut signals = Signals::new()?;
     let built = tokio::select! {
-        built = build(&env, args, &mut plan, &cluster, group) => built,
+        built = build(&env, args, (&mut plan, hold), &cluster, group) => built,
         signal = signals.next() => Err(anyhow!("interrupted by {signal}")),
     };
     if built.is_err() {
@@ -235,8 +246,10 @@ async fn run(args: &RestoreArgs, data: &Path) -> Result<RestoreSummary> {
             }
         }
     }
+    let (restored, jobs_held) = built?;
     Ok(RestoreSummary {
-        restored: built?,
+        restored,
+        jobs_held,
         groups,
         group,
         cluster: args.advertise.is_some().then_some(cluster),
@@ -264,12 +277,12 @@ fn open_empty(dir: &Path) -> Result<RealDisk> {
     check().map(|()| disk)
 }
 
-/// The plan, its source, and the source's number of groups.
+/// The plan with its hold on jobs, its source, and the source's number of groups.
 async fn plan(
     args: &RestoreArgs,
     cluster: &ClusterId,
     group: GroupId,
-) -> Result<(Plan, ClusterId, usize)> {
+) -> Result<((Plan, Option<JobHold>), ClusterId, usize)> {
     let (root, source) = (
         args.store.open()?.patient(),
         args.source.clone().map(ClusterId),
@@ -282,31 +295,14 @@ async fn plan(
          the same --cluster"
     );
     let clock = RealClock::new();
-    let mut plan = Plan::new(&root, source.clone(), group, args.target(), &clock).await?;
-    // Other clusters' archives may be unreadable, which must not prevent the restore.
-    if args.target() == Target::Latest
-        && let Ok(archives) = lineage::read(&args.store.open()?, clock.wall_ms()).await
-    {
-        let own = archives.archives.iter().find(|one| one.cluster == source);
-        if let Some(moved) = own.and_then(|archive| archive.moved.as_ref()) {
-            plan.warnings.push(format!(
-                "cluster {source} {moved}, so this restore lacks any later writes"
-            ));
-        }
-        if let Some(standby) = own.and_then(|one| one.superseded_by.as_ref()) {
-            plan.warnings.push(format!(
-                "the standby cluster {standby} was promoted in place of {source} and may hold later writes"
-            ));
-        } else if let Some(successor) = archives
-            .successor(&source)
-            .filter(|_| args.source.is_some())
-        {
-            plan.warnings.push(format!(
-                "cluster {} was restored from {source} and may hold later writes",
-                successor.cluster
-            ));
-        }
-    }
+    let (clusters, target) = ((&source, Some(cluster)), args.target());
+    let plan = match args.rejoin {
+        true => (
+            Plan::new(&root, source.clone(), group, target, &clock).await?,
+            None,
+        ),
+        false => Plan::for_copy(&root, clusters, group, target, &clock).await?,
+    };
     Ok((plan, source, groups))
 }
 
@@ -328,10 +324,10 @@ fn create_dir(env: &Env, group: GroupId, member: MemberId) -> Result<OpenDir> {
 async fn build(
     env: &Env,
     args: &RestoreArgs,
-    plan: &mut Plan,
+    (plan, hold): (&mut Plan, Option<JobHold>),
     cluster: &ClusterId,
     group: GroupId,
-) -> Result<Restored> {
+) -> Result<(Restored, Option<JobHold>)> {
     let founder = Founder {
         member: MemberId(rand::random()),
         address: args
@@ -341,15 +337,14 @@ async fn build(
             .to_owned(),
         formed: true,
         rejoin: args.rejoin.then(|| rejoin_timeline(plan)).transpose()?,
+        store: args.store.store()?,
+        hold,
     };
     let mut open = create_dir(env, group, founder.member)?;
     let bar = progress::bytes("Restoring", plan.total_bytes());
     let advance = |bytes| bar.inc(bytes);
-    let ((state, ()), mut restored) = plan.download(env, || async {}, &advance).await?;
+    let ((state, ()), restored) = plan.download(env, || async {}, &advance).await?;
     Detached::new(state, &restored, &founder, env.clock.wall_ms())?
         .install_offline(&mut open, cluster)?;
-    let expired = expired_in_group(&*open.state.view(), env.clock.wall_ms())?;
-    let warning = expired.warning("the node starts without --hold-jobs true");
-    restored.warnings.extend(warning);
-    Ok(restored)
+    Ok((restored, restored::job_hold(&*open.state.view())?))
 }

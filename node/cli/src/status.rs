@@ -236,7 +236,11 @@ async fn gather(client: &AdminClient, queried: Report, at: &Endpoint) -> Status 
     let members = rows(&queried, &responses);
     let reports: Vec<&Report> = responses.values().flatten().collect();
     let errors = reports.iter().flat_map(|report| warnings(report));
-    let warnings = errors.chain(integrity::divergence(&reports)).collect();
+    let hold = queried.backup.as_ref().and_then(|backup| backup.jobs_held);
+    let notes = integrity::divergence(&reports)
+        .into_iter()
+        .chain(hold.map(|hold| hold.to_string()));
+    let warnings = errors.chain(notes).collect();
     Status {
         cluster: queried.identity.cluster.as_ref().map(ToString::to_string),
         group: queried.identity.group.0,

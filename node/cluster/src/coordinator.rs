@@ -2,6 +2,7 @@
 //! requests with it (`rpc`). The modules above it are features built on that.
 
 pub mod admission;
+mod jobs;
 pub(crate) mod locate;
 pub mod roster;
 pub mod rpc;

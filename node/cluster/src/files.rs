@@ -4,7 +4,9 @@
 //! the file's row through built-in functions, which run in the partition's group like any other.
 
 mod archives;
+mod backlog;
 mod check;
+mod copies;
 mod damage;
 mod download;
 pub mod grant;
@@ -16,6 +18,7 @@ mod rows;
 mod slots;
 mod sources;
 mod store;
+mod survey;
 mod sweep;
 mod ticket;
 mod upload;
@@ -29,7 +32,7 @@ use flower_api::{
     sizing::{self, MemoryPlan},
     wire::Problem,
 };
-use flower_backup::Backups;
+use flower_backup::{Backups, archive::files::PART_BYTES};
 use flower_engine::{
     admin::files::sweep::object_name,
     partition::{Partition, Successor},
@@ -70,6 +73,8 @@ pub struct Files {
     jobs: maintenance::Jobs,
     ownership: owner::Ownership,
     damage: damage::KnownDamage,
+    /// The bytes of the parts that may be on their way to or from a backup.
+    copy_bytes: tokio::sync::Semaphore,
 }
 
 impl Files {
@@ -94,6 +99,7 @@ impl Files {
             jobs: maintenance::Jobs::default(),
             ownership: owner::Ownership::default(),
             damage: damage::KnownDamage::default(),
+            copy_bytes: tokio::sync::Semaphore::new(PART_BYTES as usize),
         }))
     }
 

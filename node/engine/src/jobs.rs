@@ -26,7 +26,9 @@ use flower_api::{
 
 pub use crate::data::jobs::is_hidden;
 use crate::{
-    CallError, Deadline, Deployment, Limits, PatchBuilder, ReadSet, Stamp, View, problem,
+    CallError, Deadline, Deployment, Limits, PatchBuilder, ReadSet, Space, Stamp, View,
+    data::key::meta,
+    problem,
     txn::{
         cursor::BAD_CURSOR,
         transaction::{DbError, Transaction},
@@ -98,11 +100,17 @@ pub fn execute(
     Ok(Executed::new(tx, changed.map_err(rejected)?))
 }
 
-/// Refuses to run a job, other than a migration, while its partition catches up with the cluster.
+/// Refuses to run a job, other than a migration, while jobs are held or its partition catches up with
+/// the cluster.
 ///
 /// # Errors
 /// `jobs-held`, or if the state cannot be read.
-pub fn check_caught_up(view: &dyn View) -> Result<(), CallError> {
+pub fn check_may_run(view: &dyn View) -> Result<(), CallError> {
+    if let Some(record) = view.get(Space::Meta, meta::JOBS_HELD)? {
+        let hold = crate::partition::restored::decode_hold(&record);
+        let problem = errors::JOBS_HELD.problem(hold.to_string());
+        return Err(CallError::Refused(problem.retryable()));
+    }
     if !crate::deploy::is_catching_up(view)? {
         return Ok(());
     }

@@ -16,6 +16,7 @@ pub mod quota;
 mod records;
 pub mod removal;
 pub mod restore;
+pub mod restored;
 mod rollout;
 mod successor;
 #[cfg(test)]

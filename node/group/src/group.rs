@@ -223,6 +223,18 @@ impl Group {
         successor.map_or(Ok(()), |successor| Err(successor.refusal().into()))
     }
 
+    /// Rejects a client's read once a standby has taken the cluster's place. A restarted node first
+    /// finds that out, unless the read accepts old data.
+    pub async fn admit_read(&self, class: ReadClass, deadline: Mono) -> Result<(), Box<Problem>> {
+        let startup = self.router.writer().startup();
+        if startup.is_closed() && class != ReadClass::Local {
+            Box::pin(startup.pass(deadline)).await?;
+            let successor = self.stored(Successor::of(&*self.consensus.view()))?;
+            return successor.map_or(Ok(()), |successor| Err(successor.refusal().into()));
+        }
+        self.reader.successor.refusal().map_or(Ok(()), Err)
+    }
+
     /// The error for mutations while disk space is low, if it is.
     pub fn storage_full(&self) -> Option<Problem> {
         let full = self.consensus.volume().members_out_of_space();

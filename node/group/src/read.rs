@@ -3,6 +3,7 @@
 
 pub mod cache;
 pub mod query;
+mod successor;
 pub mod watch;
 
 use std::{sync::Arc, time::Duration};
@@ -23,6 +24,7 @@ use flower_store::StateView;
 use cache::key::{Etag, Key};
 
 use query::Queries;
+pub use successor::KnownSuccessor;
 
 /// How long after startup a node waits for a leader to confirm its log before it serves `local`
 /// reads anyway. Elections finish within two seconds.
@@ -35,6 +37,8 @@ pub struct Reader {
     consensus: Consensus,
     queries: Queries,
     recovered: tokio::sync::watch::Receiver<bool>,
+    /// Whether a standby has taken this cluster's place.
+    pub successor: KnownSuccessor,
 }
 
 /// The result of a query.
@@ -58,6 +62,7 @@ impl Reader {
             consensus: consensus.clone(),
             queries: queries.clone(),
             recovered: consensus.recovered(),
+            successor: KnownSuccessor::start(env, consensus),
         }
     }
 

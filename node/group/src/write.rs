@@ -20,11 +20,10 @@ pub mod tracker;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flower_api::{access::Caller, errors, wire::Problem};
+use flower_api::{access::Caller, backup::hold::JobHold, errors, wire::Problem};
 use flower_engine::{
-    PatchBuilder, Space,
-    data::key::meta,
-    partition::restore::rollbacks::is_table_import,
+    PatchBuilder,
+    partition::{restore::rollbacks::is_table_import, restored::hold_jobs},
     sequencer::{Command, Event, Refusal, Reply, Sequencer, SequencerSettings},
 };
 use flower_raft::Consensus;
@@ -151,7 +150,7 @@ impl Writer {
     /// Makes every claim of a queue message fail from now on.
     pub(crate) fn hold_queues(&self) {
         let mut patch = PatchBuilder::new();
-        patch.put(Space::Meta, meta::JOBS_HELD, &b"1"[..]);
+        hold_jobs(&mut patch, JobHold::Setting);
         if let Some(driver) = self.0.driver.lock().as_mut() {
             driver.held = Some(Arc::new(patch.seal()));
         }

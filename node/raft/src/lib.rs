@@ -55,7 +55,7 @@ pub use leadership::Leadership;
 pub use links::contact::Contact;
 pub use links::relay::{Relay, RelayHandler, Relayed};
 pub use members::rejoined::Rejoined;
-pub use node::copy::Copied;
+pub use node::copy::{Copied, UNKNOWN_ADDRESS};
 pub use propose::{AppliedSignal, FlushedSignal, Proposal, ProposeError};
 pub use read_index::ReadIndexError;
 pub use report::ConsensusReport;

@@ -71,6 +71,7 @@ impl Service {
             backups: backups.clone(),
             watches: watches.clone(),
             meter,
+            scrapes: status::Scrapes::since(group.now()),
             variables: Default::default(),
             outline: Default::default(),
             stored_report: Default::default(),

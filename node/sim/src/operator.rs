@@ -103,7 +103,7 @@ fn spec(objects: &crate::kube::Objects) -> ValidatedCluster {
     let object = json!({
         "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerCluster",
         "metadata": { "name": "db", "namespace": "w", "uid": UID, "generation": objects.generation },
-        "spec": { "replicas": objects.replicas },
+        "spec": { "replicas": objects.replicas, "disableTls": true },
     });
     let object = serde_json::from_value(object).expect("a FlowerCluster");
     match validate(&object, "image") {

@@ -9,18 +9,20 @@ table("notes", { text: t.text() }, ${JSON.stringify({ indexes })});
 export const count = query((db) => db.notes.count());
 `;
 
-test("a name that exists takes nothing new, and says so", async (t) => {
+test("a name that exists is refused", async (t) => {
   const archive = newArchive();
   const shop = await startShop(t, app(), archive);
   assert.match(await shop.flower("backup --name upgrade"), /^Backed up [^\n]*$/);
-  assert.match(await shop.flower("backup --name upgrade"), /^Found .*nothing new was taken/s);
+  assert.match(await shop.flower("backup --name upgrade", 3), /nothing was backed up.*use another name/);
   await shop.kill();
   shop.start();
   await shop.ready();
-  assert.equal((await shop.json("backup --name upgrade")).existed, true);
+  assert.match(await shop.flower("backup --name upgrade", 3), /nothing was backed up/);
 
   assert.doesNotMatch(await shop.flower("backup pin audit --for 30d"), /warning/);
-  assert.match(await shop.flower("backup pin audit --for 6m"), /6m means minutes.*186d.*nothing new was taken/s);
+  const refusal = await shop.flower("backup pin audit --for 6m", 3);
+  assert.match(refusal, /6m means minutes.*186d.*nothing was pinned/s);
+  assert.match(await shop.flower(`backup pin audit --for 1y ${refusal.match(/--time \S+/)[0]}`), /^Pinned/);
   assert.match(await shop.flower(`backup prune --from ${archive.FLOWER_BACKUP_URL} --retention 6m --dry-run`, 1), /6m means minutes/);
 });
 

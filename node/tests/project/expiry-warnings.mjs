@@ -110,14 +110,14 @@ test("restores and imports report expired rows, and a restore can hold them", as
     assert.match((await shop.json("import rows.csv --table orders --accept-expiry")).warning, /deletes 1 row of orders/);
   });
 
-  await t.test("a whole cluster", async () => {
-    const offline = await newNode(t, { FLOWER_HOLD_JOBS: "true" });
-    assert.match(await offline.restore(archive, `--time ${time}`), /deletes 2 rows of orders.*--hold-jobs/);
+  await t.test("a whole cluster holds its expiry", async () => {
+    const offline = await newNode(t);
+    assert.match(await offline.restore(archive, `--time ${time}`), /expiry are held, because this cluster was restored to an earlier state/);
     const online = await newNode(t);
     online.start();
     const store = { url: archive.FLOWER_BACKUP_URL };
     const call = { bootstrap: await online.bootstrap("west"), store, target: { timeMs: Date.parse(time) }, groups: 1 };
-    const { restored } = await online.admin("restore", call, ({ phase }) => phase === "completed");
-    assert.match(restored.warnings.join(), /deletes 2 rows of orders/);
+    await online.admin("restore", call, ({ phase }) => phase === "completed");
+    assert.deepEqual(await online.json("jobs"), { jobsHeld: { reason: "earlier-state" } });
   });
 });

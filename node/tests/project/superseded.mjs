@@ -53,16 +53,24 @@ const firstAnswer = (node, route) =>
   });
 
 await test("a source", { concurrency: true }, async (t) => {
-  const planned = t.test("starts no action or endpoint after a planned switch, until that is cancelled", async (t) => {
+  const planned = t.test("serves no call or watch after a planned switch, until that is cancelled", async (t) => {
     const { env } = await fileStore(t);
     const { shop, store, charges } = await startSource(t, env);
     const link = await shop.client.fileUrl("papers", await shop.client.upload("papers", "terms"));
+    const watch = () => fetch(`${shop.url}/v1/p/_/watch`, { method: "POST", body: JSON.stringify({ queries: [{ name: "count" }] }) });
+    const watched = (await watch()).text();
     const west = await promote(t, store, "planned", env);
     await eventually(() => assert.equal(charges(), 1));
     assert.equal(await (await fetch(link.replace(shop.url, west.url))).text(), "terms", "a file link survives the switch");
     for (const route of CALLS) assert.equal(await refusal(post(shop, route)), "503 superseded");
     assert.equal(charges(), 1);
-    assert.equal(await shop.client.query("count", {}, { read: "local" }), 0);
+    const read = (port, kind) => fetch(`${port}/p/_/q/count`, { headers: { "flower-read": kind } });
+    for (const kind of ["local", "session; min=1", "fresh"]) {
+      await eventually(async () => assert.equal(await refusal(read(`${shop.url}/v1`, kind)), "503 superseded"));
+    }
+    await watched;
+    assert.equal(await refusal(watch()), "503 superseded");
+    assert.equal(await (await read(`${shop.adminUrl}/v1/admin/call`, "local")).json(), 0);
     await shop.flower("export rest.ndjson");
     await assert.rejects(shop.flower("export --tables notes stale"), /was promoted in place of this one/);
     await shop.flower("export --tables notes --read local stale");

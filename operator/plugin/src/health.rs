@@ -40,6 +40,8 @@ fn urgency(condition: &Value) -> Option<u8> {
         ("Stalled", _) => ("True", 0),
         ("Available" | "Accepted" | "Following", _) => ("False", 1),
         ("Degraded" | "StaleSpec" | "BackupsSuspended", _) => ("True", 2),
+        ("JobsHeld" | "PlaintextExposed", _) => ("True", 2),
+        ("Scraped", _) => ("False", 4),
         (kind, _) if kind.ends_with("AtRisk") => ("True", 2),
         ("Progressing" | "Reconciling", _) => ("True", 3),
         ("Ready", _) => ("False", 3),

@@ -87,7 +87,12 @@ async fn plan_object(
     wanted: &[Value],
 ) -> Result<Option<Change>> {
     let Some(cluster) = live.filter(|live| live["kind"] == "FlowerCluster") else {
-        return change(live, object, None);
+        // Claims may be left from an earlier cluster of this name.
+        let mut claims = None;
+        if object["kind"] == "FlowerCluster" {
+            claims = children(kubectl, object, wanted, false).await;
+        }
+        return change(live, object, claims.as_deref());
     };
     let moves = cluster["spec"]["pod"] != object["spec"]["pod"];
     let children = children(kubectl, cluster, wanted, moves).await;

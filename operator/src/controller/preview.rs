@@ -10,6 +10,7 @@ use super::{
     plan::{
         self,
         cluster::{ClusterPlan, ClusterState},
+        exposure::Exposure,
         resize::oversized,
         standby::readiness::backup_risk,
         work::WorkKind,
@@ -94,7 +95,7 @@ pub fn observed_cluster(
 ) -> Vec<Effect> {
     let mut effects = Effects::default();
     let old = live.and_then(|live| model::validate(live).ok());
-    match planned(live, wanted, children, now) {
+    match planned(live, wanted, children.filter(|_| live.is_some()), now) {
         Err(Refusal { message, .. }) => effects.add(Refused, message),
         Ok(_) if live.is_some() && old.is_none() && children.is_none() => effects.add(
             Restart,
@@ -125,7 +126,7 @@ pub fn observed_cluster(
             }
             if let Some(old) = &old {
                 settings(old, new, wanted, &mut effects);
-                protection(old, new, &mut effects);
+                protection(old, new, wanted, &mut effects);
                 standby::describe(old, new, wanted, &mut effects);
             }
         }
@@ -136,6 +137,7 @@ pub fn observed_cluster(
     if let Some(live) = live {
         files(live, wanted, &mut effects);
     }
+    beginning(live, wanted, children.unwrap_or_default(), &mut effects);
     let routes = |object: &FlowerCluster| object.spec.expose.clone().unwrap_or_default();
     if live.map(routes).unwrap_or_default() != routes(wanted) {
         effects.add(Info, "changes the routes from outside Kubernetes");
@@ -156,6 +158,38 @@ pub fn observed_cluster(
         );
     }
     effects.sorted()
+}
+
+/// What the operator withholds from a new cluster or a new route.
+fn beginning(
+    live: Option<&FlowerCluster>,
+    wanted: &FlowerCluster,
+    children: &[Value],
+    effects: &mut Effects,
+) {
+    let before = live.map(Exposure::in_plaintext).unwrap_or_default();
+    for route in Exposure::in_plaintext(wanted) {
+        if !before.contains(&route) {
+            effects.add(Refused, route.refusal());
+        }
+    }
+    let claims = children
+        .iter()
+        .filter(|one| one["kind"] == "PersistentVolumeClaim");
+    let claims = Vec::from_iter(claims.filter_map(|one| one["metadata"]["name"].as_str()));
+    match (claims.join(", "), &wanted.spec.restore) {
+        _ if live.is_some() || claims.is_empty() => {}
+        (claims, Some(_)) => effects.add(
+            Refused,
+            format!(
+                "spec.restore has no effect while the claims {claims} hold data; delete them first"
+            ),
+        ),
+        (claims, None) => effects.add(
+            Info,
+            format!("continues with the data in the claims {claims}"),
+        ),
+    }
 }
 
 fn autoscaling(live: Option<&FlowerCluster>, wanted: &FlowerCluster, effects: &mut Effects) {
@@ -444,7 +478,12 @@ fn files(live: &FlowerCluster, wanted: &FlowerCluster, effects: &mut Effects) {
     }
 }
 
-fn protection(old: &ValidatedCluster, new: &ValidatedCluster, effects: &mut Effects) {
+fn protection(
+    old: &ValidatedCluster,
+    new: &ValidatedCluster,
+    wanted: &FlowerCluster,
+    effects: &mut Effects,
+) {
     if (old.when_deleted, new.when_deleted) == (WhenDeleted::Retain, WhenDeleted::Delete) {
         effects.add(
             DataAtRisk,
@@ -481,8 +520,10 @@ fn protection(old: &ValidatedCluster, new: &ValidatedCluster, effects: &mut Effe
         let mode = cluster.tls.as_ref().map(|tls| tls.mode);
         mode != Some(crate::crd::security::TlsMode::RequireAll)
     };
-    if old.tls.is_some() && new.tls.is_none() {
+    if old.tls.is_some() && wanted.spec.disable_tls {
         effects.add(Disruption, "turns TLS off, which fails clients that use it");
+    } else if !plaintext(old) && plaintext(new) {
+        effects.add(DataAtRisk, "lets clients use plaintext");
     } else if plaintext(old) && !plaintext(new) {
         effects.add(Disruption, "refuses clients that do not use TLS");
     }

@@ -12,6 +12,7 @@ mod kept;
 mod keys;
 mod measure;
 mod merge;
+mod notices;
 pub(super) mod outlook;
 mod progress;
 pub(super) mod protection;
@@ -146,6 +147,7 @@ pub(super) fn compute_all(
     backup::update(&mut status, all);
     kept::update(&mut status, all);
     files::update(&mut status, all);
+    notices::update(&mut status, all);
     if inputs.observed.app == AppView::Unmanaged {
         conditions::unset(&mut status.conditions, Type::AppDeployed);
     }

@@ -260,7 +260,7 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         paused: spec.paused,
         hibernated: spec.hibernated,
         tls: tls::settings(object, &name)?,
-        mount_tls: spec.tls.is_some(),
+        mount_tls: !spec.disable_tls,
         end_users: end_users(spec)?,
         network_policy: spec.network_policy.clone(),
         operator_namespace: String::new(),

@@ -62,7 +62,8 @@ pub struct Backup {
     #[serde(default = "Backup::default_schedule")]
     #[schemars(length(max = 128))]
     pub schedule: String,
-    /// Cron schedule of restore drills, in UTC. Disabled when absent. Changing it restarts no pod.
+    /// Cron schedule of restore drills, in UTC; weekly when absent. The first follows the first
+    /// snapshot. Changing it restarts no pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub drill_schedule: Option<String>,
@@ -84,8 +85,9 @@ pub struct Backup {
     #[serde(default = "Backup::default_archive_interval")]
     #[schemars(length(max = 16), regex(pattern = "^([0-9]+[hms])+$"))]
     pub archive_interval: String,
-    /// Makes a new cluster restore the newest archive at `store`, and start empty only if there is
-    /// none. It has no effect on a cluster with data, and changing it restarts no pod.
+    /// A new cluster restores the archive at `store` that a cluster of its namespace and name has
+    /// written. With this, it also takes one of another name. It has no effect on a cluster with
+    /// data, and changing it restarts no pod.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub auto_restore: bool,
 }
@@ -275,6 +277,8 @@ pub enum BackupPhase {
     Completed,
     /// It failed and is not retried.
     Failed,
+    /// The snapshots have left the recovery window, and no pin keeps them.
+    Expired,
 }
 
 /// Progress and result of a FlowerBackup.
@@ -288,7 +292,7 @@ pub struct FlowerBackupStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
-    /// Pending, Running, Completed or Failed.
+    /// Pending, Running, Completed, Failed or Expired.
     #[serde(default)]
     pub phase: BackupPhase,
     /// Progress, or the reason for waiting or failing.

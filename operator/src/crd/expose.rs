@@ -18,6 +18,10 @@ pub struct Expose {
     /// Creates the LoadBalancer Service `NAME-external`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load_balancer: Option<LoadBalancer>,
+    /// Allows an Ingress without `tlsSecretName`, and a LoadBalancer Service for a client port that
+    /// takes plaintext. Tokens and rows are then readable on the way, unless something else encrypts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_plaintext: bool,
 }
 
 /// An Ingress.

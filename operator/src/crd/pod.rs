@@ -82,7 +82,7 @@ pub struct Pod {
     #[x_kube(validation = Rule::new("self.all(key, !key.startsWith('flowerdb.dev/'))")
         .message("annotations under flowerdb.dev/ are reserved for the operator"))]
     pub annotations: BTreeMap<String, String>,
-    /// Affinity. By default, pods of a group prefer different nodes.
+    /// Affinity. It adds to the operator's, by which the pods of a group prefer different nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity: Option<core::Affinity>,
     /// Tolerations.

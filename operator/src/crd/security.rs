@@ -17,17 +17,18 @@ pub struct Tls {
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = Rule::new(OBJECT_NAME_RULE).message(OBJECT_NAME_MESSAGE))]
     pub secret_name: Option<String>,
-    /// Also accepts plaintext on the client port, while clients migrate.
+    /// Also accepts plaintext on the client port, and on the admin port from loopback.
     #[serde(default)]
     pub allow_plaintext_clients: bool,
     /// Additional DNS names or IP addresses for the generated certificate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub extra_names: Vec<String>,
-    /// Lifetime of the generated certificate, from 1h to 8760h. It is renewed after two thirds.
-    #[serde(default = "Tls::default_duration")]
+    /// Lifetime of the generated certificate, from 1h to the default of 26280h (three years). It is
+    /// renewed after two thirds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16), regex(pattern = "^([0-9]+[hms])+$"))]
-    pub duration: String,
+    pub duration: Option<String>,
     /// Time that clients get to trust a new generated CA before it is used, up to 8760h.
     #[serde(default = "Tls::default_ca_overlap")]
     #[schemars(length(max = 16), regex(pattern = "^([0-9]+[hms])+$"))]
@@ -35,9 +36,17 @@ pub struct Tls {
 }
 
 impl Tls {
-    fn default_duration() -> String {
-        "2160h".to_owned()
+    /// The settings of a cluster without `spec.tls`.
+    pub(crate) fn between_members() -> Self {
+        Self {
+            secret_name: None,
+            allow_plaintext_clients: true,
+            extra_names: Vec::new(),
+            duration: None,
+            ca_overlap: Self::default_ca_overlap(),
+        }
     }
+
     fn default_ca_overlap() -> String {
         "720h".to_owned()
     }

@@ -116,6 +116,9 @@ pub struct FlowerClusterStatus {
     /// The archive and target that `spec.restore` named when the restore began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_request: Option<String>,
+    /// Whether `spec.disableTls` has ever been applied. Removing it then turns TLS on at once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tls_was_disabled: bool,
     /// The operator's next step, or the reason it is waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<PlanStatus>,

@@ -12,11 +12,10 @@ use sha2::{Digest, Sha256};
 
 use super::{Identity, Pair, verify};
 
-/// Longest certificate lifetime and CA overlap.
 const YEAR_SECONDS: i64 = 365 * 86_400;
 const CA_SECONDS: i64 = 10 * YEAR_SECONDS;
 /// Leaves room for the longest overlap plus the longest certificate.
-const CA_RENEWAL_SECONDS: i64 = 2 * YEAR_SECONDS;
+const CA_RENEWAL_SECONDS: i64 = 4 * YEAR_SECONDS;
 /// Certificates are backdated by this much, for clocks that are behind.
 pub(super) const SKEW_SECONDS: i64 = 3_600;
 

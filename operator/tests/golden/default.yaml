@@ -211,7 +211,7 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: d9758c179cfe4c2f
+    flowerdb.dev/applied-hash: 32da370f8bafd388
 spec:
   replicas: 3
   serviceName: orders-g0-peers
@@ -238,9 +238,9 @@ spec:
         flowerdb.dev/cluster: orders
         flowerdb.dev/group: "0"
       annotations:
-        flowerdb.dev/template-hash: 5392a1fdaa744a95
-        flowerdb.dev/template-value-hash: 082e74f353382cc3
-        flowerdb.dev/template-shape-hash: 296c117af205abb5
+        flowerdb.dev/template-hash: 8a08bfad06b2cd8b
+        flowerdb.dev/template-value-hash: e421d1065b6d097c
+        flowerdb.dev/template-shape-hash: 103fb19de679a15f
         kubectl.kubernetes.io/default-container: flower
     spec:
       serviceAccountName: orders
@@ -306,6 +306,8 @@ spec:
           value: json
         - name: FLOWER_STOP_GRACE_MS
           value: "5000"
+        - name: FLOWER_TLS_DIR
+          value: /etc/flower/tls
         ports:
         - name: client
           containerPort: 7700
@@ -365,6 +367,9 @@ spec:
           readOnly: true
         - name: tmp
           mountPath: /tmp
+        - name: tls
+          mountPath: /etc/flower/tls
+          readOnly: true
         terminationMessagePolicy: FallbackToLogsOnError
       volumes:
       - name: auth
@@ -372,6 +377,18 @@ spec:
           secretName: orders-auth
       - name: tmp
         emptyDir: {}
+      - name: tls
+        secret:
+          secretName: orders-pki
+          items:
+          - key: tls.crt
+            path: tls.crt
+          - key: tls.key
+            path: tls.key
+          - key: ca.crt
+            path: ca.crt
+          - key: mode
+            path: mode
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: topology.kubernetes.io/zone

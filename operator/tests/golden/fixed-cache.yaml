@@ -211,7 +211,7 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: 92561b7222148587
+    flowerdb.dev/applied-hash: fe851935e0af93e4
 spec:
   replicas: 3
   serviceName: orders-g0-peers
@@ -238,9 +238,9 @@ spec:
         flowerdb.dev/cluster: orders
         flowerdb.dev/group: "0"
       annotations:
-        flowerdb.dev/template-hash: b13a52e955b925f5
-        flowerdb.dev/template-value-hash: be78fe26e13aa22f
-        flowerdb.dev/template-shape-hash: 5a90c63a2cfbdf44
+        flowerdb.dev/template-hash: 1ac00bd90bfd5cf9
+        flowerdb.dev/template-value-hash: 1350821be5040a25
+        flowerdb.dev/template-shape-hash: 1f0aa9ca1a7ff6a1
         kubectl.kubernetes.io/default-container: flower
     spec:
       serviceAccountName: orders
@@ -310,6 +310,8 @@ spec:
           value: json
         - name: FLOWER_STOP_GRACE_MS
           value: "5000"
+        - name: FLOWER_TLS_DIR
+          value: /etc/flower/tls
         ports:
         - name: client
           containerPort: 7700
@@ -371,6 +373,9 @@ spec:
           readOnly: true
         - name: tmp
           mountPath: /tmp
+        - name: tls
+          mountPath: /etc/flower/tls
+          readOnly: true
         terminationMessagePolicy: FallbackToLogsOnError
       volumes:
       - name: auth
@@ -378,6 +383,18 @@ spec:
           secretName: orders-auth
       - name: tmp
         emptyDir: {}
+      - name: tls
+        secret:
+          secretName: orders-pki
+          items:
+          - key: tls.crt
+            path: tls.crt
+          - key: tls.key
+            path: tls.key
+          - key: ca.crt
+            path: ca.crt
+          - key: mode
+            path: mode
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: topology.kubernetes.io/zone

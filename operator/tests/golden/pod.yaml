@@ -211,7 +211,7 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: d7a6097a25c4852f
+    flowerdb.dev/applied-hash: 375450682da4e6e0
 spec:
   replicas: 3
   serviceName: orders-g0-peers
@@ -240,9 +240,9 @@ spec:
         team: shop
       annotations:
         note: x
-        flowerdb.dev/template-hash: a08bc66965e38ebb
-        flowerdb.dev/template-value-hash: cd8eb012a66c611d
-        flowerdb.dev/template-shape-hash: 5cda261487fa0812
+        flowerdb.dev/template-hash: 329e9eb17448e9c2
+        flowerdb.dev/template-value-hash: 3b5cea7c6343b8cb
+        flowerdb.dev/template-shape-hash: e01cd7317590ac97
         kubectl.kubernetes.io/default-container: flower
     spec:
       serviceAccountName: orders
@@ -308,6 +308,8 @@ spec:
           value: json
         - name: FLOWER_STOP_GRACE_MS
           value: "5000"
+        - name: FLOWER_TLS_DIR
+          value: /etc/flower/tls
         - name: FLOWER_LOG
           value: debug
         - name: NODE
@@ -373,6 +375,9 @@ spec:
           readOnly: true
         - name: tmp
           mountPath: /tmp
+        - name: tls
+          mountPath: /etc/flower/tls
+          readOnly: true
         terminationMessagePolicy: FallbackToLogsOnError
       volumes:
       - name: auth
@@ -380,6 +385,18 @@ spec:
           secretName: tokens
       - name: tmp
         emptyDir: {}
+      - name: tls
+        secret:
+          secretName: orders-pki
+          items:
+          - key: tls.crt
+            path: tls.crt
+          - key: tls.key
+            path: tls.key
+          - key: ca.crt
+            path: ca.crt
+          - key: mode
+            path: mode
       imagePullSecrets:
       - name: pull
       tolerations:

@@ -277,7 +277,7 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: 6ababcce8639dec8
+    flowerdb.dev/applied-hash: 3334a9dc0adb2918
 spec:
   replicas: 3
   serviceName: orders-g0-peers
@@ -304,9 +304,9 @@ spec:
         flowerdb.dev/cluster: orders
         flowerdb.dev/group: "0"
       annotations:
-        flowerdb.dev/template-hash: 2906b2b6c3a17108
-        flowerdb.dev/template-value-hash: 95edad1021e79ef4
-        flowerdb.dev/template-shape-hash: f3664eb598e3c87b
+        flowerdb.dev/template-hash: 2d5de07b9789380c
+        flowerdb.dev/template-value-hash: 63fe60ce4fd92ba8
+        flowerdb.dev/template-shape-hash: 8e4d69499bc656f9
         kubectl.kubernetes.io/default-container: flower
     spec:
       serviceAccountName: orders
@@ -382,8 +382,6 @@ spec:
           value: /mnt/backup
         - name: FLOWER_BACKUP_SCHEDULE
           value: 0 2 * * *
-        - name: FLOWER_BACKUP_DRILL_SCHEDULE
-          value: 0 4 * * 0
         - name: FLOWER_BACKUP_RETENTION_MS
           value: "1209600000"
         - name: FLOWER_BACKUP_INTERVAL_MS

@@ -9,6 +9,7 @@ use flower_api::{
 use flower_operator::controller::{
     build::statefulset::statefulset, resources::backups, validate::validate,
 };
+use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::support::{IMAGE, flower_cluster, test_env::TestEnv, validated};
@@ -182,6 +183,26 @@ async fn a_flower_backup_completes_when_every_group_has_a_snapshot() {
     );
     env.edit(|spec| spec["backup"] = Value::Null);
     assert_eq!(request(&env, "third").await["phase"], "Failed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flower_backup_expires_when_the_window_has_passed_it() {
+    let mut env = TestEnv::formed(json!({ "backup": { "store": store() } })).await;
+    respond(&env, Phase::Completed);
+    assert_eq!(request(&env, "first").await["phase"], "Completed");
+    let in_eight_days = || Timestamp::from_millisecond(NOW_MS as i64 + 8 * 86_400_000).unwrap();
+    Arc::get_mut(&mut env.ctx).expect("the one owner").now = in_eight_days;
+    for (start_ms, phase) in [(NOW_MS, "Completed"), (NOW_MS + 1, "Expired")] {
+        archive(&env, 0, 0);
+        let window = env.nodes.0.lock().backup.window;
+        env.nodes.0.lock().backup.window = window.map(|window| Window {
+            earliest_ms: start_ms,
+            latest_ms: start_ms,
+            ..window
+        });
+        env.reconcile().await;
+        assert_eq!(request(&env, "first").await["phase"], phase);
+    }
 }
 
 #[tokio::test(start_paused = true)]

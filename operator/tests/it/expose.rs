@@ -13,6 +13,7 @@ pub fn all_routes() -> Value {
         "ingress": { "host": "db.example.com", "className": "edge", "tlsSecretName": "edge-tls" },
         "httpRoute": { "parentRefs": [{ "name": "edge" }], "hostnames": ["db.example.com"] },
         "loadBalancer": { "sourceRanges": ["192.0.2.0/24"], "annotations": { "a": "b" } },
+        "allowPlaintext": true,
     })
 }
 
@@ -129,4 +130,43 @@ async fn a_load_balancer_takes_a_class_and_a_traffic_policy() {
     let spec = &env.api.get(BALANCER).unwrap()["spec"];
     assert_eq!(spec["loadBalancerClass"], "example.com/nlb");
     assert_eq!(spec["externalTrafficPolicy"], "Local");
+}
+
+#[tokio::test(start_paused = true)]
+async fn plaintext_is_published_only_on_request_and_an_existing_route_keeps_serving() {
+    let ingress = json!({ "expose": { "ingress": { "host": "db.example.com" } } });
+    let balancer = json!({ "expose": { "loadBalancer": {} } });
+    let service = json!({ "service": { "type": "LoadBalancer" } });
+    let client = "v1/namespaces/shop/services/orders";
+    for (spec, key) in [(ingress, INGRESS), (balancer, BALANCER), (service, client)] {
+        let is_published = |env: &TestEnv| {
+            let live = env.api.get(key);
+            live.is_some_and(|live| live["spec"]["type"] != "ClusterIP")
+        };
+        let mut env = TestEnv::new(spec);
+        env.run(20).await;
+        env.assert_holds("or set spec.expose.allowPlaintext");
+        assert!(env.is("Available") && !is_published(&env), "{key}");
+        let planned = flower_operator::controller::preview::cluster(None, &env.object());
+        assert!(planned[0].message.contains("allowPlaintext"), "{planned:?}");
+
+        env.edit(|spec| spec["expose"]["allowPlaintext"] = json!(true));
+        env.settle().await;
+        assert!(is_published(&env) && !env.is("PlaintextExposed"));
+        env.edit(|spec| spec["expose"]["allowPlaintext"] = json!(false));
+        env.settle().await;
+        assert!(is_published(&env) && env.is("PlaintextExposed") && env.is("Ready"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_ingress_keeps_its_certificate_and_a_balancer_with_tls_needs_no_permission() {
+    let mut expose = all_routes();
+    expose["allowPlaintext"] = json!(false);
+    let mut env = TestEnv::formed(json!({ "tls": {}, "expose": expose })).await;
+    assert!(env.api.get(BALANCER).is_some() && !env.is("PlaintextExposed"));
+    env.edit(|spec| spec["expose"]["ingress"] = json!({ "host": "db.example.com" }));
+    env.run(3).await;
+    env.assert_holds("spec.expose.ingress is not applied");
+    assert!(env.api.get(INGRESS).unwrap()["spec"]["tls"].is_array());
 }

@@ -1,7 +1,9 @@
 //! Property test of membership changes under any order of edits, lost volumes, node outages and
 //! operator crashes between a call and its response. No step may lose the quorum (the fake group
-//! panics if one does), and the cluster must converge on the spec and stay there.
+//! panics if one does) or delete the last lasting copy of the data, and the cluster must converge on
+//! the spec and stay there.
 
+use flower_operator::controller::reconciliation::End;
 use proptest::{prelude::*, sample::select};
 use serde_json::{Value, json};
 
@@ -13,6 +15,8 @@ enum Act {
     Scale(u32),
     /// A volume and its pod are lost.
     LoseVolume(u32),
+    /// A claim is deleted, and lasts as long as its pod.
+    DeleteClaim(u32),
     /// A node's data becomes unreadable.
     Break(u32),
     /// A node's process stops for a while.
@@ -47,6 +51,7 @@ fn act() -> impl Strategy<Value = Act> {
     prop_oneof![
         2 => prop_oneof![Just(1u32), Just(3), Just(5)].prop_map(Act::Scale),
         1 => (0u32..5).prop_map(Act::LoseVolume),
+        1 => (0u32..5).prop_map(Act::DeleteClaim),
         1 => (0u32..5).prop_map(Act::Break),
         1 => (0u32..5).prop_map(Act::Stop),
         2 => (0u32..5).prop_map(Act::Start),
@@ -90,10 +95,54 @@ fn may_lose(env: &TestEnv, ordinal: u32) -> bool {
     good > voters.len() / 2
 }
 
+/// The uids of the claims that are not being deleted.
+fn lasting_claims(env: &TestEnv) -> Vec<(u32, String)> {
+    let lasting = (0..7).filter_map(|at| {
+        let metadata = env.api.get(&claim(at))?["metadata"].take();
+        let uid = metadata["uid"].as_str()?.to_owned();
+        metadata["deletionTimestamp"].is_null().then_some((at, uid))
+    });
+    lasting.collect()
+}
+
+/// Reconciles once. No claim may be deleted unless a lasting one has the data.
+async fn reconcile(env: &TestEnv) -> End {
+    let before = lasting_claims(env);
+    let end = env.reconcile().await;
+    let after = lasting_claims(env);
+    if before.iter().any(|one| !after.contains(one)) {
+        let group = env.nodes.0.lock();
+        let voters = group.configuration().expect("a group").voters.concat();
+        let has_data = |(at, _): &(u32, String)| {
+            let node = group.nodes.get(&address(*at));
+            node.is_some_and(|node| voters.contains(&node.member) && !node.broken)
+        };
+        assert!(after.iter().any(has_data), "{before:?} became {after:?}");
+    }
+    end
+}
+
+async fn settle(env: &mut TestEnv) {
+    for _ in 0..200 {
+        env.turn();
+        if reconcile(env).await == End::Settled {
+            return;
+        }
+    }
+    panic!("not settled: {:#?}", env.status());
+}
+
 async fn perform(env: &mut TestEnv, act: &Act) {
     match act {
         Act::Scale(replicas) => env.edit(|spec| spec["replicas"] = json!(replicas)),
         Act::LoseVolume(ordinal) if may_lose(env, *ordinal) => env.lose_volume(*ordinal),
+        Act::DeleteClaim(ordinal)
+            if may_lose(env, *ordinal) && env.api.contains(&claim(*ordinal)) =>
+        {
+            env.change(&claim(*ordinal), |claim| {
+                claim["metadata"]["deletionTimestamp"] = json!("2026-01-02T03:04:07Z");
+            });
+        }
         Act::Break(ordinal) if may_lose(env, *ordinal) => {
             if let Some(node) = env.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
                 node.broken = node.cluster.is_some();
@@ -111,7 +160,7 @@ async fn perform(env: &mut TestEnv, act: &Act) {
         }
         Act::CrashAfterCall => {
             env.nodes.0.lock().lose_next_response = true;
-            env.reconcile().await;
+            reconcile(env).await;
             env.restart_operator();
         }
         Act::Memory(gib) => {
@@ -144,14 +193,14 @@ async fn perform(env: &mut TestEnv, act: &Act) {
         }
         Act::Reconciliations(count) => {
             for _ in 0..*count {
-                env.reconcile().await;
+                reconcile(env).await;
                 env.turn();
             }
         }
         Act::Pass => {
-            env.reconcile().await;
+            reconcile(env).await;
         }
-        Act::LoseVolume(_) | Act::Break(_) => {}
+        Act::LoseVolume(_) | Act::DeleteClaim(_) | Act::Break(_) => {}
     }
 }
 
@@ -172,10 +221,8 @@ async fn converges(first: u32, acts: &[Act]) {
         node.up = true;
     }
     env.nodes.0.lock().lose_next_response = false;
-    env.turn();
-    env.settle().await;
-    env.turn();
-    env.settle().await;
+    settle(&mut env).await;
+    settle(&mut env).await;
     let wanted = u32::try_from(env.object().spec.replicas).expect("few");
     assert_eq!(env.voters(), (0..wanted).collect::<Vec<_>>());
     let class = env
@@ -213,6 +260,29 @@ async fn a_removal_survives_an_immediate_restart_of_the_last_voter() {
         LoseVolume(1),
     ];
     converges(1, &acts).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_two_edits_and_deletions_keep_a_lasting_copy() {
+    use Act::{DeleteClaim, LoseVolume, Reconciliations, Scale, Storage, Template};
+    let acts = [
+        Scale(1),
+        Scale(5),
+        Template(1),
+        Storage(2, "rigid"),
+        DeleteClaim(0),
+        DeleteClaim(2),
+        LoseVolume(0),
+    ];
+    for (index, first) in acts.iter().enumerate() {
+        for (_, second) in acts.iter().enumerate().filter(|(other, _)| *other != index) {
+            converges(
+                3,
+                &[first.clone(), Reconciliations(index % 3), second.clone()],
+            )
+            .await;
+        }
+    }
 }
 
 // `PROPTEST_CASES` makes the run longer.

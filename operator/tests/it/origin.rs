@@ -1,7 +1,7 @@
-//! `spec.backup.autoRestore`, warnings about other archives, and the restore of one lost group.
+//! The data that a new cluster starts with, and the restore of one lost group.
 
 use flower_api::{
-    backup::{Archive, Job, Phase, Source, Window},
+    backup::{Archive, Job, Phase, Source, Window, hold::JobHold},
     ids::{ClusterId, Revision},
 };
 use flower_operator::controller::{
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::support::{
     IMAGE, flower_cluster,
-    test_env::{SET, TestEnv},
+    test_env::{SET, TestEnv, claim},
 };
 
 fn store() -> Value {
@@ -28,6 +28,7 @@ pub fn archive(name: &str, parent: Option<&str>) -> Archive {
     Archive {
         cluster: ClusterId(name.into()),
         groups: 1,
+        writer: None,
         restored_from: parent.map(|parent| Source {
             cluster: ClusterId(parent.into()),
             revision: Revision(1),
@@ -57,7 +58,8 @@ fn generations() -> Vec<Archive> {
 
 fn setup(spec: Value, archives: Option<Vec<Archive>>) -> TestEnv {
     let env = TestEnv::new(spec);
-    env.nodes.0.lock().archives = archives;
+    env.nodes.0.lock().store_is_down = archives.is_none();
+    env.nodes.0.lock().archives = archives.unwrap_or_default();
     env.nodes.0.lock().job.phase = Phase::Completed;
     env
 }
@@ -132,7 +134,8 @@ async fn doubt_about_the_source_holds_until_it_is_resolved() {
         env.assert_holds(says);
         assert!(env.published(reason) && !env.is("Available"));
         assert_eq!(env.calls(""), [""; 0], "{says}");
-        env.nodes.0.lock().archives = Some(generations());
+        env.nodes.0.lock().store_is_down = false;
+        env.nodes.0.lock().archives = generations();
         env.settle().await;
         assert_eq!(env.status().restore.unwrap().source.unwrap().0, "third");
     }
@@ -148,7 +151,7 @@ async fn all_groups_restore_the_source_that_group_0_chose() {
     env.add_group();
     env.run(10).await;
     assert!(!env.is("Available"), "group 1 is still restoring");
-    env.nodes.0.lock().archives = None;
+    env.nodes.0.lock().store_is_down = true;
     env.others[0].nodes.0.lock().job.phase = Phase::Completed;
     env.settle().await;
     let source = env.others[0].nodes.0.lock().backup.restored_from.clone();
@@ -157,37 +160,74 @@ async fn all_groups_restore_the_source_that_group_0_chose() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_it_ignored_and_superseded_archives_cause_warnings() {
-    let restore = |id: &str| json!({ "restore": { "store": store(), "clusterId": id } });
-    let backup = json!({ "backup": { "store": store() } });
-    for (spec, archives, warning) in [
-        (backup.clone(), Some(generations()), Some("starts empty")),
-        (backup.clone(), Some(Vec::new()), None),
-        (backup, None, None),
+async fn a_new_cluster_restores_the_archive_of_its_own_name_and_no_other() {
+    let by = |pod_domain: &str, name, parent| Archive {
+        writer: Some(format!("{pod_domain}.svc:7701")),
+        ..archive(name, parent)
+    };
+    let own = |name, parent| by("orders-g0-1.orders-g0-peers.shop", name, parent);
+    let elsewhere = |name, parent| by("orders-g0-1.orders-g0-peers.staging", name, parent);
+    let similar = by("my-orders-g0-0.my-orders-g0-peers.shop", "b", None);
+    let rehearsal = Archive {
+        restored_from: archive("b", Some("a")).restored_from.map(|from| Source {
+            restored_at_ms: 5,
+            ..from
+        }),
+        ..elsewhere("b", None)
+    };
+    for (archives, expected) in [
+        (Some(vec![]), Ok(None)),
+        (Some(vec![elsewhere("a", None), similar]), Ok(None)),
         (
-            restore("first"),
-            Some(generations()),
-            Some("continued as cluster third"),
+            Some(vec![own("a", None), own("b", Some("a"))]),
+            Ok(Some("b")),
         ),
-        (restore("third"), Some(generations()), None),
+        (Some(vec![own("a", None), rehearsal]), Ok(Some("a"))),
+        (
+            Some(vec![own("a", None), elsewhere("b", Some("a"))]),
+            Err("under another name, as cluster b"),
+        ),
+        (
+            Some(vec![own("a", None), own("b", None)]),
+            Err("unrelated archives (a, b)"),
+        ),
+        (
+            Some(vec![archive("a", None)]),
+            Err("does not say which FlowerCluster"),
+        ),
+        (None, Err("cannot be listed")),
     ] {
-        let mut env = setup(spec, archives);
-        env.settle().await;
-        assert!(env.is("Ready"));
-        let warnings = env.status().restore.unwrap_or_default().warnings;
-        assert_eq!(
-            warnings.len(),
-            usize::from(warning.is_some()),
-            "{warnings:?}"
-        );
-        if let Some(text) = warning {
-            assert!(warnings[0].contains(text) && events(&env, "RestoreWarning").contains(text));
-        }
+        let mut env = setup(json!({ "backup": { "store": store() } }), archives);
+        env.run(20).await;
+        let source = env.status().restore.and_then(|restore| restore.source);
+        assert_eq!(source.map(|id| id.0).as_deref(), expected.unwrap_or(None));
+        assert_eq!(env.is("Ready"), expected.is_ok(), "{expected:?}");
+        expected.err().inspect(|says| env.assert_holds(says));
     }
 }
 
-fn warnings(env: &TestEnv) -> String {
-    env.status().restore.unwrap_or_default().warnings.concat()
+#[tokio::test(start_paused = true)]
+async fn a_restored_cluster_is_ready_once_it_has_its_files_and_says_that_it_holds_its_jobs() {
+    let mut env = setup(restore_to("2026-01-01T00:00:00Z"), None);
+    env.nodes.0.lock().backup.restoring_files = true;
+    env.nodes.0.lock().backup.jobs_held = Some(JobHold::EarlierState);
+    env.run(20).await;
+    env.assert_holds("copying the uploaded files");
+    assert!(env.is("Available") && !env.is("Ready"));
+    env.nodes.0.lock().backup.restoring_files = false;
+    env.settle().await;
+    assert!(env.is("Ready") && env.is("JobsHeld"));
+    assert!(events(&env, "JobsHeld").contains("kubectl flower jobs orders release"));
+    env.nodes.0.lock().backup.jobs_held = None;
+    env.settle().await;
+    assert!(!env.is("JobsHeld"));
+}
+
+/// Why the cluster is stalled, if it is.
+fn stall(env: &TestEnv) -> String {
+    assert_ne!(env.is("Ready"), env.is("Stalled"));
+    let hold = env.status().plan.and_then(|plan| plan.message);
+    hold.filter(|_| env.is("Stalled")).unwrap_or_default()
 }
 
 fn restore_to(time: &str) -> Value {
@@ -195,11 +235,11 @@ fn restore_to(time: &str) -> Value {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restore_target_that_changes_too_late_causes_a_warning() {
+async fn a_restore_target_that_changes_too_late_stalls_the_cluster() {
     let [first, second] = ["2026-01-01T00:00:00Z", "2026-01-01T01:00:00Z"];
     let mut env = setup(restore_to(first), None);
     env.settle().await;
-    assert_eq!(warnings(&env), "");
+    assert_eq!(stall(&env), "");
     for (field, value) in [
         ("time", "2025-12-31T00:00:00Z"),
         ("time", second),
@@ -209,10 +249,10 @@ async fn a_restore_target_that_changes_too_late_causes_a_warning() {
         env.edit(|spec| spec["restore"][field] = json!(value));
         let effects = preview::cluster(Some(&live), &env.object());
         assert_eq!(effects[0].kind, EffectKind::Refused, "{effects:?}");
-        env.settle().await;
+        env.run(3).await;
         let cause = "changed after the restore of the state at 2026-01-01T00:00:00Z of cluster first in s3://bucket/shop began";
-        assert!(warnings(&env).contains(cause), "{}", warnings(&env));
-        assert!(events(&env, "RestoreWarning").contains(cause));
+        assert!(stall(&env).contains(cause), "{}", stall(&env));
+        assert!(events(&env, "RestoreIgnored").contains(cause));
 
         // The same time in another zone.
         let live = env.object();
@@ -221,7 +261,7 @@ async fn a_restore_target_that_changes_too_late_causes_a_warning() {
         });
         assert_eq!(preview::cluster(Some(&live), &env.object()), []);
         env.settle().await;
-        assert_eq!(warnings(&env), "");
+        assert_eq!(stall(&env), "");
     }
 
     for (phase, is_too_late) in [(Phase::Failed, false), (Phase::Running, true)] {
@@ -236,13 +276,13 @@ async fn a_restore_target_that_changes_too_late_causes_a_warning() {
         env.edit(|spec| spec["restore"]["time"] = json!(second));
         env.run(2).await;
         env.nodes.0.lock().job.phase = Phase::Completed;
-        env.settle().await;
-        assert_eq!(warnings(&env).contains("no effect"), is_too_late);
+        env.run(20).await;
+        assert_eq!(stall(&env).contains("no effect"), is_too_late);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restore_onto_retained_volumes_causes_a_warning() {
+async fn a_restore_onto_retained_volumes_stalls_the_cluster() {
     for earlier in [json!({}), restore_to("2026-01-01T00:00:00Z")] {
         let mut env = setup(earlier, None);
         env.settle().await;
@@ -250,13 +290,24 @@ async fn a_restore_onto_retained_volumes_causes_a_warning() {
             object["status"] = Value::Null;
             object["spec"]["restore"] = restore_to("2026-01-01T01:00:00Z")["restore"].take();
         });
-        env.settle().await;
-        assert!(warnings(&env).contains("the volumes already held data"));
-        assert!(events(&env, "RestoreWarning").contains("the volumes already held data"));
+        for _ in 0..10 {
+            env.run(1).await;
+            assert!(!env.is("Ready"));
+        }
+        let claims = [env.api.get(&claim(0)).unwrap()];
+        let planned =
+            preview::observed_cluster(None, &env.object(), Some(&claims), (env.ctx.now)());
+        assert!(
+            planned[0]
+                .message
+                .contains("while the claims data-orders-g0-0 hold data")
+        );
+        assert!(stall(&env).contains("the volumes already held data"));
+        assert!(events(&env, "RestoreIgnored").contains("the volumes already held data"));
 
         env.edit(|spec| spec["restore"] = Value::Null);
         env.settle().await;
-        assert_eq!(warnings(&env), "");
+        assert_eq!(stall(&env), "");
     }
 }
 
@@ -293,7 +344,7 @@ fn it_excludes_an_explicit_restore() {
 async fn a_lost_group_is_restored_on_request_and_gets_the_addresses() {
     let mut env = setup(
         json!({ "replicas": 1, "backup": { "store": store() } }),
-        None,
+        Some(Vec::new()),
     );
     env.add_group();
     env.settle().await;

@@ -87,3 +87,24 @@ async fn an_eviction_spares_another_pod_of_the_same_name() {
 fn ipv6_pod_addresses_are_bracketed() {
     assert_eq!(endpoint("fd00::7").0, "http://[fd00::7]:7702");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_pool_keeps_the_spreading_and_an_unscraped_cluster_says_so() {
+    let pool = json!({ "key": "pool", "operator": "In", "values": ["db"] });
+    let required = json!({ "nodeSelectorTerms": [{ "matchExpressions": [pool] }] });
+    let nodes = json!({ "requiredDuringSchedulingIgnoredDuringExecution": required });
+    let spec = json!({ "pod": { "affinity": { "nodeAffinity": nodes } } });
+    let mut env = super::support::test_env::TestEnv::formed(spec).await;
+    let plain = super::support::test_env::TestEnv::formed(json!({})).await;
+    let mut expected = plain.template()["spec"]["affinity"].take();
+    expected["nodeAffinity"] = nodes;
+    assert_eq!(env.template()["spec"]["affinity"], expected);
+
+    *env.ctx.pod_monitors.lock() = Some((std::time::Instant::now(), true));
+    for (scraped, reason) in [(false, "NotScraped"), (true, "Scraped")] {
+        env.nodes.0.lock().scraped = Some(scraped);
+        env.settle().await;
+        let conditions = env.status().conditions;
+        assert!(env.is("Ready") && conditions.iter().any(|one| one.reason == reason));
+    }
+}

@@ -73,7 +73,7 @@ pub async fn following() -> TestEnv {
         "app": { "bundle": { "configMapKeyRef": { "name": "app", "key": "app.js" } } },
         "rollout": { "image": {} },
     }));
-    env.nodes.0.lock().archives = Some(vec![archive("source", None)]);
+    env.nodes.0.lock().archives = vec![archive("source", None)];
     env.add_group();
     env.run(6).await;
     env.assert_holds("Restoring");
@@ -256,10 +256,10 @@ async fn a_standby_follows_the_restored_source_or_is_cut_off() {
         let mut env = following().await;
         env.edit(|spec| spec["restore"]["clusterId"] = json!(is_pinned.then_some("source")));
         env.run(1).await;
-        env.nodes.0.lock().archives = Some(vec![
+        env.nodes.0.lock().archives = vec![
             archive("source", None),
             archive("next", Some("source")),
-        ]);
+        ];
         a_minute_later(&env);
         env.run(2).await;
         assert!(!env.is("Ready"));
@@ -349,7 +349,7 @@ async fn a_standby_can_be_drained_until_its_promotion_begins() {
 #[tokio::test(start_paused = true)]
 async fn a_standby_checks_its_own_store_before_a_planned_promotion() {
     let mut env = following().await;
-    let archives = env.nodes.0.lock().archives.take();
+    env.nodes.0.lock().store_is_down = true;
     a_minute_later(&env);
     env.run(2).await;
     assert!(
@@ -360,7 +360,7 @@ async fn a_standby_checks_its_own_store_before_a_planned_promotion() {
     env.run(3).await;
     env.assert_holds("cannot list its own spec.backup.store");
     assert_eq!(promotion(&env), None);
-    env.nodes.0.lock().archives = archives;
+    env.nodes.0.lock().store_is_down = false;
     env.run(3).await;
     assert!(promotion(&env).is_some() && !has(&env, "BackupsAtRisk"));
 }
@@ -472,7 +472,7 @@ fn moved_to(url: Option<&str>) -> Option<Moved> {
 async fn source() -> TestEnv {
     let store = json!({ "url": "s3://bucket/shop", "secretName": "s3" });
     let env = TestEnv::formed(json!({ "backup": { "store": store } })).await;
-    env.nodes.0.lock().archives = Some(Vec::new());
+    env.nodes.0.lock().archives = Vec::new();
     env
 }
 
@@ -501,7 +501,7 @@ async fn a_source_marks_its_archive_first_and_clears_that_once_all_pods_are_back
 #[tokio::test(start_paused = true)]
 async fn new_credentials_mark_nothing_and_a_dead_store_does_not_prevent_a_move() {
     let mut env = source().await;
-    env.nodes.0.lock().archives = None;
+    env.nodes.0.lock().store_is_down = true;
     for (field, value) in [("secretName", "other"), ("url", "s3://bucket/new")] {
         env.edit(|spec| spec["backup"]["store"][field] = json!(value));
         env.settle().await;
@@ -537,7 +537,7 @@ async fn an_archive_that_its_cluster_has_left_is_not_restored_automatically() {
     let mut env = TestEnv::new(json!({ "backup": { "store": store, "autoRestore": true } }));
     let mut left = archive("source", None);
     left.moved = moved_to(None);
-    env.nodes.0.lock().archives = Some(vec![left]);
+    env.nodes.0.lock().archives = vec![left];
     env.run(8).await;
     env.assert_holds("cluster source has stopped backing up to this archive");
     assert!(is_empty(&env));

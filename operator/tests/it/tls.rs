@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use flower_api::tls::{Mode, TlsStatus};
+use flower_api::tls::Mode;
 use flower_operator::{
     controller::{observe::observed::PodView, reconciliation::End},
     crd::security::TlsMode,
@@ -17,7 +17,7 @@ use k8s_openapi::ByteString;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::support::test_env::{TestEnv, pod};
+use super::support::test_env::{SET, TestEnv, loaded, pod};
 
 const SECRET: &str = "v1/namespaces/shop/secrets/orders-pki";
 const NAMES: [&str; 2] = ["orders.shop.svc", "*.orders-g0-peers.shop.svc"];
@@ -51,6 +51,7 @@ impl Pods {
             env: TestEnv::new(spec),
             loaded: BTreeMap::new(),
         };
+        pods.env.secrets_stall = true;
         pods.settle().await;
         pods
     }
@@ -64,7 +65,8 @@ impl Pods {
     }
 
     async fn change(&mut self, tls: Value) {
-        self.env.edit(|spec| spec["tls"] = tls);
+        self.env
+            .edit(|spec| (spec["disableTls"], spec["tls"]) = (json!(tls.is_null()), tls));
         self.settle().await;
     }
 
@@ -87,16 +89,7 @@ impl Pods {
         if !PodView::of(&object).tls {
             self.loaded.insert(ordinal, None);
         } else if refreshed || self.env.node(ordinal, |node| node.tls.is_none()) {
-            let (mode, certificate_sha256, ca_sha256) = self.pki().fingerprint();
-            let status = TlsStatus {
-                mode,
-                certificate_sha256,
-                ca_sha256,
-                expires_at_ms: 0,
-                ca_expires_at_ms: 0,
-                handshake_failures: 0,
-                error: None,
-            };
+            let status = loaded(&self.pki());
             self.env.node(ordinal, |node| node.tls = Some(status));
             self.loaded.insert(ordinal, Some(self.pki()));
         }
@@ -136,7 +129,7 @@ impl Pods {
 
 #[tokio::test(start_paused = true)]
 async fn tls_is_switched_on_and_off_in_compatible_stages() {
-    let mut pods = Pods::start(json!({})).await;
+    let mut pods = Pods::start(json!({ "disableTls": true })).await;
     let template = |pods: &Pods| pods.env.api.get(&pod(0)).unwrap()["spec"].take();
     let plain = template(&pods);
     for _ in 0..2 {
@@ -154,11 +147,68 @@ async fn tls_is_switched_on_and_off_in_compatible_stages() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn members_use_tls_by_default_and_its_certificate_outlasts_a_pause() {
+    let mut pods = Pods::start(json!({})).await;
+    assert_eq!(pods.mode(), Some(TlsMode::Require));
+    pods.env.edit(|spec| spec["paused"] = json!(true));
+    let issued = pods.pki();
+    let later: [(fn() -> Timestamp, _); 2] = [(|| day(729), false), (|| day(731), true)];
+    for (now, is_renewed) in later {
+        Arc::get_mut(&mut pods.env.ctx).expect("the one owner").now = now;
+        pods.env.reconcile().await;
+        let (pki, in_a_year) = (pods.pki(), now() + SignedDuration::from_hours(24 * 365));
+        assert_eq!(
+            (pki.identity.leaf != issued.identity.leaf, pki.mode),
+            (is_renewed, issued.mode)
+        );
+        verify::chain(&pki.identity.leaf, &issued.identity.ca_bundle, in_a_year).unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_without_tls_gets_it_with_its_next_image_in_one_restart() {
+    let mut pods = Pods::start(json!({ "image": "flower:0.6.0", "disableTls": true })).await;
+    // This is what the operator of that release leaves behind.
+    pods.env.edit_all(|object| {
+        object["spec"]["disableTls"] = json!(false);
+        object["status"]["tlsWasDisabled"] = json!(false);
+    });
+    let (uids, set) = (pods.env.uids("pods"), pods.env.api.get(SET));
+    pods.settle().await;
+    assert_eq!((pods.env.uids("pods"), pods.env.api.get(SET)), (uids, set));
+    assert_eq!((pods.mode(), pods.env.api.get(SECRET)), (None, None));
+
+    pods.env.api.take_log();
+    pods.env.edit(|spec| spec["image"] = json!("flower:0.7.0"));
+    pods.settle().await;
+    assert_eq!(pods.mode(), Some(TlsMode::Require));
+    let log = pods.env.api.take_log();
+    assert_eq!(
+        log.iter()
+            .filter(|one| one.path.ends_with("/eviction"))
+            .count(),
+        3
+    );
+    pods.env.edit(|spec| spec["image"] = json!("flower:0.6.0"));
+    pods.settle().await;
+    assert_eq!(pods.mode(), Some(TlsMode::Require));
+}
+
+#[tokio::test(start_paused = true)]
+async fn tls_returns_when_the_opt_out_is_removed() {
+    let mut pods = Pods::start(json!({ "disableTls": true })).await;
+    pods.env.edit(|spec| spec["disableTls"] = json!(false));
+    pods.settle().await;
+    assert_eq!(pods.mode(), Some(TlsMode::Require));
+}
+
+#[tokio::test(start_paused = true)]
 async fn tls_stays_on_until_its_removal_is_approved() {
     let mut pods =
         Pods::start(json!({ "tls": {}, "maintenance": { "requireApproval": true } })).await;
     let template = pods.env.template();
-    pods.env.edit(|spec| spec["tls"] = Value::Null);
+    pods.env
+        .edit(|spec| (spec["tls"], spec["disableTls"]) = (Value::Null, json!(true)));
     pods.env.run(8).await;
     pods.env.assert_holds("WaitingForMaintenance");
     assert_eq!(pods.pki().mode, TlsMode::RequireAll);
@@ -271,12 +321,13 @@ fn certificates_stay_valid_for_twenty_years_for_a_client_with_an_older_bundle() 
     assert!(history.len() < 130, "{} renewals", history.len());
     history.retain(|one| one.ca_bundle.matches("BEGIN").count() == 1);
     history.dedup_by(|a, b| a.ca_bundle == b.ca_bundle);
-    assert_eq!(history.len(), 3);
+    assert_eq!(history.len(), 4);
 }
 
 #[tokio::test(start_paused = true)]
 async fn pods_that_are_too_old_get_new_certificates_but_no_other_mode() {
-    let mut pods = Pods::start(json!({ "image": "flower:0.6.0", "tls": {} })).await;
+    let mut pods =
+        Pods::start(json!({ "image": "flower:0.6.0", "tls": { "duration": "2160h" } })).await;
     let (before, template) = (pods.pki(), pods.env.template());
     (0..3).for_each(|at| pods.env.node(at, |node| node.version = "0.5.0".to_owned()));
     pods.env.edit(|spec| spec["tls"]["mode"] = json!("Accept"));

@@ -78,13 +78,25 @@ async fn a_scale_down_keeps_the_last_copy_when_the_claim_that_stays_is_deleted()
             claim["metadata"]["deletionTimestamp"] = json!("2026-01-02T03:04:07Z");
         });
         env.run(40).await;
-        if voters.len() == 3 {
+        if voters.len() > 1 {
             assert!(env.is("Ready") && env.voters() == [0], "after {delay}");
             assert!(matches!(&env.uids(CLAIMS)[..], [new] if !claims.contains(new)));
         } else {
             assert_eq!(env.uids(CLAIMS), copies, "after {delay}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scale_down_follows_the_restart_of_the_pod_that_stays() {
+    let mut env = cluster("1Gi rigid").await;
+    env.edit(|spec| (spec["replicas"], spec["image"]) = (json!(1), json!("flower:next")));
+    for _ in 0..40 {
+        env.run(1).await;
+        let is_current = env.image(0).as_deref() == Some("flower:next");
+        assert!(is_current || env.nodes.0.lock().configuration().unwrap().voters[0].len() == 3);
+    }
+    assert!(env.is("Ready") && env.voters() == [0]);
 }
 
 #[tokio::test(start_paused = true)]

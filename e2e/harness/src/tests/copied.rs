@@ -81,10 +81,8 @@ async fn restore(source: &Flower, copy: &Flower) -> Result<()> {
     secret["metadata"] = json!({"name": "db-auth", "labels": secret["metadata"]["labels"]});
     copy.fixture.apply(&secret).await?;
     // With an absent image the volumes are provisioned, but nothing writes to them.
-    copy.apply(
-        json!({"replicas": 3, "image": "localhost/absent:0", "imagePullPolicy": "Never"}),
-    )
-    .await?;
+    copy.apply(json!({"replicas": 3, "image": "localhost/absent:0", "imagePullPolicy": "Never"}))
+        .await?;
     let original = source.pod(0);
     let from = source.volume_folder(&original).await?.join(".");
     for pod in [copy.pod(0), copy.pod(1)] {

@@ -52,9 +52,23 @@ async fn run(fixture: Fixture) -> Result<String> {
     reported(&flower, "DeletionProtected", "Enforced", "").await?;
 
     let namespace = format!("namespace/{}", fixture.namespace);
+    let deletion = format!("delete {namespace} --dry-run=server");
+    for (kind, name) in [("FlowerCluster", "db"), (TENANT, "acme")] {
+        wait_for(&format!("{name} protects the namespace"), || async {
+            let refusal = format!("{:?}", kubectl(&fixture, &deletion).await);
+            ensure!(refusal.contains("has spec.deletionProtection"), "{refusal}");
+            Ok(())
+        })
+        .await?;
+        fixture.merge(kind, name, &change).await?;
+    }
+    wait_for("the namespace can be deleted", || {
+        kubectl(&fixture, &deletion)
+    })
+    .await?;
     let label = "flowerdb.dev/deletion-protection";
     kubectl(&fixture, &format!("label {namespace} {label}=true")).await?;
-    let refusal = kubectl(&fixture, &format!("delete {namespace} --dry-run=server")).await;
+    let refusal = kubectl(&fixture, &deletion).await;
     kubectl(&fixture, &format!("label {namespace} {label}-")).await?;
     ensure!(format!("{refusal:?}").contains(label), "{refusal:?}");
     kubectl(&fixture, &format!("delete {namespace} --timeout=10m")).await?;

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use flower_api::{ports, report::BuildInfo};
+use flower_api::report::BuildInfo;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -177,18 +177,17 @@ pub(super) async fn agreed(flower: &Flower) -> Result<String> {
 }
 
 async fn export(flower: &Flower, file: &Path) -> Result<()> {
-    let url = format!("http://{}:{}", leader_address(flower).await?, ports::ADMIN);
+    let (leader, _) = flower.leader().await?;
+    let url = crate::flower::admin_endpoint(&flower.fixture.get("Pod", &leader).await?)?.0;
+    let trust = flower.trust().await.context("the cluster has no CA")?;
+    let ca_file = file.with_extension("crt");
+    std::fs::write(&ca_file, trust.ca_bundle)?;
     let mut command = Command::new(target().join("debug/flower"));
     command
         .args(["export", "--cells", "--admin-url", &url])
         .arg(file)
+        .env("FLOWER_CA_FILE", ca_file)
+        .env("FLOWER_TLS_SERVER_NAME", trust.server_name)
         .env("FLOWER_ADMIN_TOKEN", flower.token("admin").await?);
     output(command, None).await.map(drop)
-}
-
-async fn leader_address(flower: &Flower) -> Result<String> {
-    let (leader, _) = flower.leader().await?;
-    let pod = flower.fixture.get("Pod", &leader).await?;
-    let address = pod["status"]["podIP"].as_str();
-    Ok(address.context("the leader has no address")?.to_owned())
 }

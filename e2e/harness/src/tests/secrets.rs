@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use base64::Engine as _;
 use bytes::Bytes;
 use flower_api::ports;
+use flower_api::transport::{AdminRequest, TimeoutClass};
 use http_body_util::Full;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -141,21 +142,23 @@ async fn rejections(flower: &Flower, wrong: &str) -> Result<Written> {
     let mut all = Written::new();
     let service = flower.service().await?;
     for pod in flower.pods().await? {
-        let address = pod["status"]["podIP"]
-            .as_str()
-            .context("a pod without address")?;
-        for (host, port, path) in [
-            (service.to_string(), ports::CLIENT, "/v1/p/_/q/balance"),
-            (address.to_owned(), ports::ADMIN, "/v1/admin/report"),
-            (address.to_owned(), ports::ADMIN, "/v1/admin/nothing"),
-        ] {
-            for token in [wrong, ""] {
-                let request = http::Request::post(format!("http://{host}:{port}{path}"))
-                    .header("authorization", format!("Bearer {token}"))
-                    .body(Full::new(Bytes::from_static(b"{}")))?;
-                let (status, body) = send(&http1(), request, Duration::from_secs(5)).await?;
-                ensure!(!status.is_success(), "{path} with a wrong token: {status}");
-                all.push((format!("the response of {path}"), body));
+        let at = crate::flower::admin_endpoint(&pod)?;
+        for token in [wrong, ""] {
+            let path = "/v1/p/_/q/balance";
+            let request = http::Request::post(format!("http://{service}:{}{path}", ports::CLIENT))
+                .header("authorization", format!("Bearer {token}"))
+                .body(Full::new(Bytes::from_static(b"{}")))?;
+            let (status, body) = send(&http1(), request, Duration::from_secs(5)).await?;
+            ensure!(!status.is_success(), "{path} with a wrong token: {status}");
+            all.push((format!("the response of {path}"), body));
+            for path in ["/v1/admin/report", "/v1/admin/nothing"] {
+                let request = AdminRequest::with(&at, path, TimeoutClass::Change, &())?;
+                let response = flower.admin(token).await?.exchange(&at, request).await?;
+                ensure!(response.status >= 400, "{path} takes a wrong token");
+                all.push((
+                    format!("the response of {path}"),
+                    String::from_utf8(response.body)?,
+                ));
             }
         }
     }

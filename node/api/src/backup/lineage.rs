@@ -38,6 +38,9 @@ pub struct Archive {
     pub cluster: ClusterId,
     /// Its number of groups.
     pub groups: u32,
+    /// The peer address of the member that last wrote to it. Release 0.6.0 records none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<String>,
     /// Absent if the cluster started empty, or was restored by a release that kept no record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_from: Option<Source>,
@@ -139,6 +142,7 @@ mod tests {
             last_activity_ms: Some(last_ms),
             active: false,
             superseded_by: None,
+            writer: None,
             moved: None,
         }
     }

@@ -389,6 +389,8 @@ impl Archiver {
                 clock.expire(first);
             }
             head.drill = self.inventory.drill();
+            head.corrupt = self.inventory.corrupt();
+            head.writer = archive.address();
             head.heartbeat_ms = Some(heartbeat_ms);
             head.groups = self.archive.remaining_groups()?;
             (head, clock)

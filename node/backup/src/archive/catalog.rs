@@ -139,11 +139,13 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// Lists the parts and segments, and narrows the windows to those that are there.
+    /// Lists the parts and segments, and narrows the windows to those that are there and not known to
+    /// be corrupt.
     pub async fn check_objects(&mut self, timeline: &Folder) -> Result<()> {
         let (folder, mut sizes) = (timeline.child(PARTS), BTreeMap::<Pair, u64>::new());
         let sized = |name: &str, size: u64| Some((Pair::parse(name)?, size));
-        let is_chunk = |name: &str| name.ends_with(".zst");
+        let corrupt = self.head.corrupt.clone();
+        let is_chunk = |name: &str| name.ends_with(".zst") && !corrupt.contains(name);
         let select = |name: &str, size| sized(name, size).filter(|_| is_chunk(name));
         for (id, size) in folder.list(None, select).await? {
             *sizes.entry(id).or_default() += size;
@@ -153,13 +155,14 @@ impl Catalog {
             let whole = sizes.get(&id).is_some_and(|size| *size >= manifest.bytes);
             if !whole {
                 let path = timeline.child(MANIFESTS).path(&id.manifest());
-                let why = format!("a part of the snapshot {path} is missing or truncated");
+                let why = format!("a part of the snapshot {path} is missing, truncated or corrupt");
                 self.broken.insert(id, why);
             }
             whole
         });
         let log = timeline.child(LOG);
-        self.find_holes(log.list(None, |name, _| Pair::parse(name)).await?);
+        let sound = |name: &str, _| Pair::parse(name).filter(|_| !corrupt.contains(name));
+        self.find_holes(log.list(None, sound).await?);
         Ok(())
     }
 
@@ -185,7 +188,12 @@ impl Catalog {
     /// One message for each missing or corrupt object other than the head.
     pub(crate) fn data_damage(&self) -> Vec<String> {
         let hole = |Pair(first, last): &Pair| {
-            format!("the log segment with entries {first} to {last} is missing")
+            let mut corrupt = self.head.corrupt.iter();
+            let state = match corrupt.any(|name| *name == Pair(*first, *last).segment()) {
+                true => "corrupt",
+                false => "missing",
+            };
+            format!("the log segment with entries {first} to {last} is {state}")
         };
         let broken = self.broken.values().cloned();
         broken.chain(self.holes.iter().map(hole)).collect()

@@ -1,6 +1,9 @@
 //! The names and encodings of archived objects, as described in `docs/backup/format.md`.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::{
+    collections::BTreeSet,
+    io::{BufRead, BufReader, Read, Write},
+};
 
 use anyhow::{Result, ensure};
 use flower_api::{
@@ -86,6 +89,12 @@ pub(crate) struct Head {
     /// The keys of the log, ending with the one in use; empty if it is not encrypted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<LogKey>,
+    /// The peer address of the leader that wrote it, which tells an operator whose archive this is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<String>,
+    /// The names of the parts and segments that a drill has found corrupt.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub corrupt: BTreeSet<String>,
 }
 
 impl Head {

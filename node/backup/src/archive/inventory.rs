@@ -1,6 +1,6 @@
 //! The leader's inventory of its timeline, and the audit that compares it with the store.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use anyhow::Result;
 use flower_api::backup::Drill;
@@ -30,6 +30,7 @@ struct State {
     is_audited: bool,
     is_snapshot_wanted: bool,
     drill: Option<Drill>,
+    corrupt: Option<BTreeSet<String>>,
 }
 
 impl State {
@@ -65,10 +66,20 @@ impl Inventory {
         self.state.lock().drill = Some(drill);
     }
 
+    /// The names of the parts and segments that are known to be corrupt.
+    pub fn corrupt(&self) -> BTreeSet<String> {
+        self.state.lock().corrupt.clone().unwrap_or_default()
+    }
+
+    pub fn set_corrupt(&self, names: BTreeSet<String>) {
+        self.state.lock().corrupt = Some(names);
+    }
+
     /// The head's drill counts until this term has one of its own.
     pub fn set_head(&self, head: Head) {
         let mut state = self.state.lock();
         state.drill = state.drill.take().or_else(|| head.drill.clone());
+        state.corrupt.get_or_insert_with(|| head.corrupt.clone());
         state.catalog().head = head;
     }
 
@@ -106,6 +117,7 @@ impl Inventory {
         let _listing = self.listing.lock().await;
         let mut stored = Catalog::read(timeline).await?;
         stored.head = self.catalog().head.clone();
+        stored.head.corrupt = self.corrupt();
         stored.check_objects(timeline).await?;
         let mut state = self.state.lock();
         let known = &state.catalog;

@@ -11,6 +11,7 @@ use rand::RngExt;
 use super::{
     catalog::{self, Catalog},
     encryption::{self, KeyError},
+    files::Summary,
     inventory::Inventory,
     key_history,
     store::Folder,
@@ -177,6 +178,8 @@ impl Keys {
                 &archive.cluster()?,
             )
             .await?;
+            let files = Summary::read(&archive.root().await?, &archive.cluster()?).await?;
+            keys.extend(files.into_iter().flat_map(Summary::needed_keys));
         }
         for (group, end) in groups {
             for recovery in catalog::timelines(&group).await? {

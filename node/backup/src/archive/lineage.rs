@@ -56,7 +56,8 @@ pub async fn read(root: &Folder, now_ms: u64) -> Result<Archives> {
     Ok(Archives { archives })
 }
 
-async fn describe(root: &Folder, cluster: ClusterId, now_ms: u64) -> Result<Archive> {
+/// Describes the archive of one cluster.
+pub async fn describe(root: &Folder, cluster: ClusterId, now_ms: u64) -> Result<Archive> {
     let groups = catalog::groups(root, &cluster).await?;
     let promotion = Promotions::of(root, &cluster).latest().await?;
     let mut archive = Archive {
@@ -66,6 +67,7 @@ async fn describe(root: &Folder, cluster: ClusterId, now_ms: u64) -> Result<Arch
         moved: moved::read(root, &cluster).await?,
         groups: groups.len() as u32,
         cluster,
+        writer: None,
         restored_from: None,
         window: None,
         last_activity_ms: None,
@@ -80,6 +82,7 @@ async fn describe(root: &Folder, cluster: ClusterId, now_ms: u64) -> Result<Arch
             archive.active |= catalog.is_active(now_ms);
             if group == GroupId(0) {
                 archive.window = catalog.windows().pop().or(archive.window);
+                archive.writer = catalog.head.writer.clone().or(archive.writer);
                 remaining = catalog.head.groups.or(remaining);
             }
         }

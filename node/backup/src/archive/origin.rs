@@ -8,7 +8,7 @@ use flower_api::{GroupId, MemberId, backup::Source};
 use flower_engine::{
     Space, View,
     data::key::meta,
-    partition::{Command, removal},
+    partition::{Command, removal, restored::Pending},
     sequencer,
 };
 use flower_runtime::env::{Env, ThreadId};
@@ -127,21 +127,39 @@ impl Ownership {
             let timeline = self.archive.timeline().await?;
             self.check_continuity(&timeline, end).await?;
         }
-        match &stored {
-            Some(stored) if stored.encrypted == self.archive.encrypts() => return Ok(()),
-            Some(stored) => self.archive.refuse_plaintext(stored.encrypted)?,
+        let inherits = Pending::Encryption.is_in(&*self.archive.consensus.view())?;
+        let is_encrypted = match &stored {
+            Some(stored) => stored.encrypted,
             None => {
                 self.archive
                     .refuse_plaintext(self.joins_encrypted_archive().await?)?;
-                let work = sequencer::Command::Partitions(Command::Identify.into());
-                let deadline = self.archive.env.clock.mono() + COMMIT_TIMEOUT;
-                if let Err(problem) = self.archive.router.lead(work, deadline).await {
-                    bail!("cannot give the group an id for its archive: {problem}");
-                }
+                self.commit(Command::Identify, "give the group an id for its archive")
+                    .await?;
+                inherits
             }
+        };
+        let encrypted = is_encrypted || self.archive.encrypts();
+        if stored.is_none_or(|stored| stored.encrypted != encrypted) {
+            let own = self.origin()?.ok_or(Refusal::Foreign)?;
+            let encoded = format::encode(&Origin { encrypted, ..own })?;
+            self.archive.upload(&group, ORIGIN, encoded).await?;
         }
-        let encoded = format::encode(&self.origin()?.ok_or(Refusal::Foreign)?)?;
-        self.archive.upload(&group, ORIGIN, encoded).await
+        // From here on the origin demands the keys, also of groups that are added later.
+        if inherits {
+            let settle = Command::Settle(Pending::Encryption);
+            self.commit(settle, "record that the archive is encrypted")
+                .await?;
+        }
+        self.archive.refuse_plaintext(encrypted)
+    }
+
+    async fn commit(&self, command: Command, purpose: &str) -> Result<()> {
+        let work = sequencer::Command::Partitions(command.into());
+        let deadline = self.archive.env.clock.mono() + COMMIT_TIMEOUT;
+        if let Err(problem) = self.archive.router.lead(work, deadline).await {
+            bail!("cannot {purpose}: {problem}");
+        }
+        Ok(())
     }
 
     /// Whether this is a later group of a cluster whose group 0 has an encrypted archive.
@@ -185,11 +203,9 @@ impl Ownership {
             .await?
             .last()
             .map_or(0, |last| last + 1);
-        let work = sequencer::Command::Partitions(Command::SetFirstTimeline(next).into());
-        let deadline = archive.env.clock.mono() + COMMIT_TIMEOUT;
-        if let Err(problem) = archive.router.lead(work, deadline).await {
-            bail!("cannot start a new timeline in the archive: {problem}");
-        }
+        let start = Command::SetFirstTimeline(next);
+        self.commit(start, "start a new timeline in the archive")
+            .await?;
         archive
             .upload(&group, ORIGIN, format::encode(&own)?)
             .await?;

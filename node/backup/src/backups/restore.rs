@@ -6,14 +6,11 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use flower_api::{
     GroupId,
     admin::Bootstrap,
-    backup::{Job, Restore, Target},
+    backup::{Job, Restore, Target, hold::JobHold},
     errors::{self, ErrorKind},
     wire::Problem,
 };
-use flower_engine::{
-    admin::expired::expired_in_group,
-    partition::catalog::{CONFIG, Config},
-};
+use flower_engine::partition::catalog::{CONFIG, Config};
 use flower_group::group::Group;
 use flower_raft::{Detached, Founder};
 use flower_runtime::env::{Env, ThreadId};
@@ -113,11 +110,12 @@ impl Backups {
         let (env, consensus) = (&group.env, &group.consensus);
         // After a crash between installing and bootstrapping, only the latter remains.
         if consensus.view().installed().is_none() {
-            let mut rejoin = None;
-            let ((mut state, guard), mut restored) = match self.stop_following(call).await? {
+            let (mut rejoin, mut hold) = (None, None);
+            let ((mut state, guard), restored) = match self.stop_following(call).await? {
                 Some(followed) => followed,
                 None => {
-                    let mut plan = plan(env, call, mode).await?;
+                    let mut plan;
+                    (plan, hold) = self::plan(env, call, mode).await?;
                     if mode == Mode::Rejoin {
                         rejoin = Some(rejoin_timeline(&mut plan)?);
                     }
@@ -132,6 +130,8 @@ impl Backups {
                 address: call.bootstrap.address.clone(),
                 formed: call.bootstrap.size <= 1,
                 rejoin,
+                store: call.store.clone(),
+                hold,
             };
             let (now_ms, groups) = (env.clock.wall_ms(), call.groups);
             let source = restored.clone();
@@ -141,9 +141,6 @@ impl Backups {
             };
             let state = env.run_on(ThreadId::Backup, detach).await??;
             consensus.snapshots().install_restored(state, guard).await?;
-            if mode != Mode::Promotion {
-                restored.warnings.extend(expiry_warning(group).await?);
-            }
             job.update(|job| job.restored = Some(restored));
         }
         let latest = self
@@ -159,17 +156,7 @@ impl Backups {
     }
 }
 
-/// Counts the restored rows whose time has passed.
-async fn expiry_warning(group: &Group) -> Result<Option<String>> {
-    let view = group.consensus.view();
-    let now_ms = group.env.clock.wall_ms();
-    let count = move || expired_in_group(&*view, now_ms);
-    let expired = group.env.run_on(ThreadId::Backup, count).await??;
-    let warning = expired.warning("the group runs without FLOWER_HOLD_JOBS");
-    Ok(warning.inspect(|why| warn!(why, "the restore needs attention")))
-}
-
-pub(crate) async fn plan(env: &Env, call: &Restore, mode: Mode) -> Result<Plan> {
+pub(crate) async fn plan(env: &Env, call: &Restore, mode: Mode) -> Result<(Plan, Option<JobHold>)> {
     let store = call.store.clone();
     let root = env
         .run_on(ThreadId::Backup, move || Folder::open(&store))
@@ -182,7 +169,8 @@ pub(crate) async fn plan(env: &Env, call: &Restore, mode: Mode) -> Result<Plan> 
             "a group can rejoin only the cluster that it is restored from"
         );
         let target = resolve(&root, cluster, call).await?;
-        return Plan::new(&root, cluster.clone(), *group, target, &*env.clock).await;
+        let plan = Plan::new(&root, cluster.clone(), *group, target, &*env.clock);
+        return Ok((plan.await?, None));
     }
     let source = catalog::find_source(&root, call.source.as_ref(), cluster).await?;
     if mode == Mode::Promotion {
@@ -190,14 +178,15 @@ pub(crate) async fn plan(env: &Env, call: &Restore, mode: Mode) -> Result<Plan> 
         if let Some(other) = current.filter(|promotion| promotion.standby != *cluster) {
             bail!(Rival::Promoted(other.standby));
         }
-        return Plan::new(&root, source, *group, call.target, &*env.clock).await;
+        let plan = Plan::new(&root, source, *group, call.target, &*env.clock);
+        return Ok((plan.await?, None));
     }
     ensure!(
         call.groups <= 1 || !matches!(call.target, Target::Revision(_)),
         "each group has its own revisions; restore a cluster of several groups to a time"
     );
     let target = resolve(&root, &source, call).await?;
-    let plan = |group| Plan::new(&root, source.clone(), group, target, &*env.clock);
+    let plan = |group| Plan::for_copy(&root, (&source, Some(cluster)), group, target, &*env.clock);
     // Group 0 is restored first and keeps its target, so that must suit all the others too.
     if call.bootstrap.group == GroupId(0) {
         for group in (1..call.groups).rev().map(GroupId) {

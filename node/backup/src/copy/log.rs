@@ -219,7 +219,12 @@ impl LogCopier {
                 ..Head::default()
             },
         };
-        let head = Head { runs, ..rest };
+        let head = Head {
+            runs,
+            writer: source.head.writer.clone(),
+            corrupt: Default::default(),
+            ..rest
+        };
         // No head may cover a time before the copy knows that it is ambiguous.
         let clock = source.clock.with_expired(&mirror.clock, oldest);
         if clock != mirror.clock {

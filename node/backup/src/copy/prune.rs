@@ -5,21 +5,25 @@
 
 use anyhow::{Result, ensure};
 use flower_api::{ClusterId, GroupId, backup::kept::KeepPolicy};
+use flower_engine::partition::Partition;
 use serde::Serialize;
 
 use super::{Floor, PRUNED};
 use crate::{
     archive::{
         catalog::{self, Catalog},
+        files::{self, DELETED},
         format::{self, LOG, MANIFESTS, MARKER, Manifest, PARTS, Pair},
         kept_index::{self, KeptFolder, PARTIAL, document_name},
         store::Folder,
     },
-    kept::policy,
+    kept::{files::KeptFiles, lists, policy},
 };
 
 /// The least age at which a kept snapshot that was copied in part is deleted.
 const ABANDONED_MS: u64 = 86_400_000;
+/// How far the clock that names a file may differ from the one that dates a snapshot.
+const CLOCK_MARGIN_MS: u64 = 86_400_000;
 
 /// The retention policy of a pruning run.
 #[derive(Debug, Clone, Copy)]
@@ -94,6 +98,7 @@ pub async fn prune(
             }
         }
         if !pruner.pruned.groups.is_empty() {
+            pruner.files(root).await?;
             all.push(pruner.pruned);
         }
     }
@@ -234,6 +239,60 @@ impl Pruner {
             }
         }
         Ok(())
+    }
+
+    /// Deletes the copies of the files that the cluster had deleted before the oldest remaining
+    /// snapshot, unless a kept snapshot lists them.
+    async fn files(&mut self, root: &Folder) -> Result<()> {
+        let oldest = self.pruned.groups.iter();
+        let Some(Some(oldest_ms)) = oldest.map(|group| group.recoverable_from_ms).min() else {
+            return Ok(());
+        };
+        let folder = files::folder_of(root, &self.pruned.cluster);
+        let partitions = folder.children().await?;
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        let kept = KeptFolder::of(root, &self.pruned.cluster);
+        let kept = self.kept_files(&kept).await?;
+        for partition in partitions.iter().flat_map(|name| Partition::new(name)) {
+            let folder = folder.child(partition.name());
+            let deleted = |object: &str, _| {
+                let (name, marker) = object.split_once('.')?;
+                (marker == DELETED && !kept.spares(&partition, name, CLOCK_MARGIN_MS))
+                    .then(|| name.to_owned())
+            };
+            for name in folder.list(None, deleted).await? {
+                let (file, marker) = (folder.child(&name), format!("{name}.{DELETED}"));
+                if file
+                    .modified_ms(&marker)
+                    .await?
+                    .is_some_and(|ms| ms < oldest_ms)
+                {
+                    self.delete(&file, |object| !object.ends_with(DELETED))
+                        .await?;
+                    self.delete(&file, |object| object.ends_with(DELETED))
+                        .await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The files of the kept snapshots that remain. One whose lists cannot be read may have any.
+    async fn kept_files(&self, folder: &KeptFolder) -> Result<KeptFiles> {
+        let mut entries = folder.read().await?.entries;
+        entries.retain(|entry| !self.pruned.kept_snapshots.contains(&entry.name()));
+        let groups = entries.iter().flat_map(kept_index::Entry::groups);
+        let mut files = KeptFiles::new(groups.map(|group| group.files).sum(), self.now_ms);
+        for entry in &entries {
+            let time_ms = entry.time_ms();
+            let read = lists::read_all(folder, entry, |list| files.add(list, time_ms));
+            if read.await.is_err() {
+                files.unlisted_ms = files.unlisted_ms.max(Some(time_ms));
+            }
+        }
+        Ok(files)
     }
 
     async fn delete_kept(&mut self, folder: &KeptFolder, id: Pair) -> Result<()> {

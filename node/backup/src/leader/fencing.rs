@@ -15,10 +15,8 @@ use crate::archive::{
     Archive,
     archiver::Archiver,
     base::Base,
-    catalog::Document,
-    format::ORIGIN,
     health::Health,
-    origin::Ownership,
+    origin::{Origin, Ownership},
     promotion::{Promotion, Promotions},
 };
 
@@ -62,20 +60,21 @@ impl PromotionWatch {
         let stored = Successor::of(&*archive.consensus.view())?;
         let wanted = successor(&own, stored.as_ref(), latest);
         if wanted != stored {
-            let origin = Document::read(&archive.group().await?, ORIGIN)
-                .await?
-                .found();
+            let origins = (Origin::read(&archive.group().await?).await?)
+                .map(|stored| anyhow::Ok((stored, self.ownership.origin()?)));
+            let is_foreign = (origins.transpose()?)
+                .is_some_and(|(stored, own)| own.is_none_or(|own| !own.has_same_owner(&stored)));
             // The promotion of another cluster with the same id does not concern this one.
-            if wanted.is_some() && origin.is_some() && origin != self.ownership.origin()? {
+            if wanted.is_some() && is_foreign {
                 return Ok(());
             }
             let command = partition::Command::SetSuccessor(wanted.clone());
             self.commit(Command::Partitions(command.into())).await?;
             match &wanted {
                 Some(one) => {
-                    warn!(standby = %one.cluster, "a standby was promoted; refusing writes")
+                    warn!(standby = %one.cluster, "a standby was promoted; refusing calls")
                 }
-                None => warn!("the standby's promotion was cancelled; accepting writes"),
+                None => warn!("the standby's promotion was cancelled; accepting calls"),
             }
         }
         // A planned promotion waits for this level, below which a member may ignore the record.

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow, bail};
 use flower_api::{
+    GroupId,
     backup::{Drill, Job, Restored, TakeBackup, Target},
     errors,
     wire::Problem,
@@ -13,7 +14,7 @@ use flower_store::SnapshotReader;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::{retention::Retention, schedules::Scheduler};
+use super::{drill, retention::Retention, schedules::Scheduler};
 use crate::{
     archive::{
         Archive,
@@ -21,6 +22,7 @@ use crate::{
         base::Base,
         chunk::Damaged,
         clock::TOLERANCE_MS,
+        files::FileTask,
         format::{self, MANIFESTS, Manifest, PARTS, Pair},
         health::Health,
         inventory::{self, Inventory},
@@ -30,7 +32,7 @@ use crate::{
         store::{LONG_RETRY, SHORT_RETRY, retrying},
         term::Term,
     },
-    restore::download::UNCOMPARED,
+    restore::download::{NoRoom, UNCOMPARED},
     restore::plan::Plan,
 };
 
@@ -131,8 +133,17 @@ impl Maintenance {
             Some(known) => known,
             None => self.snapshot(name, job).await?.summary(),
         };
+        self.ask_files(FileTask::Flush).await?;
         job.update(|job| job.snapshot = Some(snapshot));
         Ok(())
+    }
+
+    /// Group 0 copies the files of all groups.
+    async fn ask_files(&self, task: FileTask) -> Result<()> {
+        match self.archive.consensus.me().group {
+            GroupId(0) => self.archive.files.run(task).await,
+            _ => Ok(()),
+        }
     }
 
     async fn run_schedules(&self) -> Result<()> {
@@ -159,12 +170,10 @@ impl Maintenance {
         let last_ms = self.inventory.drill().map(|last| last.at_ms);
         // A drill that a fast clock has dated in the future does not count.
         let last_ms = last_ms.filter(|ms| *ms <= self.archive.now_ms() + TOLERANCE_MS);
-        if self
-            .scheduler
-            .timetable()
-            .await?
-            .is_drill_due(last_ms, self.archive.now_ms())
-        {
+        let timetable = self.scheduler.timetable().await?;
+        // A drill would wait for those files, and snapshots for the drill.
+        let awaits_files = self.archive.files.progress.lock().is_behind;
+        if timetable.is_drill_due(last_ms, self.archive.now_ms()) && !awaits_files {
             // A failure is reported as the drill's result.
             let _ = self.drill(&Tracker::default()).await;
         }
@@ -216,11 +225,16 @@ impl Maintenance {
         Ok(manifest)
     }
 
-    /// Lists the window's objects, then restores the latest archived state and discards it. The
-    /// download compares its checksum with the one that the live state had at the same log entry.
+    /// Reads the objects back that no drill has read, then restores the latest archived state and
+    /// discards it. The download compares its checksum with the one that the live state had at the
+    /// same log entry. Group 0 also checks the files.
     async fn drill(&self, job: &Tracker) -> Result<()> {
         let began_at = self.archive.consensus.view().revision();
-        let result = self.restore_and_discard(job).await;
+        let result = async {
+            let restored = self.restore_and_discard(job).await?;
+            self.ask_files(FileTask::Verify).await.map(|()| restored)
+        };
+        let result = result.await;
         let drill = Drill {
             at_ms: self.archive.now_ms(),
             revision: result
@@ -236,16 +250,26 @@ impl Maintenance {
         result.map(|restored| job.update(|job| job.restored = Some(restored)))
     }
 
+    /// Narrows the windows to the objects that are there, and fails if any is missing or corrupt. It
+    /// downloads the snapshots at `indexes`, and the log after those.
+    async fn read_back(&self, indexes: std::ops::Range<u64>) -> Result<()> {
+        let timeline = self.archive.timeline().await?.patient();
+        let suspects = self.inventory.corrupt();
+        let corrupt = drill::find_corrupt(&self.archive.env, &timeline, indexes, &suspects);
+        self.inventory.set_corrupt(corrupt.await?);
+        let loss = self.inventory.audit(&timeline).await?;
+        let damage = self.inventory.catalog().data_damage();
+        (loss.or(inventory::summary(&damage))).map_or(Ok(()), |why| Err(anyhow!(why)))
+    }
+
     async fn restore_and_discard(&self, job: &Tracker) -> Result<Restored> {
         let (env, consensus) = (&self.archive.env, &self.archive.consensus);
-        let loss = self
-            .inventory
-            .audit(&self.archive.timeline().await?.patient())
-            .await?;
-        let damage = self.inventory.catalog().data_damage();
-        if let Some(why) = loss.or(inventory::summary(&damage)) {
-            bail!(why);
-        }
+        let passed = self.inventory.drill().filter(|last| last.error.is_none());
+        let catalog = self.inventory.catalog();
+        let first = passed.map_or(0, |last| drill::snapshot_before(&catalog, last.at_ms));
+        // The restore reads the rest.
+        let newest = drill::snapshot_before(&catalog, u64::MAX);
+        self.read_back(first..newest).await?;
         if self.keys.has_outdated_key() || self.inventory.catalog().needs_snapshot() {
             self.snapshot(None, &Tracker::default()).await?;
         }
@@ -256,12 +280,24 @@ impl Maintenance {
         let group = consensus.me().group;
         let mut plan = Plan::in_window(&root, cluster, group, Target::Latest, &*env.clock).await?;
         let downloaded = crate::restore::download(env, consensus, &mut plan, job).await;
+        if downloaded.as_ref().is_err_and(|error| error.is::<NoRoom>()) {
+            self.read_back(newest..u64::MAX).await?;
+            return Ok(Restored {
+                source: plan.source,
+                revision: plan.end.revision,
+                state_checksum: String::new(),
+                time_ms: None,
+                warnings: Vec::new(),
+            });
+        }
         let is_damaged = match &downloaded {
             Ok((_, restored)) => restored.warnings.iter().any(|why| why != UNCOMPARED),
             Err(error) => error.is::<Damaged>(),
         };
         if is_damaged {
             self.inventory.want_snapshot();
+            // The error of the restore says more than that of the listing.
+            let _ = self.read_back(newest..u64::MAX).await;
         }
         let (state, restored) = downloaded?;
         env.run_on(ThreadId::Backup, move || drop(state)).await?;

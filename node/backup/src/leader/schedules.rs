@@ -4,7 +4,10 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
-use flower_api::{backup::Schedules, schedule::Schedule};
+use flower_api::{
+    backup::{DRILL_SCHEDULE, Schedules},
+    schedule::Schedule,
+};
 use flower_runtime::config::BackupSettings;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -34,8 +37,8 @@ impl Timetable {
             (None, None) => (settings.schedule.clone(), settings.drill_schedule.clone()),
             (None, Some(_)) => return Err("drillSchedule requires schedule".to_owned()),
             (Some(snapshots), drills) => {
-                let drills = drills.as_deref().map(parse).transpose()?;
-                (parse(snapshots)?, drills)
+                let drills = parse(drills.as_deref().unwrap_or(DRILL_SCHEDULE))?;
+                (parse(snapshots)?, Some(drills))
             }
         };
         Ok(Self {

@@ -42,6 +42,11 @@ pub(crate) const UNCOMPARED: &str = "the source's state file was damaged, so the
 const UNAUTHENTICATED: &str = "the snapshot is not encrypted, so the keys do not prove that the \
     source wrote it. That is expected only for a time before encryption was enabled";
 
+/// A volume that is too small for the restored state.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct NoRoom(String);
+
 /// A state with the guard that reserves its file. They move to the disk thread together, so that
 /// after a cancellation the file is removed before the guard is released.
 pub(crate) type Guarded<G> = (Box<Verified>, G);
@@ -249,10 +254,12 @@ pub(crate) async fn check_space(env: &Env, more_bytes: u64) -> Result<()> {
         let needed = space::least_to_build(&disk).saturating_add(more_bytes);
         ensure!(
             disk.free_bytes >= needed,
-            "the restored copy does not fit: the volume has {} MiB free and needs at least {} \
+            NoRoom(format!(
+                "the restored copy does not fit: the volume has {} MiB free and needs at least {} \
              MiB; enlarge it",
-            disk.free_bytes / MIB,
-            needed.div_ceil(MIB)
+                disk.free_bytes / MIB,
+                needed.div_ceil(MIB)
+            ))
         );
     }
     Ok(())

@@ -39,6 +39,8 @@ pub struct Plan {
     pub(crate) partition: Option<Partition>,
     /// Problems that do not prevent the restore.
     pub warnings: Vec<String>,
+    /// Whether the group has later writes in the archive, which no snapshot leads to.
+    pub(crate) is_cut_short: bool,
     /// The number of the group's newest timeline.
     pub last_timeline: u32,
     /// Whether a leader may still be writing to that timeline.
@@ -128,6 +130,7 @@ impl Plan {
             clock: ClockRecord::default(),
             partition: None,
             warnings: Vec::new(),
+            is_cut_short: false,
             last_timeline,
             active: newest.is_active(clock.wall_ms()),
         })
@@ -179,6 +182,7 @@ impl Plan {
                     clock: catalog.clock.clone(),
                     partition: None,
                     warnings: damage,
+                    is_cut_short: target == Target::Latest && unreached,
                     last_timeline,
                     active,
                 };

@@ -8,18 +8,14 @@ use flower_api::{
     requests,
 };
 use flower_backup::archive::catalog::format_time;
-use flower_runtime::env::{Clock, RealClock};
 
-use super::{JobReport, complete, period::Period};
+use super::{complete, period::Period};
 use crate::{AdminTarget, Failure, Output, admin_client::AdminClient, print, restore::parse_time};
-
-/// How far the clock of this machine may be ahead of the cluster's.
-const CLOCK_TOLERANCE_MS: u64 = 5_000;
 
 #[derive(Debug, Args)]
 pub(super) struct PinArgs {
-    /// The name by which it is restored and released. If a snapshot has this name already, that one
-    /// is pinned.
+    /// The name by which it is restored and released. If `flower backup` has given a snapshot this
+    /// name, that one is pinned. The name of another pin needs that pin's --time.
     name: String,
     /// How long to keep it, counted from the time of its state, such as 90d or 7y.
     #[arg(long = "for", value_name = "PERIOD", value_parser = Period::parse)]
@@ -48,28 +44,18 @@ pub(super) async fn pin(args: PinArgs, output: Output) -> Result<(), Failure> {
         keep_ms: args.period.ms,
     };
     let is_named = |kept: &KeptSnapshot| kept.pins.iter().any(|pin| pin.name == call.name);
-    // The pin itself reports a store that stays down.
-    let was_pinned = read(&client, &at)
-        .await
-        .is_ok_and(|all| all.iter().any(is_named));
-    let begun_ms = RealClock::new().wall_ms();
-    let job = complete("Pinning", || {
-        requests::PinSnapshot.send(&client, &at, &call)
-    })
-    .await?
-    .job;
-    let at_ms = job.snapshot.as_ref().map_or(begun_ms, |state| state.at_ms);
-    let existed = was_pinned || (call.time_ms.is_none() && at_ms + CLOCK_TOLERANCE_MS < begun_ms);
-    if existed {
-        print::error_line(format_args!(
-            "warning: nothing new was taken, because '{}' already names the state at {}; to pin the \
-             present state, use another name",
-            call.name,
-            format_time(at_ms)
-        ));
+    if call.time_ms.is_none()
+        && let Some(earlier) = read(&client, &at).await?.into_iter().find(is_named)
+    {
+        let (name, time) = (&call.name, format_time(earlier.time_ms));
+        return Err(Failure::refused(format!(
+            "nothing was pinned, because '{name}' names the state at {time} already; use another name. To keep that state longer, add --time {time}"
+        )));
     }
+    let pin = || requests::PinSnapshot.send(&client, &at, &call);
+    let (job, _) = complete("Pinning", pin).await?;
     if output == Output::Json {
-        return print::json(&JobReport { job, existed });
+        return print::json(&job);
     }
     if let Some(snapshot) = job.snapshot {
         print::line(format!(
@@ -92,7 +78,7 @@ pub(super) async fn release(args: ReleaseArgs, output: Output) -> Result<(), Fai
     }
     print::line(format!(
         "Released '{}'. Unless something else keeps the state at {}, it is deleted once the \
-         recovery window has passed this moment. Until then, `flower backup pin` undoes this.",
+         recovery window has passed this moment. Until then, `flower backup pin` with that --time undoes this.",
         call.name,
         format_time(snapshot.time_ms)
     ));

@@ -171,8 +171,8 @@ impl Scratch {
         file: &Path,
     ) -> Result<Self> {
         let clock = RealClock::new();
-        let plan = Plan::new(root, source.clone(), group, args.target(), &clock);
-        let mut plan = progress::with_spinner("Reading the archive", plan).await?;
+        let plan = Plan::for_copy(root, (source, None), group, args.target(), &clock);
+        let (mut plan, _) = progress::with_spinner("Reading the archive", plan).await?;
         let beside = file.parent().filter(|dir| !dir.as_os_str().is_empty());
         let parent = args.data.as_deref().or(beside).unwrap_or(Path::new("."));
         let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);

@@ -54,6 +54,7 @@ fn report(member: u64, role: Role) -> Report {
         catch_up: None,
         storage: None,
         health: None,
+        scraped: None,
         backup: None,
         tls: None,
         capacity: None,

@@ -19,6 +19,7 @@ use tokio::sync::OnceCell;
 
 use super::{
     Files, Gateway, Rows,
+    copies::Wanted,
     damage::{Damage, Note, Notes},
     maintenance::{CONCURRENCY, Result, list},
     sources::{self, Sources},
@@ -40,14 +41,6 @@ pub enum Depth {
     Sizes,
     /// At its hash too.
     Contents,
-}
-
-/// What is known of a file. A kept snapshot lists only the key.
-struct Wanted<'a> {
-    partition: &'a Partition,
-    key: &'a str,
-    size: Option<u64>,
-    sha256: Option<&'a str>,
 }
 
 pub(super) struct Checker<'a> {
@@ -227,12 +220,15 @@ impl<'a> Checker<'a> {
         let Some(original) = self.find_elsewhere(&own, wanted).await? else {
             // This fails unless the store confirms its answer.
             self.store.head(&own).await?;
-            return Ok(None);
+            let is_recovered = self.files.recover(self.store, &own, wanted).await?;
+            self.outcome.lock().recovered += u64::from(is_recovered);
+            return Ok((is_recovered && self.has(&own, wanted).await?).then_some(own));
         };
         if !is_own {
             self.sources.note_use(&original).await?;
         }
         self.store.copy(&original, &own).await?;
+        self.files.queue_backup(self.store, &own).await?;
         Ok(self.has(&own, wanted).await?.then_some(own))
     }
 

@@ -16,6 +16,7 @@ use tokio::sync::mpsc;
 
 use super::{
     Files, Result,
+    copies::Wanted,
     damage::{Damage, Note},
     overloaded,
     rows::{Access, FileCaller, Rows},
@@ -161,7 +162,25 @@ impl Files {
         self.reserve(bytes).await
     }
 
-    /// Opens this partition's copy of an object, or else the original, or another cluster's copy.
+    async fn recover_file(
+        &self,
+        store: &Store,
+        rows: &Rows,
+        file: &File,
+        own: &str,
+    ) -> Result<bool> {
+        let wanted = Wanted {
+            partition: &rows.partition,
+            key: &file.object,
+            size: Some(file.size),
+            sha256: Some(&file.sha256),
+        };
+        let recovered = self.recover(store, own, &wanted).await;
+        Ok(recovered.map_err(|why| StoreError::new(why.into_text()))?)
+    }
+
+    /// Opens this partition's copy of an object, or else the original, another cluster's copy, or one
+    /// that it fetches from a backup.
     async fn find(&self, rows: &Rows, file: &File, range: &Range<u64>) -> Result<Found> {
         if let Some(own) = self.own_key(&rows.partition, &file.object)? {
             let store = self.store().await?;
@@ -173,6 +192,9 @@ impl Files {
                 let folders = sources::folders(&store).await;
                 let keys = Vec::from_iter(sources::other_copies(&folders, &own, &file.object));
                 found = open_first(&store, keys, file, range).await?;
+            }
+            if found.is_none() && Box::pin(self.recover_file(&store, rows, file, &own)).await? {
+                found = open_first(&store, vec![own], file, range).await?;
             }
             if let Some(found) = found {
                 let is_whole = range.end - range.start == file.size;

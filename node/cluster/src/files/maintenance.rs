@@ -17,6 +17,7 @@ use flower_runtime::{
     env::{Fatal, Mono},
     net::problem::malformed,
 };
+use futures::FutureExt;
 use parking_lot::Mutex;
 
 use super::{
@@ -35,7 +36,7 @@ const MAX_JOBS: usize = 16;
 /// Entries of each list in an outcome.
 const MAX_LISTED: usize = 20;
 /// How often the leader looks whether a sweep is due, and the first pause after a failed one.
-const POLL: Duration = Duration::from_secs(60);
+pub(super) const POLL: Duration = Duration::from_secs(60);
 
 pub(super) type Result<T> = std::result::Result<T, Failure>;
 
@@ -44,6 +45,13 @@ pub(super) enum Failure {
     /// Its state does not allow the work at present.
     Busy(String),
     Error(String),
+}
+
+impl Failure {
+    pub fn into_text(self) -> String {
+        let (Self::Busy(why) | Self::Error(why)) = self;
+        why
+    }
 }
 
 impl From<Box<Problem>> for Failure {
@@ -141,7 +149,7 @@ impl Files {
         Ok(Outcome::default())
     }
 
-    async fn run(
+    pub(super) async fn run(
         &self,
         gateway: &Gateway,
         task: Task,
@@ -174,67 +182,88 @@ impl Files {
         (retention.max(self.settings.grace) / 8).max(Duration::from_secs(1))
     }
 
-    /// Sweeps while this node leads the group that serves `_`, and watches the folder's owner.
-    pub async fn keep_sweeping(
+    /// Sweeps and backs up while this node leads the group that serves `_`, and watches the folder's
+    /// owner.
+    pub fn keep_up(
         self: Arc<Self>,
         gateway: Gateway,
-    ) -> std::result::Result<(), Fatal> {
-        let (env, interval) = (&self.group.env, self.sweep_interval());
-        let first_pause = POLL.min(interval);
-        let schedule = async {
-            let (mut due, mut pause) = (Mono::default(), first_pause);
-            loop {
-                env.tick(first_pause).await;
-                let failing = &self.group.file_metrics.sweep_failing;
-                if !self.may_sweep() {
-                    failing.set(0);
-                    continue;
-                }
-                if self.group.now() < due {
-                    continue;
-                }
-                let result = self.sweep_if_due(&gateway).await;
-                failing.set(result.is_err().into());
-                let wait = match result {
-                    Ok(wait) => {
-                        pause = first_pause;
-                        wait
-                    }
-                    Err(Failure::Busy(why) | Failure::Error(why)) => {
-                        warn!(why, "the sweep of the file store failed");
-                        self.group.file_metrics.sweep_failures.inc();
-                        let next = interval.min(2 * pause);
-                        std::mem::replace(&mut pause, next)
-                    }
-                };
-                due = self.group.now() + wait;
+    ) -> impl Future<Output = std::result::Result<(), Fatal>> {
+        // At once, so that no drill passes without the files.
+        let requests = self.backups.attach_files();
+        async move {
+            let work = futures::future::join_all([
+                self.keep_sweeping(&gateway).boxed(),
+                self.ownership.keep_verifying(&self).boxed(),
+                self.keep_restoring(&gateway).boxed(),
+                self.keep_serving(&gateway, requests).boxed(),
+                self.keep_working_off(0).boxed(),
+                self.keep_working_off(1).boxed(),
+                self.keep_surveying(0).boxed(),
+                self.keep_surveying(1).boxed(),
+            ]);
+            tokio::select! {
+                () = self.group.env.tasks.stopping() => Ok(()),
+                _ = work => Ok(()),
             }
-        };
-        tokio::select! {
-            () = env.tasks.stopping() => {}
-            () = schedule => {}
-            () = self.ownership.keep_verifying(&self) => {}
         }
-        Ok(())
     }
 
-    fn may_sweep(&self) -> bool {
+    async fn keep_sweeping(&self, gateway: &Gateway) {
+        let (env, interval) = (&self.group.env, self.sweep_interval());
+        let first_pause = POLL.min(interval);
+        let (mut due, mut pause) = (Mono::default(), first_pause);
+        loop {
+            env.tick(first_pause).await;
+            let failing = &self.group.file_metrics.sweep_failing;
+            if !self.leads_files() || self.is_superseded() {
+                failing.set(0);
+                continue;
+            }
+            if self.group.now() < due {
+                continue;
+            }
+            let result = self.sweep_if_due(gateway).await;
+            failing.set(result.is_err().into());
+            let wait = match result {
+                Ok(wait) => {
+                    pause = first_pause;
+                    wait
+                }
+                Err(Failure::Busy(why) | Failure::Error(why)) => {
+                    warn!(why, "the sweep of the file store failed");
+                    self.group.file_metrics.sweep_failures.inc();
+                    let next = interval.min(2 * pause);
+                    std::mem::replace(&mut pause, next)
+                }
+            };
+            due = self.group.now() + wait;
+        }
+    }
+
+    /// Whether this node looks after the files of the whole cluster.
+    pub(super) fn leads_files(&self) -> bool {
         self.group.router.leads()
             && self.cluster.serves(&Partition::ROOT).unwrap_or(false)
             && self.group.is_formed()
-            && !self.is_superseded()
+    }
+
+    /// Whether the application has a kind of file.
+    pub(super) fn are_declared(&self) -> Result<bool> {
+        let deployment = deploy::current(&*self.group.consensus.view());
+        let deployment = self.group.stored(deployment)?;
+        Ok(deployment.is_some_and(|deployment| !deployment.manifest.files.is_empty()))
+    }
+
+    /// Whether there can be anything to check or sweep.
+    pub(super) async fn has_objects(&self, store: &Store) -> Result<bool> {
+        let objects = format!("{}/files", self.own_folder()?);
+        Ok(self.are_declared()? || !store.folders(&objects).await?.is_empty())
     }
 
     /// Returns how long to wait.
     async fn sweep_if_due(&self, gateway: &Gateway) -> Result<Duration> {
         let (store, interval) = (self.store().await?, self.sweep_interval());
-        let deployment = self
-            .group
-            .stored(deploy::current(&*self.group.consensus.view()))?;
-        let is_declared =
-            deployment.is_some_and(|deployment| !deployment.manifest.files.is_empty());
-        let objects = format!("{}/files", self.own_folder()?);
-        if !is_declared && store.folders(&objects).await?.is_empty() {
+        if !self.has_objects(&store).await? {
             return Ok(interval.min(5 * POLL));
         }
         self.ownership.verify(self).await?;

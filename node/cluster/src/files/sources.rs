@@ -61,7 +61,7 @@ impl<'a> Sources<'a> {
         }
     }
 
-    fn key(&self, folder: &str) -> Result<String> {
+    fn key(&self, folder: &str) -> super::Result<String> {
         self.files.sweep_key(&format!("{NOTES}/{folder}"))
     }
 

@@ -173,6 +173,22 @@ impl Store {
         Ok((entry, self.items(key, body.boxed())))
     }
 
+    /// The bytes of a range.
+    pub async fn read_all(&self, key: &str, range: Range<u64>) -> Result<Vec<u8>> {
+        let length = (range.end - range.start) as usize;
+        let mut bytes = Vec::with_capacity(length);
+        if length > 0 {
+            let (_, mut body) = self.read(key, range).await?;
+            while let Some(chunk) = body.next().await? {
+                bytes.extend_from_slice(&chunk);
+            }
+        }
+        match bytes.len() == length {
+            true => Ok(bytes),
+            false => Err(StoreError::new(format!("{key} ends early"))),
+        }
+    }
+
     /// A whole small object; `None` only if it is certainly absent.
     pub async fn get(&self, key: &str) -> Result<Option<Bytes>> {
         let path = self.path(key);

@@ -43,7 +43,7 @@ pub(super) struct SweepInputs {
 }
 
 impl Files {
-    pub(super) fn sweep_key(&self, name: &str) -> Result<String> {
+    pub(super) fn sweep_key(&self, name: &str) -> super::Result<String> {
         Ok(format!("{}/sweep/{name}", self.own_folder()?))
     }
 
@@ -194,20 +194,39 @@ impl Run<'_> {
             SweepDecision::Replace(expired) => return self.put_json(key, &expired).await,
             SweepDecision::Forget => {}
             SweepDecision::Delete(objects) => {
-                let deletions = Vec::from_iter(objects.into_iter().map(|key| self.delete(key)));
+                let deletions = Vec::from_iter(objects.iter().map(|key| self.delete(key)));
                 let deletions = stream::iter(deletions).buffer_unordered(CONCURRENCY);
                 deletions.try_collect::<()>().await?;
+                // Afterwards, so that nothing copies them again. After a failure the mark stays.
+                for backup in 0..self.files.backups.stores() {
+                    self.delete_copies(backup, &objects).await?;
+                }
             }
         }
         Ok(self.store.delete(key).await?)
     }
 
     /// An object is in several marks, so it may be gone already.
-    async fn delete(&self, key: String) -> Result<()> {
-        if self.store.probe(&key).await?.is_some() {
-            self.store.delete(&key).await?;
+    async fn delete(&self, key: &str) -> Result<()> {
+        if self.store.probe(key).await?.is_some() {
+            self.store.delete(key).await?;
             self.outcome.lock().deleted += 1;
         }
         Ok(())
+    }
+
+    async fn delete_copies(&self, backup: usize, objects: &[String]) -> Result<()> {
+        let Some(archive) = self.files.backups.file_archive(backup).await? else {
+            let why = "a backup store is not ready, and keeps its copies of deleted files for now";
+            return Err(Failure::Busy(why.to_owned()));
+        };
+        let mut deletions = Vec::new();
+        for key in objects {
+            if let [_, _, partition, name] = key.split('/').collect::<Vec<_>>()[..] {
+                deletions.push(archive.delete(partition, name));
+            }
+        }
+        let deletions = stream::iter(deletions).buffer_unordered(CONCURRENCY);
+        Ok(deletions.try_collect::<()>().await?)
     }
 }

@@ -369,7 +369,8 @@ impl Files {
         let mut part = source.part().await?;
         if part.len() < PART_BYTES {
             let (bytes, _memory) = self.load(part).await?;
-            return Ok(store.put(key, bytes).await?);
+            store.put(key, bytes).await?;
+            return self.queue_backup(&store, key).await;
         }
         let mut multipart = store.multipart(key);
         while part.len() > 0 {
@@ -379,7 +380,8 @@ impl Files {
             };
             ((), part) = futures::try_join!(send, source.part())?;
         }
-        Ok(multipart.complete().await?)
+        multipart.complete().await?;
+        self.queue_backup(&store, key).await
     }
 
     async fn load(&self, part: Part) -> Result<(Vec<u8>, Option<Reservation>)> {

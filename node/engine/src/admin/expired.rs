@@ -14,7 +14,7 @@ use crate::{
     View, ViewError,
     data::record,
     deploy::{self, walk},
-    jobs::{Declarations, expiry},
+    jobs::Declarations,
     partition::{
         Partition,
         catalog::{List, State, Tenancy},
@@ -224,24 +224,4 @@ pub fn expired_after_restore(
         }
     }
     Ok(page.expired)
-}
-
-/// The rows of all partitions that are due for deletion. It reads only their index entries.
-///
-/// # Errors
-/// If the state cannot be read.
-pub fn expired_in_group(group: &dyn View, now_ms: u64) -> Result<ExpiredRows, ViewError> {
-    let mut expired = ExpiredRows::default();
-    let mut declarations = Declarations::default();
-    let mut next = Some(Partition::ROOT);
-    while let Some(partition) = next {
-        let view = partition.within(group);
-        if let Some(deployment) = declarations.get(&view)? {
-            for table in expiry::tables(&deployment.manifest) {
-                expired.add(table, expiry::count_due(&view, deployment, table, now_ms)?);
-            }
-        }
-        next = next_partition(group, &partition)?;
-    }
-    Ok(expired)
 }

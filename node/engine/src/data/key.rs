@@ -109,7 +109,13 @@ pub mod meta {
     pub const RESTORED_FROM: &[u8] = b"restored_from";
     /// JSON of the timeline and the source with which the group replaced a lost one.
     pub const REJOINED: &[u8] = b"rejoined";
-    /// Present in a leader's evaluations while it holds timers and queues. Never stored.
+    /// JSON of the `flower_api::backup::Store` that the group was restored from.
+    pub const RESTORE_STORE: &[u8] = b"restore_store";
+    /// Present from a restore with encryption keys until the group has an archive of its own.
+    pub const RESTORED_ENCRYPTED: &[u8] = b"restored_encrypted";
+    /// Present from a restore until the cluster's files are in its own folder.
+    pub const RESTORING_FILES: &[u8] = b"restoring_files";
+    /// JSON of the `flower_api::backup::hold::JobHold` of a restored or forked group.
     pub const JOBS_HELD: &[u8] = b"jobs_held";
     /// Prefix of job counters, followed by the table, NUL and a shard number.
     pub const JOB_COUNTS: &[u8] = b"jobs\0";

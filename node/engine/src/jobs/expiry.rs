@@ -229,26 +229,6 @@ pub fn next(
     }))
 }
 
-/// The number of rows whose time has passed; 0 while their expiry is held.
-pub(crate) fn count_due(
-    view: &dyn View,
-    deployment: &Deployment,
-    table: &str,
-    now_ms: u64,
-) -> std::result::Result<u64, ViewError> {
-    if Progress::read(view, table)?.is_held() {
-        return Ok(0);
-    }
-    let range = Index::of(deployment, table).range(&Progress::default(), now_ms as f64 + 1.0);
-    let [from, to] = [&range.from, &range.to].map(|bound| bound.as_ref().map(Vec::as_slice));
-    let mut count = 0;
-    view.scan(Space::Index, from, to, Direction::Forward, &mut |_, _| {
-        count += 1;
-        true
-    })?;
-    Ok(count)
-}
-
 /// A batch that is about to run.
 pub(crate) struct Batch<'a> {
     table: &'a str,

@@ -30,15 +30,7 @@ struct Rollback {
 impl Store<'_> {
     /// Leases up to `max` messages. Those whose last lease has expired become dead letters.
     pub(super) fn claim(&mut self, max: u64, lease_ms: u64) -> Result<Vec<Value>> {
-        if self.tx.view.get(Space::Meta, meta::JOBS_HELD)?.is_some() {
-            let detail = format!(
-                "queue {} delivers no messages while timers and queues are held",
-                self.name
-            );
-            let problem = errors::JOBS_HELD.problem(detail).retryable();
-            return Err(CallError::Refused(problem.setting("FLOWER_HOLD_JOBS")).into());
-        }
-        super::check_caught_up(&*self.tx.view)?;
+        super::check_may_run(&*self.tx.view)?;
         let available = json!({ "dueAt": { "gte": 0, "lte": self.now } });
         let (mut messages, mut seen) = (Vec::new(), 0);
         let read_limit = self.tx.cost.bytes_read + flower_api::limits::MIB;

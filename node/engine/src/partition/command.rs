@@ -13,6 +13,7 @@ use super::{
     catalog::{self, Config, Reservation, Tenancy},
     names::Provision,
     quota, restore,
+    restored::Pending,
 };
 use crate::{
     CallError, PatchBuilder, Space, View, ViewError,
@@ -88,6 +89,10 @@ pub enum Command {
     SetDeclared(BTreeSet<Partition>),
     /// Reach this feature level.
     RaiseLevel(u16),
+    /// Forget a record of the group's restore or fork.
+    Settle(Pending),
+    /// Make the hold on the group's jobs last until it is settled.
+    KeepJobsHeld,
 }
 
 /// A step in the life of a partition; see [`State`](super::catalog::State).
@@ -165,9 +170,12 @@ impl Command {
     /// The feature level that the group must reach before this command commits.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
-            Self::Identify | Self::ResetClock | Self::SetSuccessor(_) | Self::SetDeclared(_) => {
-                FeatureLevel::BASE
-            }
+            Self::Identify
+            | Self::ResetClock
+            | Self::SetSuccessor(_)
+            | Self::SetDeclared(_)
+            | Self::Settle(_)
+            | Self::KeepJobsHeld => FeatureLevel::BASE,
             Self::RaiseLevel(level) => FeatureLevel(*level),
             _ => FeatureLevel::BASELINE,
         }
@@ -291,6 +299,8 @@ pub fn execute(
             MigrationHistory::adopt_bundle(view, &mut step.patch, hash, record)?;
         }
         Command::Identify => step.identify()?,
+        Command::Settle(pending) => step.settle(*pending)?,
+        Command::KeepJobsHeld => step.keep_jobs_held()?,
         Command::Enroll(group, history) => step.enroll(*group, history.as_ref()),
         Command::ResetClock => {
             let now_ms = assigned.now_ms.to_be_bytes().to_vec();

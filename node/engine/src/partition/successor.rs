@@ -39,11 +39,11 @@ impl Successor {
         catalog::decode(bytes)
     }
 
-    /// The error for a write. A retry succeeds once the client's address leads to the standby.
+    /// The error for a call. A retry succeeds once the client's address leads to the standby.
     pub fn refusal(&self) -> Problem {
         let detail = format!(
-            "the standby cluster {} was promoted in place of this one, which accepts no more \
-             writes; send the request there",
+            "the standby cluster {} was promoted in place of this one, which serves no more \
+             calls; send the request there",
             self.cluster
         );
         errors::SUPERSEDED.problem(detail).retryable()

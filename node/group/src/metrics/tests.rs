@@ -102,6 +102,7 @@ fn report() -> Report {
         catch_up: Some(catch_up()),
         storage: Some(storage()),
         health: Some(Default::default()),
+        scraped: None,
         capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {

@@ -8,7 +8,7 @@ pub mod agenda;
 
 use std::{sync::Arc, time::Duration};
 
-use flower_api::wire::code;
+use flower_api::{backup::hold::JobHold, wire::code};
 use flower_engine::{
     ViewError,
     jobs::{Command, expiry, migration},
@@ -53,7 +53,7 @@ impl Scheduler {
     /// If jobs are `held`, no timer runs and no message is delivered.
     pub fn start(self, held: bool) {
         if held {
-            warn!("timers and queues are held; unset FLOWER_HOLD_JOBS to release them");
+            warn!("{}", JobHold::Setting);
             return self.router.writer().hold_queues();
         }
         self.env.tasks.clone().spawn("scheduler", self.run());
@@ -77,6 +77,9 @@ impl Scheduler {
             (self.consensus.applied(), self.consensus.deployments());
         let (mut agenda, mut runs) = (Agenda::default(), FuturesUnordered::new());
         let mut width = MIN_RUNS;
+        if let Some(hold) = partition::restored::job_hold(&*self.consensus.view())? {
+            warn!("{hold}");
+        }
         loop {
             let index = applied
                 .borrow_and_update()

@@ -7,16 +7,19 @@
 use std::{error::Error, sync::Arc, time::Duration};
 
 use flower_api::{
-    ClusterId, MemberId,
+    ClusterId, MemberId, Revision,
     admin::Fork,
+    backup::hold::JobHold,
     errors,
     limits::MIB,
     report::{CopiedData, LogEnd},
     wire::Problem,
 };
-use flower_engine::{Space, View, data::key::meta};
+use flower_engine::{
+    Entry, EntryKind, PatchBuilder, Space, View, data::key::meta, partition::restored,
+};
 use flower_runtime::env::{Env, Fatal, ThreadId};
-use flower_store::{Accepted, Identity, OpenDir, Payload};
+use flower_store::{Accepted, Identity, LogPosition, LogRecord, OpenDir, Payload};
 use parking_lot::Mutex;
 use rand::RngExt;
 
@@ -28,6 +31,9 @@ use crate::{
 
 /// Time for the response to a fork to leave before the node exits.
 const EXIT_DELAY: Duration = Duration::from_secs(1);
+
+/// The address of a restored directory that belongs to whichever node first starts on it.
+pub const UNKNOWN_ADDRESS: &str = "0.0.0.0:0";
 
 type Failure = Box<dyn Error + Send + Sync>;
 
@@ -83,17 +89,24 @@ pub(crate) async fn locate(
             }
             let random = env.seeds.child("fork").rng().random();
             let id = uuid::Builder::from_random_bytes(random).into_uuid();
-            new_cluster = Some(ClusterId(id.to_string()));
+            // A development server may use another port each time.
+            let is_own = stored == UNKNOWN_ADDRESS
+                || settings.standalone && stored.parse().is_ok_and(is_loopback);
+            new_cluster = Some((ClusterId(id.to_string()), !is_own));
         }
     }
     on_disk(env, move || {
         match new_cluster {
-            Some(cluster) => rewrite(&mut open, &cluster, &address)?,
+            Some((cluster, holds_jobs)) => rewrite(&mut open, &cluster, &address, holds_jobs)?,
             None => open.dir.set_advertised(&address)?,
         }
         Ok(Placement::Original(Box::new(open)))
     })
     .await
+}
+
+fn is_loopback(address: std::net::SocketAddr) -> bool {
+    address.ip().is_loopback()
 }
 
 impl Copied {
@@ -148,7 +161,7 @@ impl Copied {
         let task_env = env.clone();
         // Spawned, so that the node restarts even if the caller disconnects.
         env.tasks.spawn_brief("fork", async move {
-            let work = move || rewrite(&mut self.open.lock(), &call.cluster, &self.address);
+            let work = move || rewrite(&mut self.open.lock(), &call.cluster, &self.address, true);
             let done = on_disk(&task_env, work).await;
             let _ = send.send(done.clone());
             task_env.sleep(EXIT_DELAY).await;
@@ -240,16 +253,52 @@ fn for_each_unapplied(open: &OpenDir, mut visit: impl FnMut(Payload)) -> Result<
     Ok(())
 }
 
+/// The entry after `last` that holds the jobs of a fork, which its source may be running too.
+fn hold_record(open: &OpenDir, last: LogPosition) -> Result<LogRecord, Failure> {
+    let view = open.state.view();
+    let stamp = view.get(Space::Meta, meta::STAMP)?;
+    let stamp = stamp.and_then(|bytes| bytes[..].try_into().ok());
+    let mut newest = (view.revision(), stamp.map_or(0, u64::from_be_bytes));
+    for_each_unapplied(open, |payload| {
+        if let Payload::Entry(entry) = payload {
+            newest = (entry.revision, entry.stamp_ms);
+        }
+    })?;
+    let (revision, mut patch) = (Revision(newest.0.0 + 1), PatchBuilder::new());
+    let number = revision.0.to_be_bytes().to_vec();
+    patch.put(Space::Meta, meta::REVISION, number);
+    restored::hold_jobs(&mut patch, JobHold::Fork);
+    Ok(LogRecord {
+        position: LogPosition {
+            index: last.index + 1,
+            ..last
+        },
+        payload: Payload::Entry(Arc::new(Entry {
+            kind: EntryKind::Mark,
+            revision,
+            stamp_ms: newest.1,
+            patches: vec![Arc::new(patch.seal())],
+        })),
+    })
+}
+
 /// Performs the fork. The cluster id changes before the address does, so after a crash the
 /// directory is either still a copy or fully independent.
-fn rewrite(open: &mut OpenDir, cluster: &ClusterId, address: &str) -> Result<(), Failure> {
+fn rewrite(
+    open: &mut OpenDir,
+    cluster: &ClusterId,
+    address: &str,
+    holds_jobs: bool,
+) -> Result<(), Failure> {
     Accepted::forget(&**open.dir.disk())?;
     open.dir.fork(cluster)?;
     let log = open.log.reader();
     let last = log.bounds().last.ok_or("cannot fork an empty log")?;
     let vote = log.vote().map(|bytes| decode(&bytes)).transpose()?;
     let (record, vote) = sole_member_entry(open.dir.identity().member, address, last, vote)?;
-    open.log.append([record]);
+    let hold = holds_jobs.then(|| hold_record(open, record.position));
+    let records = Vec::from_iter([record].into_iter().chain(hold.transpose()?));
+    open.log.append(records);
     open.log.save_vote(encode(&vote));
     open.log.flush()?;
     open.dir.set_advertised(address)?;

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Context, Result, ensure};
 use flower_api::{
     ClusterId, MemberId, Revision,
-    backup::{Restored, Source},
+    backup::{Restored, Source, Store, hold::JobHold},
     features::FeatureLevel,
     report::Recovery,
 };
@@ -15,6 +15,7 @@ use flower_engine::{
     partition::{
         Successor,
         catalog::{CONFIG, Config},
+        restored::{self, Pending},
     },
 };
 use flower_store::{LogPosition, LogRecord, OpenDir, Payload, Verified};
@@ -40,6 +41,10 @@ pub struct Founder {
     pub formed: bool,
     /// The timeline that it starts, if it replaces a lost group in the same cluster.
     pub rejoin: Option<u32>,
+    /// The store that the state comes from.
+    pub store: Store,
+    /// Why the group must not run its jobs yet.
+    pub hold: Option<JobHold>,
 }
 
 /// A restored state that no longer refers to its source's members or owner.
@@ -76,7 +81,7 @@ impl Detached {
         };
         let mut patch = match founder.rejoin {
             Some(timeline) => rejoining(&mut state, &Rejoined { timeline, source })?,
-            None => recording(&source)?,
+            None => recording(&mut state, &source, founder)?,
         };
         patch.put(
             Space::Meta,
@@ -129,9 +134,21 @@ impl Detached {
     }
 }
 
-/// Records the source of a new cluster.
-fn recording(source: &Source) -> Result<PatchBuilder> {
+/// Records the source of a new cluster, and what it has yet to settle.
+fn recording(state: &mut Verified, source: &Source, founder: &Founder) -> Result<PatchBuilder> {
     let mut patch = PatchBuilder::new();
+    // The restore of a copy is a copy too.
+    let inherited = state.meta(Pending::JobHold.key())?;
+    let inherited = inherited.map(|record| restored::decode_hold(&record).lasting());
+    if let Some(hold) = inherited.or(founder.hold) {
+        restored::hold_jobs(&mut patch, hold);
+    }
+    let store = serde_json::to_vec(&founder.store)?;
+    patch.put(Space::Meta, meta::RESTORE_STORE, store);
+    patch.put(Space::Meta, Pending::Files.key(), &b"1"[..]);
+    if founder.store.keys_file.is_some() {
+        patch.put(Space::Meta, Pending::Encryption.key(), &b"1"[..]);
+    }
     patch.put(
         Space::Meta,
         meta::RESTORED_FROM,

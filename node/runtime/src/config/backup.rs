@@ -56,7 +56,7 @@ pub(super) fn read(read: &mut Reader<'_>) -> Option<BackupSettings> {
     );
     let retention_ms = read.number("backup-retention-ms", 1_000..=MAX_RETENTION_MS);
     let interval = Duration::from_millis(read.number("backup-interval-ms", 100..=3_600_000));
-    if store == Store::default() && drills.is_none() {
+    if store == Store::default() {
         return None;
     }
     if let Err(why) = store.check() {

@@ -15,6 +15,8 @@ pub struct FileSettings {
     pub store: Store,
     /// How long an object outlasts the last state that refers to it.
     pub grace: Duration,
+    /// Whether backups hold the objects too.
+    pub is_backed_up: bool,
 }
 
 pub(super) fn read(read: &mut Reader<'_>) -> Option<FileSettings> {
@@ -27,11 +29,16 @@ pub(super) fn read(read: &mut Reader<'_>) -> Option<FileSettings> {
         keys_file: None,
     };
     let grace = Duration::from_millis(read.number("files-grace-ms", 1_000..=MAX_GRACE_MS));
+    let is_backed_up = read.switch("files-backup");
     if store == Store::default() {
         return None;
     }
     if let Err(why) = store.check() {
         read.wrong(format!("{} [settings: FLOWER_FILES_*]", store_error(why)));
     }
-    Some(FileSettings { store, grace })
+    Some(FileSettings {
+        store,
+        grace,
+        is_backed_up,
+    })
 }

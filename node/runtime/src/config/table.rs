@@ -155,8 +155,8 @@ pub const SETTINGS: &[Setting] = &[
     setting(
         "backup-drill-schedule",
         "CRON",
-        "",
-        "Schedule of restore drills, in UTC; by default there are none",
+        flower_api::backup::DRILL_SCHEDULE,
+        "Schedule of restore drills, in UTC. The first follows the first snapshot",
     ),
     setting(
         "backup-retention-ms",
@@ -249,6 +249,12 @@ pub const SETTINGS: &[Setting] = &[
         "false|true",
         "false",
         "Allow credentials for the file store from the environment and the cloud's metadata service",
+    ),
+    setting(
+        "files-backup",
+        "true|false",
+        "true",
+        "Whether backups hold the bytes of files. Turn it off only for a file store that is replicated",
     ),
     setting(
         "files-grace-ms",
@@ -483,7 +489,7 @@ pub const SETTINGS: &[Setting] = &[
         "hold-jobs",
         "true|false",
         "false",
-        "Run no timers or cron schedules and deliver no queue messages, as after a restore; set it on every node",
+        "Run no timers, cron schedules, migrations or expiry, and deliver no queue messages; set it on every node",
     ),
     setting(
         "storage-format",

@@ -51,7 +51,7 @@ impl ClientPort {
         }
         actions::start(self, service);
         if let Some(files) = service.files.clone() {
-            let sweeps = files.keep_sweeping(files::gateway(self));
+            let sweeps = files.keep_up(files::gateway(self));
             self.context.env.tasks.spawn("file sweep", sweeps);
         }
     }

@@ -118,11 +118,12 @@ impl Health {
     fn follow_health(&self, node: &Service) -> Option<String> {
         let consensus = &node.group.consensus;
         let verdict = consensus.health().check();
-        if self.release.set(verdict.releases_clients) {
+        let is_superseded = node.group.reader.successor.refusal().is_some();
+        if self.release.set(verdict.releases_clients || is_superseded) {
             // Those that open from now on have shown that their group can be reached.
             node.watches.end_proxied();
         }
-        if verdict.ends_watches {
+        if verdict.ends_watches || is_superseded {
             node.watches.end_own();
         }
         let is_member = consensus.lifecycle() == Lifecycle::Member;

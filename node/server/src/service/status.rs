@@ -2,10 +2,14 @@
 //!
 //! Request threads serve both, so every read of the state runs on a dedicated thread.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use flower_api::{
-    backup::BackupStatus,
+    GroupId,
+    backup::{BackupStatus, hold::JobHold},
     features::FeatureLevel,
     jobs::Summary,
     partitions::Partitioning,
@@ -25,11 +29,12 @@ use flower_group::{
     write::prepare,
 };
 use flower_runtime::{
-    env::{Fatal, Tasks},
+    env::{Fatal, Mono, Tasks},
     host::footprint::Meter,
 };
 use flower_store::{FileName, StateStats, StateView};
 use futures::future::join;
+use parking_lot::Mutex;
 
 use super::{last_read::LastRead, outline::OutlineCache, variables::VariableSurvey};
 
@@ -42,10 +47,34 @@ pub struct Status {
     pub(super) files: Option<Arc<Files>>,
     pub(super) watches: Watches,
     pub meter: Meter,
+    pub(super) scrapes: Scrapes,
     pub(super) variables: VariableSurvey,
     pub(super) outline: OutlineCache,
     pub(super) stored_report: LastRead<StoredReport>,
     pub(super) stored_metrics: LastRead<StoredMetrics>,
+}
+
+/// When the node's metrics were last read.
+pub(super) struct Scrapes {
+    started: Mono,
+    last: Mutex<Option<Mono>>,
+}
+
+impl Scrapes {
+    /// After this time without a scrape, nothing monitors the node.
+    const LIMIT: Duration = Duration::from_mins(10);
+
+    pub fn since(started: Mono) -> Self {
+        let last = Mutex::default();
+        Self { started, last }
+    }
+
+    fn are_recent(&self, now: Mono) -> Option<bool> {
+        match *self.last.lock() {
+            Some(last) => Some(now - last < Self::LIMIT),
+            None => (now - self.started >= Self::LIMIT).then_some(false),
+        }
+    }
 }
 
 /// The parts of the report that are read from the state.
@@ -91,6 +120,7 @@ impl Status {
         self: &Arc<Self>,
         verdict: Option<String>,
     ) -> Result<Scraped, Fatal> {
+        *self.scrapes.last.lock() = Some(self.group.now());
         let view = self.group.consensus.counted_view().await;
         let read = {
             let (status, view) = (self.clone(), view.clone());
@@ -136,11 +166,16 @@ impl Status {
         }
         let tasks = &self.group.env.tasks;
         let formed = view.get(Space::Meta, meta::FORMED);
+        let mut backup = Backups::stored_status(view);
+        backup.restoring_files &= self.files.is_some() && self.group.id() == GroupId(0);
+        if self.group.settings.hold_jobs {
+            backup.jobs_held = Some(JobHold::Setting);
+        }
         Ok(StoredReport {
             formed: or(tasks, formed.map(|mark| mark.is_some()), true)?,
             owner: or(tasks, prepare::owner(view), None)?,
             deployment: or(tasks, self.deployment(view), None)?,
-            backup: Backups::stored_status(view),
+            backup,
             partitioning: self.cluster.partitioning(view).ok(),
         })
     }
@@ -190,6 +225,7 @@ impl Status {
             storage: Some(self.storage(view)),
             health: Some(self.group.consensus.health().report()),
             backup: Some(self.backups.status(stored.backup)),
+            scraped: self.scrapes.are_recent(self.group.now()),
             tls: self.group.env.net.tls().map(|tls| tls.status()),
             partitioning: stored.partitioning,
             feature_levels: Some(FeatureLevels {

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use super::{CONTAINER, Kind, Manifest, containers, hash, manifest, mounts, sealed};
 use crate::{
     amount,
-    controller::validate::{ValidatedCluster, common::Common},
+    controller::validate::{ValidatedCluster, common::Common, files},
     crd::pod::STOP_DELAY_SECONDS,
     labels,
     names::CLAIM_TEMPLATE,
@@ -164,6 +164,9 @@ pub(crate) fn template(cluster: &ValidatedCluster) -> Value {
             "labelSelector": { "matchLabels": labels::group_selector(&cluster.name, cluster.group) },
         }]);
     }
+    if cluster.pod.affinity.is_some() {
+        add_spread(cluster, &mut template["spec"]["affinity"]);
+    }
     let container = &mut template["spec"]["containers"][0];
     // Lets the conditions quote the last log line of a node that cannot start.
     container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
@@ -256,6 +259,16 @@ fn pod_spec(cluster: &ValidatedCluster) -> Value {
         spec.extend(optional);
     }
     spec
+}
+
+/// Adds the operator's anti-affinity to the user's rules, so that choosing a node pool keeps it.
+fn add_spread(cluster: &ValidatedCluster, affinity: &mut Value) {
+    const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+    let own = spread(cluster)["podAntiAffinity"][PREFERRED][0].take();
+    let terms = &mut affinity["podAntiAffinity"][PREFERRED];
+    let mut all = terms.as_array().cloned().unwrap_or_default();
+    all.extend(Some(own).filter(|own| !all.contains(own)));
+    *terms = all.into();
 }
 
 /// Anti-affinity is preferred, not required, so that pods also start in a small Kubernetes cluster.
@@ -396,6 +409,9 @@ fn env(cluster: &ValidatedCluster, namespace: &str) -> Vec<Value> {
         all.push(var("FLOWER_JOIN_CLUSTER", "true".to_owned()));
     }
     all.extend(mounts::variables(cluster));
-    all.extend(cluster.pod.env.iter().map(|one| json!(one)));
+    // Release 0.6.0 backs up no files, and would not start with the variable after a rollback.
+    let is_known = |name: &str| name != files::BACKUP_VARIABLE || !cluster.image.contains(":0.6.");
+    let own = cluster.pod.env.iter().filter(|one| is_known(&one.name));
+    all.extend(own.map(|one| json!(one)));
     all
 }

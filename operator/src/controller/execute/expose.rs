@@ -15,7 +15,11 @@ use super::{act, apply, save};
 use crate::{
     conditions::{self, DesiredCondition, Reason, Type},
     context::Ctx,
-    controller::{build::routes, plan::Hold, validate::ValidatedCluster},
+    controller::{
+        build::routes,
+        plan::{Hold, exposure::Exposure},
+        validate::ValidatedCluster,
+    },
     crd::{
         FlowerCluster,
         expose::{GatewayReference, HttpRoute, Route},
@@ -38,13 +42,25 @@ pub(in crate::controller) async fn reconcile(
         status.exposed = routes.iter().copied().collect();
     })
     .await?;
-    let mut problems = Vec::new();
+    let (mut problems, mut warnings) = (Vec::new(), Vec::new());
+    let plaintext = Exposure::in_plaintext(object);
+    match plaintext.contains(&Exposure::Service) {
+        true if cluster.service == object.spec.service => {
+            warnings.push(Exposure::Service.warning())
+        }
+        true => problems.push(Exposure::Service.refusal()),
+        false => {}
+    }
     let mut http_route = Value::Null;
     for route in routes.clone() {
         let manifest = wanted.get(&route);
-        match converge(ctx, cluster, route, manifest).await {
+        let is_plaintext = plaintext.contains(&Exposure::Route(route));
+        match converge(ctx, cluster, (route, is_plaintext), manifest).await {
             Ok(Converged::Deleted) => drop(routes.remove(&route)),
             Ok(Converged::Live(live)) if route == Route::HttpRoute => http_route = live,
+            Ok(Converged::Live(_)) if is_plaintext => {
+                warnings.push(Exposure::Route(route).warning())
+            }
             Ok(Converged::Live(_)) => {}
             Ok(Converged::Blocked(problem)) => problems.push(problem),
             Err(error) => problems.push(error.objection().ok_or(error)?),
@@ -60,6 +76,16 @@ pub(in crate::controller) async fn reconcile(
             }
             None => conditions::unset(all, Type::RouteAccepted),
         }
+        let exposed = DesiredCondition {
+            type_: Type::PlaintextExposed,
+            status: true,
+            reason: Reason::PlaintextExposed,
+            message: warnings.join("; "),
+        };
+        match warnings.is_empty() {
+            true => conditions::unset(all, exposed.type_),
+            false => conditions::set(all, exposed, cluster.generation, (ctx.now)()),
+        }
     })
     .await?;
     Ok((!problems.is_empty()).then(|| Hold::new(Reason::ExposeFailed, problems.join("; "))))
@@ -73,11 +99,12 @@ enum Converged {
     Blocked(String),
 }
 
-/// Applies one route, or deletes it if there is no manifest.
+/// Applies one route, or deletes it if there is no manifest. It publishes no plaintext that the live
+/// route does not.
 async fn converge(
     ctx: &Ctx,
     cluster: &ValidatedCluster,
-    route: Route,
+    (route, is_plaintext): (Route, bool),
     manifest: Option<&Value>,
 ) -> Result<Converged, Error> {
     let (gvk, name) = routes::identify(cluster, route);
@@ -97,6 +124,13 @@ async fn converge(
         }
         return Ok(Converged::Deleted);
     };
+    if is_plaintext
+        && live
+            .as_ref()
+            .is_none_or(|live| live.data["spec"]["tls"].is_array())
+    {
+        return Ok(Converged::Blocked(Exposure::Route(route).refusal()));
+    }
     if let Some(live) = live {
         if !is_ours(&live) {
             return Ok(Converged::Blocked(format!(

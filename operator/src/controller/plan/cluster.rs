@@ -207,6 +207,7 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
         status: state.object.status.clone().unwrap_or_default(),
         ..ClusterPlan::default()
     };
+    plan.status.tls_was_disabled |= state.object.spec.disable_tls;
     removal::advance(state, &mut plan);
     if !plan.is_partial {
         memory_scaling::advance(state, &mut plan);
@@ -268,6 +269,9 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
     standby::moved::mark(state, &mut plan);
     maintenance::report(state, &permission, &governed, &mut plan);
     plan.release = guard.hold;
+    plan.holds
+        .extend(restore::ignored(&plan.status, &state.groups));
+    plan.holds.extend(restore::copying_files(&state.groups));
     add_holds(state, standby, &mut plan);
     plan
 }

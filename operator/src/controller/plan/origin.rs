@@ -11,25 +11,70 @@ use crate::conditions::Reason;
 /// Messages name at most this many clusters.
 const NAMED: usize = 5;
 const BY_HAND: &str =
-    "recreate this FlowerCluster with spec.restore.clusterId instead of autoRestore";
+    "recreate this FlowerCluster with spec.restore.clusterId, and without autoRestore";
 
-/// The cluster that `autoRestore` continues; `None` to start empty.
-pub(crate) fn source(
-    listing: &Archives,
-    own: &ClusterId,
-    groups: u32,
-) -> Result<Option<ClusterId>, Hold> {
-    let unknown = |message| Err(Hold::new(Reason::SourceUnknown, message));
-    let listing = with_failbacks(listing);
-    let newest = match listing.lineage(own) {
-        Lineage::Empty => return Ok(None),
-        Lineage::Newest(newest) => newest,
-        Lineage::Ambiguous(candidates) => {
-            return unknown(format!(
-                "the backup store holds unrelated archives ({}); to choose one, {BY_HAND}. To start empty, change spec.backup.store.url",
-                names(candidates)
-            ));
+/// A new cluster, as far as it matters for the choice.
+pub(crate) struct Newcomer<'a> {
+    pub id: &'a ClusterId,
+    /// Ends the peer address of each member of its group 0.
+    pub domain: String,
+    pub groups: u32,
+    /// Whether it also takes an archive of another name.
+    pub takes_any: bool,
+}
+
+impl Newcomer<'_> {
+    /// Whether a cluster of this namespace and name wrote the archive; `None` if that is not recorded.
+    fn has_written(&self, archive: &Archive) -> Option<bool> {
+        let (host, _) = archive.writer.as_ref()?.rsplit_once(':')?;
+        Some(host.ends_with(&self.domain))
+    }
+
+    /// The archive that ends this cluster's line; `None` if it has none.
+    fn newest<'a>(&self, listing: &'a Archives) -> Result<Option<&'a Archive>, String> {
+        let mut ends = match listing.lineage(self.id) {
+            Lineage::Empty => return Ok(None),
+            Lineage::Newest(only) if self.takes_any => return Ok(Some(only)),
+            Lineage::Newest(only) => vec![only],
+            Lineage::Ambiguous(all) => all,
+        };
+        let is_own = |archive: &Archive| self.has_written(archive) == Some(true);
+        if !self.takes_any || ends.iter().any(|archive| is_own(archive)) {
+            ends.retain(|archive| self.has_written(archive) != Some(false));
         }
+        let mut earlier = listing
+            .archives
+            .iter()
+            .filter(|one| one.cluster != *self.id);
+        match ends[..] {
+            [only] if is_own(only) => Ok(Some(only)),
+            [only] => Err(format!(
+                "the archive of cluster {} does not say which FlowerCluster wrote it; to restore it, set spec.backup.autoRestore. To start empty, change spec.backup.store.url",
+                only.cluster
+            )),
+            [] => match earlier.find(|archive| is_own(archive)) {
+                None => Ok(None),
+                Some(own) => Err(format!(
+                    "this cluster's archive has gone on under another name, as cluster {}; to restore that, {BY_HAND}. To start empty, change spec.backup.store.url",
+                    last_successor(listing, &own.cluster).unwrap_or(&own.cluster)
+                )),
+            },
+            _ => Err(format!(
+                "the backup store holds unrelated archives ({}); to choose one, {BY_HAND}. To start empty, change spec.backup.store.url",
+                names(ends)
+            )),
+        }
+    }
+}
+
+/// The cluster that a new one continues; `None` to start empty.
+pub(crate) fn source(listing: &Archives, new: &Newcomer<'_>) -> Result<Option<ClusterId>, Hold> {
+    let unknown = |message| Err(Hold::new(Reason::SourceUnknown, message));
+    let (listing, groups) = (with_failbacks(listing), new.groups);
+    let newest = match new.newest(&listing) {
+        Ok(Some(newest)) => newest,
+        Ok(None) => return Ok(None),
+        Err(message) => return unknown(message),
     };
     let id = &newest.cluster;
     if let Some(standby) = &newest.superseded_by {
@@ -46,7 +91,7 @@ pub(crate) fn source(
         return Err(Hold::new(
             Reason::SourceActive,
             format!(
-                "cluster {id} has just written to the backup store and may still be running; it is restored once it has stopped. To run a second cluster, change spec.backup.store.url"
+                "cluster {id} has just written to the backup store and may still be running; it is restored once it has stopped. To start empty or to run a second cluster, change spec.backup.store.url"
             ),
         ));
     }
@@ -62,39 +107,6 @@ pub(crate) fn source(
         ));
     }
     Ok(Some(id.clone()))
-}
-
-/// A warning for a cluster that starts empty although its store holds other archives.
-pub(crate) fn ignored_archives(listing: &Archives, own: &ClusterId) -> Option<String> {
-    let others: Vec<&Archive> = listing
-        .archives
-        .iter()
-        .filter(|one| one.cluster != *own)
-        .collect();
-    (!others.is_empty()).then(|| {
-        format!(
-            "this cluster starts empty, although its backup store holds archives of other clusters ({}); to recover one, delete this FlowerCluster and its claims, and recreate it with spec.restore.clusterId",
-            names(others)
-        )
-    })
-}
-
-/// A warning for a restore of a cluster that another one, or another archive, has continued.
-pub(crate) fn superseded(listing: &Archives, source: &ClusterId) -> Option<String> {
-    let listing = with_failbacks(listing);
-    let Some(newest) = last_successor(&listing, source) else {
-        let mut archives = listing.archives.iter();
-        let moved = archives
-            .find(|archive| archive.cluster == *source)?
-            .moved
-            .as_ref()?;
-        return Some(format!(
-            "cluster {source} {moved}, so this restore lacks any later writes"
-        ));
-    };
-    Some(format!(
-        "cluster {source} was restored before and continued as cluster {newest}, whose later writes this restore lacks; to recover them, start over with spec.restore.clusterId set to {newest}"
-    ))
 }
 
 /// The cluster that a standby of `source` should follow. Without one, the newest of the store.

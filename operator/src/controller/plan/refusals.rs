@@ -8,14 +8,15 @@ use super::{
 use crate::conditions::Reason;
 
 pub(super) fn of(state: &ClusterState, plan: &ClusterPlan) -> Vec<String> {
-    let mut all = Vec::from_iter(restore::check_request(
-        &mut plan.status.clone(),
-        &state.groups,
-    ));
+    let first = &state.groups[0];
+    let reverted = super::standby::reverted(&first.cluster, &first.observed);
+    let mut all =
+        Vec::from_iter(reverted.map(|why| format!("{}, because {why}", restore::NO_EFFECT)));
     // A request that is known to have no effect is no reason to refuse other changes.
     let known = plan.status.restore.as_ref();
     all.retain(|why| known.is_none_or(|restore| !restore.warnings.contains(why)));
-    if state.groups[0].cluster.paused {
+    all.extend(restore::ignored(&plan.status, &state.groups).map(|hold| hold.message));
+    if first.cluster.paused {
         return all;
     }
     all.extend(plan.work.iter().find_map(|change| match change.kind {

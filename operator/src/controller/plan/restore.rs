@@ -51,7 +51,7 @@ pub(super) fn or_bootstrap(facts: Facts<'_>, cluster: ClusterId, member: MemberI
     if spec.restore.is_none() {
         return block(
             Reason::RestoreFailed,
-            "spec.restore was removed, or autoRestore disabled, before all groups were restored; delete this FlowerCluster and its claims, and restore again",
+            "spec.restore or spec.backup was removed before all groups were restored; delete this FlowerCluster and its claims, and restore again",
         );
     }
     if observed.pods.get(&0).is_some_and(|pod| pod.terminating) {
@@ -97,33 +97,52 @@ pub(in crate::controller) const NO_EFFECT: &str = "spec.restore has no effect";
 const START_OVER: &str =
     "to restore, delete this FlowerCluster and its claims, and create it again";
 
-/// Records the request until a restore begins, and warns if the data does not come from the
-/// current one.
-pub(in crate::controller) fn check_request(
-    status: &mut FlowerClusterStatus,
-    groups: &[Group],
-) -> Option<String> {
-    if let Some(why) = standby::reverted(&groups[0].cluster, &groups[0].observed) {
-        return Some(format!("{NO_EFFECT}, because {why}"));
-    }
-    let request = groups[0].cluster.restore.as_ref()?.request()?;
-    let has_data = status.groups.iter().any(|group| group.bootstrapped);
-    if has_data && status.restored_groups == 0 {
-        return Some(format!(
-            "{NO_EFFECT}, because the volumes already held data; {START_OVER}. To keep the data, remove spec.restore"
-        ));
-    }
+/// Whether some group has data, or a restore is loading it.
+fn has_begun(status: &FlowerClusterStatus, groups: &[Group]) -> bool {
     let mut jobs = groups
         .iter()
         .filter_map(|group| group.observed.report(0)?.backup.as_ref()?.restore.as_ref());
-    let has_begun = has_data || jobs.any(|job| job.phase != Phase::Failed);
-    let recorded = status.restore_request.take().filter(|_| has_begun);
-    let recorded = status
-        .restore_request
-        .insert(recorded.unwrap_or_else(|| request.clone()));
-    (*recorded != request).then(|| {
-        format!(
-            "{NO_EFFECT}, because it changed after the restore of {recorded} began; {START_OVER}"
-        )
-    })
+    has_data(status, groups) || jobs.any(|job| job.phase != Phase::Failed)
+}
+
+fn has_data(status: &FlowerClusterStatus, groups: &[Group]) -> bool {
+    let has_volumes = |group: &Group| !group.observed.clusters_on_volumes().is_empty();
+    status.groups.iter().any(|group| group.bootstrapped) || groups.iter().any(has_volumes)
+}
+
+/// Records what `spec.restore` asks for, until a restore begins.
+pub(in crate::controller) fn record_request(status: &mut FlowerClusterStatus, groups: &[Group]) {
+    let request = groups[0].cluster.restore.as_ref();
+    if let Some(request) = request.and_then(|restore| restore.request())
+        && (status.restored_groups > 0 || !has_data(status, groups))
+        && (status.restore_request.is_none() || !has_begun(status, groups))
+    {
+        status.restore_request = Some(request);
+    }
+}
+
+/// The hold of a cluster whose data does not come from the restore that its spec asks for.
+pub(super) fn ignored(status: &FlowerClusterStatus, groups: &[Group]) -> Option<Hold> {
+    let request = groups[0].cluster.restore.as_ref()?.request()?;
+    let (why, way_back) = match &status.restore_request {
+        _ if status.restored_groups == 0 && has_data(status, groups) => (
+            "the volumes already held data".to_owned(),
+            "remove spec.restore",
+        ),
+        Some(recorded) if *recorded != request && has_begun(status, groups) => (
+            format!("it changed after the restore of {recorded} began"),
+            "change it back, or remove it once the cluster has been restored",
+        ),
+        _ => return None,
+    };
+    let message = format!("{NO_EFFECT}, because {why}; {START_OVER}. To keep the data, {way_back}");
+    Some(Hold::new(Reason::RestoreIgnored, message))
+}
+
+/// The hold of a restored cluster that still reads files from its source.
+pub(super) fn copying_files(groups: &[Group]) -> Option<Hold> {
+    let Group { observed, view, .. } = &groups[0];
+    let leader = observed.report(view.as_ref()?.leader_ordinal)?;
+    let message = "copying the uploaded files to this cluster's file store; if that stalls, the leader's log says why";
+    (leader.backup.as_ref()?.restoring_files).then(|| Hold::new(Reason::Restoring, message))
 }

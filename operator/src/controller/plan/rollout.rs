@@ -160,6 +160,8 @@ pub(super) fn next_within(facts: Facts<'_>, view: &RaftView, limits: &Limits) ->
         .keys()
         .filter_map(|ordinal| Candidate::of(facts, view, *ordinal))
         .filter(|one| limits.allows_restart(facts, view, one.ordinal))
+        // A pod that is about to be removed keeps its vote for the restarts of the others.
+        .filter(|one| one.ordinal < facts.cluster.replicas)
         .collect();
     // A promoted standby serves before it risks a working pod on a new template.
     if !view.formed && standby::promoted(facts.observed).is_some() {

@@ -5,7 +5,7 @@
 
 use flower_api::ids::MemberId;
 
-use super::{Facts, Hold, Step, Verdict, withdrawal};
+use super::{Facts, Hold, Step, Verdict, rollout, withdrawal};
 use crate::{conditions::Reason, controller::observe::raft_view::RaftView, names::Ordinal};
 
 /// Replicas of the StatefulSet: enough for the spec and for every member still in the
@@ -82,6 +82,9 @@ pub(super) fn next_removal(
         )));
     }
     if let Some(hold) = lasting_claims(facts) {
+        return Err(replace_one_of_two(facts, view).unwrap_or(Verdict::Wait(hold)));
+    }
+    if let Some(hold) = current_pods(facts, view) {
         return Err(Verdict::Wait(hold));
     }
     if view.leader_ordinal >= replicas {
@@ -100,10 +103,51 @@ pub(super) fn next_removal(
     Ok((ordinal, member))
 }
 
+/// A hold while a pod that stays has yet to restart, which the larger group bridges. If a surplus
+/// voter is down, or only two are left, no restart is possible before the removal.
+fn current_pods(facts: Facts<'_>, view: &RaftView) -> Option<Hold> {
+    let (voters, replicas) = (view.voters(), facts.cluster.replicas);
+    let is_surplus = |id: &MemberId| view.ordinals.get(id).is_some_and(|at| *at >= replicas);
+    let is_down = |id: &MemberId| is_surplus(id) && !view.alive.contains(id);
+    if voters.len() <= 2 || voters.iter().any(is_down) {
+        return None;
+    }
+    let is_restarting = |at: &Ordinal| {
+        let pod = facts.observed.pods.get(at);
+        rollout::stale(facts, *at).is_some() || pod.is_none_or(|pod| pod.terminating)
+    };
+    let pod = facts.pod((0..replicas).find(is_restarting)?);
+    let message = format!("scaling down waits until pod {pod} has restarted");
+    Some(Hold::new(Reason::Scaling, message))
+}
+
+/// Of two voters, neither can restart. So the one whose claim was deleted leaves the group, and its
+/// pod joins again with a new volume.
+fn replace_one_of_two(facts: Facts<'_>, view: &RaftView) -> Option<Verdict> {
+    let voters = view.voters();
+    let placed = voters
+        .iter()
+        .filter_map(|id| Some((*view.ordinals.get(id)?, *id)));
+    let (going, lasting): (Vec<_>, Vec<_>) =
+        placed.partition(|(at, _)| rollout::claim_goes(facts, *at));
+    let (&[(ordinal, member)], &[(other, _)]) = (&going[..], &lasting[..]) else {
+        return None;
+    };
+    let why = "its volume claim was deleted";
+    match member == view.leader {
+        true => Some(transfer(facts, view, why, |to| to == other)),
+        false => Some(Verdict::Do(Step::Remove {
+            ordinal,
+            member,
+            why,
+        })),
+    }
+}
+
 /// A hold while a pod that stays is about to lose its volume. The surplus volumes may then be the only
 /// ones that last.
 pub(super) fn lasting_claims(facts: Facts<'_>) -> Option<Hold> {
-    let ordinal = (0..facts.cluster.replicas).find(|at| super::rollout::claim_goes(facts, *at))?;
+    let ordinal = (0..facts.cluster.replicas).find(|at| rollout::claim_goes(facts, *at))?;
     let message = format!(
         "claim {} was deleted, so scaling down waits until its replacement has the data",
         facts.claim(ordinal)
@@ -131,7 +175,7 @@ pub fn transfer(
         })
         .partition(|(ordinal, _)| has_wrong_clock(facts, *ordinal));
     let best = fit.into_iter().min_by_key(|(ordinal, id)| {
-        let stale = super::rollout::stale(facts, *ordinal).is_some();
+        let stale = rollout::stale(facts, *ordinal).is_some();
         (stale, view.lag(*id), *ordinal)
     });
     if let Some((ordinal, member)) = best {

@@ -41,11 +41,13 @@ fn image(state: &ClusterState) -> String {
 
 /// The specs with the TLS files mounted as the current stage needs.
 pub(super) fn staged(state: &ClusterState, wanted: &[ValidatedCluster]) -> Vec<ValidatedCluster> {
-    let (spec, groups) = (&state.object.spec, &state.groups);
+    let groups = &state.groups;
     let mount_tls = match &groups[0].observed.pki {
         Some(pki) => pki.mode != TlsMode::Off,
         // The pods of a new cluster wait for the Secret instead of starting in plaintext.
-        None => spec.tls.is_some() && groups::setting(groups, TLS_VARIABLE).max() != Some(false),
+        None => {
+            wanted[0].tls.is_some() && groups::setting(groups, TLS_VARIABLE).max() != Some(false)
+        }
     };
     let stage = |wanted: &ValidatedCluster| ValidatedCluster {
         mount_tls,

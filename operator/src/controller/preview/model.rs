@@ -24,11 +24,12 @@ use crate::{
             hosts::{Host, Hosts},
             observed::{AuthView, ClaimView, NodeView, Observed, PodView},
         },
-        plan::{cluster::ClusterState, resize},
+        plan::{cluster::ClusterState, resize, tls_default},
         validate::{self, Refusal, ValidatedCluster},
     },
-    crd::{FlowerCluster, FlowerClusterStatus},
+    crd::{FlowerCluster, FlowerClusterStatus, security::TlsMode},
     names::Ordinal,
+    pki::Pki,
 };
 
 pub(super) fn validate(object: &FlowerCluster) -> Result<ValidatedCluster, Refusal> {
@@ -72,6 +73,15 @@ pub(super) fn state(
         groups.push(group);
     }
     groups::link(&mut groups);
+    tls_default::withhold(&object, &mut groups);
+    // The operator writes the Secret first, which lets the pods mount it.
+    if groups[0].cluster.tls.is_some() {
+        let mode = TlsMode::Accept;
+        groups[0].observed.pki = Some(Pki {
+            mode,
+            ..Pki::default()
+        });
+    }
     let mut state = ClusterState::new(object, groups, now);
     // With unknown keys, a source that is retained now stays so.
     let retained = status.app.into_iter().flat_map(|app| app.retained_sources);

@@ -1,6 +1,7 @@
 //! The controller for FlowerBackups. It asks each group's leader for a snapshot named after the
 //! object's uid, so repeating the request is safe across failovers and operator restarts.
 
+mod expiry;
 mod pin;
 
 use std::sync::Arc;
@@ -37,6 +38,9 @@ use crate::{
     error::Error,
 };
 
+const EXPIRED: &str =
+    "the snapshots have left the recovery window; to keep a later backup longer, set spec.keepFor";
+
 pub(super) async fn run(ctx: Arc<Ctx>, backups: Api<FlowerBackup>, stop: CancellationToken) {
     let retry = |_, error: &Error, ctx: Arc<Ctx>| {
         ctx.metrics.error(error.category());
@@ -64,7 +68,7 @@ pub(super) async fn run(ctx: Arc<Ctx>, backups: Api<FlowerBackup>, stop: Cancell
 }
 
 fn ended(phase: BackupPhase) -> bool {
-    matches!(phase, BackupPhase::Completed | BackupPhase::Failed)
+    !matches!(phase, BackupPhase::Pending | BackupPhase::Running)
 }
 
 /// Whether nothing is left to write. A backup that failed under an older release lacks `Stalled`,
@@ -72,12 +76,7 @@ fn ended(phase: BackupPhase) -> bool {
 fn finished(backup: &FlowerBackup) -> bool {
     backup.status.as_ref().is_some_and(|one| match one.phase {
         BackupPhase::Failed => !one.conditions.is_empty(),
-        BackupPhase::Completed if pin::is_wanted(&backup.spec, one) => false,
-        // An edit of `keepFor` that changes nothing is acknowledged too.
-        BackupPhase::Completed if one.pin.is_some() => {
-            one.observed_generation == backup.metadata.generation.or(Some(0))
-        }
-        phase => ended(phase),
+        phase => phase == BackupPhase::Expired,
     })
 }
 
@@ -110,14 +109,28 @@ pub async fn reconcile(backup: Arc<FlowerBackup>, ctx: Arc<Ctx>) -> Result<Actio
         }
         status.completed_at = ended(status.phase).then_some(now);
     }
+    let mut lasts = None;
+    if status.phase == BackupPhase::Completed {
+        lasts = expiry::lasts(
+            &status,
+            cluster_of(&ctx, &backup).await?.as_ref(),
+            (ctx.now)(),
+        );
+        if lasts.is_none() {
+            (status.phase, status.message) = (BackupPhase::Expired, Some(EXPIRED.to_owned()));
+        }
+    }
     let generation = backup.metadata.generation.unwrap_or_default();
     status.observed_generation = Some(generation);
-    let done = "every group's snapshot is in the store";
+    let done = match status.phase {
+        BackupPhase::Expired => EXPIRED,
+        _ => "every group's snapshot is in the store",
+    };
     progress(&status).write_with_ready(done, &mut status.conditions, generation, (ctx.now)());
     let next = match status.phase {
         BackupPhase::Pending => Action::requeue(ctx.settings.resync),
         BackupPhase::Running => Action::requeue(ctx.settings.poll),
-        BackupPhase::Completed | BackupPhase::Failed => Action::await_change(),
+        _ => lasts.map_or(Action::await_change(), Action::requeue),
     };
     if backup.status.as_ref() != Some(&status) {
         let api: Api<FlowerBackup> =
@@ -142,9 +155,17 @@ fn progress(status: &FlowerBackupStatus) -> Progress {
     match status.phase {
         BackupPhase::Pending => Progress::Reconciling(Reason::BackupPending, message),
         BackupPhase::Running => Progress::Reconciling(Reason::BackupRunning, message),
-        BackupPhase::Completed => Progress::Done,
+        BackupPhase::Completed | BackupPhase::Expired => Progress::Done,
         BackupPhase::Failed => Progress::Stalled(Reason::BackupFailed, message),
     }
+}
+
+async fn cluster_of(ctx: &Ctx, backup: &FlowerBackup) -> Result<Option<FlowerCluster>, Error> {
+    let name = &backup.spec.cluster_name;
+    let clusters: Api<FlowerCluster> =
+        Api::namespaced(ctx.client.clone(), &backup.namespace().unwrap_or_default());
+    let found = clusters.get_opt(name).await;
+    found.map_err(Error::kube("reading", format!("FlowerCluster {name}")))
 }
 
 /// Updates the phase and the finished snapshots, and returns the message.
@@ -154,12 +175,7 @@ async fn advance(
     status: &mut FlowerBackupStatus,
 ) -> Result<Option<String>, Error> {
     let name = &backup.spec.cluster_name;
-    let clusters: Api<FlowerCluster> =
-        Api::namespaced(ctx.client.clone(), &backup.namespace().unwrap_or_default());
-    let object = clusters
-        .get_opt(name)
-        .await
-        .map_err(Error::kube("reading", format!("FlowerCluster {name}")))?;
+    let object = cluster_of(ctx, backup).await?;
     let Some((cluster, object)) = object.as_ref().and_then(refused::readable).zip(object) else {
         status.phase = BackupPhase::Pending;
         return Ok(Some(format!("FlowerCluster {name} does not exist")));

@@ -178,6 +178,11 @@ pub(crate) fn new_gaps(old: &FlowerClusterStatus, new: &FlowerClusterStatus) -> 
     notes
 }
 
+fn is_copying_files(inputs: &Inputs<'_>) -> bool {
+    let backup = inputs.leader_report().and_then(|one| one.backup.as_ref());
+    backup.is_some_and(|backup| backup.copying_files)
+}
+
 fn condition(type_: Type, inputs: &Inputs<'_>, archive: &ArchiveStatus) -> DesiredCondition {
     let (reason, message) = if type_ == Type::Archiving {
         match (&archive.error, &archive.last_snapshot_at) {
@@ -201,16 +206,17 @@ fn condition(type_: Type, inputs: &Inputs<'_>, archive: &ArchiveStatus) -> Desir
                 "the first snapshot is not complete yet",
             ),
             _ if inputs.view.is_none() => (Reason::NoLeader, "archiving needs a leader"),
+            _ if is_copying_files(inputs) => (
+                Reason::CopyingFiles,
+                "the first copy of the uploaded files is not complete yet",
+            ),
             (None, Some(_)) => (Reason::Archived, "snapshots and the log are being archived"),
         }
     } else {
         match (&archive.drill_error, &archive.last_drill_at) {
             (Some(error), _) => (Reason::DrillFailed, error.as_str()),
             (None, None) => (Reason::WaitingForDrill, "no restore drill has finished yet"),
-            (None, Some(_)) => (
-                Reason::DrillPassed,
-                "the latest restore drill matched the state checksum",
-            ),
+            (None, Some(_)) => (Reason::DrillPassed, "the latest restore drill passed"),
         }
     };
     let status = matches!(reason, Reason::Archived | Reason::DrillPassed);

@@ -106,6 +106,9 @@ fn from_reports(
     };
     let ready = match (available.0, progressing.0) {
         _ if !accepted.0 => (false, Reason::NotAccepted, accepted.2.clone()),
+        _ if progressing.1 == Reason::RestoreIgnored => {
+            (false, progressing.1, progressing.2.clone())
+        }
         (false, _) if available.1 == Reason::StorageFull => available.clone(),
         (false, _) => (false, Reason::NotAvailable, available.2.clone()),
         (_, true) => (false, Reason::Progressing, progressing.2.clone()),
@@ -228,6 +231,7 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> ConditionState {
                     | Reason::SourceUnknown
                     | Reason::SourceActive
                     | Reason::RestoreFailed
+                    | Reason::RestoreIgnored
             ) =>
         {
             (true, hold.reason, hold.message.clone())

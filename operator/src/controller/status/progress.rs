@@ -9,7 +9,8 @@ use crate::{
 
 /// Holds and deployment errors that only a person can end. A missing or conflicting object is not
 /// among them, because the same commit may be about to create or delete it.
-const NEEDS_ACTION: [Reason; 18] = [
+const NEEDS_ACTION: [Reason; 19] = [
+    Reason::RestoreIgnored,
     Reason::NoRoomForApp,
     Reason::PodUnschedulable,
     Reason::ResizeBlocked,

@@ -98,7 +98,7 @@ where
         ),
         Err(kube::Error::Api(status)) if status.message.contains(DENIAL) => (
             Reason::Enforced,
-            "the API server refuses to delete this object, but not its namespace".to_owned(),
+            "the API server refuses to delete this object".to_owned(),
         ),
         Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => (
             Reason::NotEnforced,

@@ -12,7 +12,9 @@ use crate::{
 };
 
 /// Reasons that cause a warning event when a condition first has them.
-const RISKS: [Reason; 22] = [
+const RISKS: [Reason; 24] = [
+    Reason::JobsHeld,
+    Reason::NotScraped,
     Reason::LimitAboveMax,
     Reason::NoRoomForSnapshot,
     Reason::ServiceAccountMissing,

@@ -4,7 +4,10 @@ use super::backup::time;
 use crate::{
     controller::{
         observe::groups::Group,
-        plan::restore::{NO_EFFECT, check_request},
+        plan::{
+            restore::{NO_EFFECT, record_request},
+            standby,
+        },
     },
     crd::{
         FlowerClusterStatus,
@@ -59,7 +62,11 @@ pub(in crate::controller) fn update(status: &mut FlowerClusterStatus, groups: &[
         }
     }
     restore.warnings.retain(|one| !one.starts_with(NO_EFFECT));
-    restore.warnings.extend(check_request(status, groups));
+    let reverted = standby::reverted(&groups[0].cluster, &groups[0].observed);
+    restore
+        .warnings
+        .extend(reverted.map(|why| format!("{NO_EFFECT}, because {why}")));
+    record_request(status, groups);
     restore.groups.sort_by_key(|one| one.group);
     status.restore = (restore != RestoreStatus::default()).then_some(restore);
 }

@@ -116,7 +116,7 @@ pub(crate) fn colocated_voters(inputs: &Inputs<'_>) -> Option<String> {
     let (host, count) = hosts.into_iter().max_by_key(|(_, count)| *count)?;
     let total = voters.len();
     (count > 1 && total - count <= total / 2).then(|| format!(
-"{count} of {total} voters run on node {host}, so losing that node loses the quorum; add nodes or adjust spec.pod.affinity, then move the pods one at a time"))
+"{count} of {total} voters run on node {host}, so losing that node loses the quorum; add nodes that spec.pod allows, then move the pods one at a time"))
 }
 
 /// Members whose states differ, or else a damaged state file.

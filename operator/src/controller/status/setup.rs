@@ -140,7 +140,9 @@ fn expiry(groups: &[Group], now: Timestamp) -> Finding {
         cluster.tls.as_ref().and_then(|tls| tls.secret.as_ref()),
     ) {
         (None, _) => "correct the spec, so that it can be renewed".to_owned(),
-        _ if cluster.paused => "set spec.paused to false, so that it can be renewed".to_owned(),
+        (_, Some(_)) if cluster.paused => {
+            "set spec.paused to false, so that it can be renewed".to_owned()
+        }
         (_, Some(secret)) => format!("put a valid one in Secret {secret}"),
         (_, None) => "it is being renewed".to_owned(),
     };

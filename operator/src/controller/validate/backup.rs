@@ -88,13 +88,13 @@ pub struct Restore {
     pub(crate) source: Option<ClusterId>,
     pub(crate) target: Target,
     pub(crate) kept_snapshot: Option<String>,
-    /// It comes from `spec.backup.autoRestore`, and uses the volume of the backup store.
+    /// It continues the cluster's own archive, and uses the volume of the backup store.
     pub(crate) automatic: bool,
     pub(crate) standby: Option<crate::crd::standby::StandbyMode>,
 }
 
 impl Restore {
-    /// The archive and target, in words. Absent for a standby and for `autoRestore`, where the user
+    /// The archive and target, in words. Absent for a standby and an automatic restore, where the user
     /// names no target.
     pub(crate) fn request(&self) -> Option<String> {
         if self.automatic || self.standby.is_some() {

@@ -16,6 +16,8 @@ use crate::{
 pub(crate) const VOLUME: &str = "flower-files";
 const DIRECTORY: &str = "/etc/flower/files";
 const URL_VARIABLE: &str = "FLOWER_FILES_URL";
+/// Set only to keep files out of the backups.
+pub(crate) const BACKUP_VARIABLE: &str = "FLOWER_FILES_BACKUP";
 
 /// Whether a validated pod has a file store.
 pub(crate) fn are_enabled(pod: &Pod) -> bool {
@@ -45,6 +47,13 @@ pub(super) fn pod(spec: &FlowerClusterSpec) -> Result<Pod, Refusal> {
         ("FLOWER_FILES_REGION", store.region),
         ("FLOWER_FILES_CREDENTIALS_DIR", store.credentials_dir),
         ("FLOWER_FILES_WORKLOAD_IDENTITY", identity),
+        (
+            BACKUP_VARIABLE,
+            files
+                .backup
+                .filter(|is_on| !is_on)
+                .map(|off| off.to_string()),
+        ),
         ("FLOWER_FILES_GRACE_MS", Some((grace * 1_000).to_string())),
     ] {
         pod.env.extend(value.map(|value| EnvVar {

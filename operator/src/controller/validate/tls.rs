@@ -7,11 +7,18 @@ use rustls::pki_types::ServerName;
 use super::{Refusal, ValidatedCluster, refuse, seconds_within};
 use crate::{
     conditions::Reason,
-    crd::{FlowerCluster, pod::is_object_name, security::TlsMode},
+    crd::{
+        FlowerCluster,
+        pod::is_object_name,
+        security::{self, TlsMode},
+    },
     labels,
     names::ClusterName,
     pki::authority::Policy,
 };
+
+/// A third of it is left when a certificate is renewed, so it outlasts an absent operator by a year.
+const LIFETIME: &str = "26280h";
 
 /// Valid TLS settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,8 +31,14 @@ pub struct Tls {
 }
 
 pub(super) fn settings(object: &FlowerCluster, name: &ClusterName) -> Result<Option<Tls>, Refusal> {
-    let Some(tls) = &object.spec.tls else {
-        return Ok(None);
+    let tls = match (&object.spec.tls, object.spec.disable_tls) {
+        (None, true) => return Ok(None),
+        (None, false) => &security::Tls::between_members(),
+        (Some(tls), false) => tls,
+        (Some(_), true) => {
+            let message = "set only one of spec.tls and spec.disableTls";
+            return refuse(Reason::TlsInvalid, message);
+        }
     };
     let (reason, own) = (Reason::TlsInvalid, name.pki_secret());
     if tls
@@ -61,8 +74,8 @@ pub(super) fn settings(object: &FlowerCluster, name: &ClusterName) -> Result<Opt
             lifetime_seconds: seconds_within(
                 reason,
                 "tls.duration",
-                &tls.duration,
-                ["1h", "8760h"],
+                tls.duration.as_deref().unwrap_or(LIFETIME),
+                ["1h", LIFETIME],
             )?,
             overlap_seconds: seconds_within(
                 reason,

@@ -61,7 +61,7 @@ impl Sites {
                 env.turn();
             }
             Act::RejectPods(is_on) => env.reject_pods(is_on),
-            Act::StoreIsUp(is_up) => env.nodes.0.lock().archives = is_up.then(Vec::new),
+            Act::StoreIsUp(is_up) => env.nodes.0.lock().store_is_down = !is_up,
             Act::SourcePolls(group) => {
                 self.source[group] = promotion(env).is_none();
                 if !self.source[group] {

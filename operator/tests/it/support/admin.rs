@@ -141,8 +141,10 @@ pub struct Group {
     pub promotion: Option<flower_api::backup::standby::PromotionKind>,
     /// The source in that request.
     pub followed: Option<ClusterId>,
-    /// The archives in the store; `None` while it cannot be listed.
-    pub archives: Option<Vec<Archive>>,
+    /// The archives in the store.
+    pub archives: Vec<Archive>,
+    pub store_is_down: bool,
+    pub scraped: Option<bool>,
     next_member: u64,
     /// The uid and generation of the FlowerCluster that made the latest call.
     pub(super) owner: Option<(String, i64)>,
@@ -359,6 +361,7 @@ impl Group {
                 }
             }),
             health: None,
+            scraped: self.scraped,
         })
     }
 

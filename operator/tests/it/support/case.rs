@@ -168,6 +168,7 @@ impl Case {
             catch_up: None,
             storage: None,
             health: None,
+            scraped: None,
             backup: None,
             tls: None,
             capacity: None,

@@ -393,7 +393,7 @@ impl Fake {
     }
 
     fn mark_moved(&self, at: &Endpoint, call: &MarkMoved) -> Result<Done, AdminError> {
-        if self.0.lock().archives.is_none() {
+        if self.0.lock().store_is_down {
             return Err(refuse(backup::STORE_UNAVAILABLE, "503 Slow Down"));
         }
         self.change(at, format!("moved {:?}", call.moved), |group, _| {
@@ -468,9 +468,10 @@ impl Fake {
     }
 
     fn archives(&self, _: &Endpoint, _: &ListArchives) -> Result<Archives, AdminError> {
+        if self.0.lock().store_is_down {
+            return Err(refuse(backup::STORE_UNAVAILABLE, "503 Slow Down"));
+        }
         let archives = self.0.lock().archives.clone();
-        let archives =
-            archives.ok_or_else(|| refuse(backup::STORE_UNAVAILABLE, "503 Slow Down"))?;
         Ok(Archives { archives })
     }
 

@@ -3,6 +3,8 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use flower_api::tls::TlsStatus;
+use flower_operator::pki::Pki;
 use flower_operator::{
     backoff::Backoff,
     context::{Ctx, Settings},
@@ -44,6 +46,8 @@ pub struct TestEnv {
     pub unschedulable: Vec<u32>,
     /// Ordinals whose pods cannot be created.
     pub uncreatable: Vec<u32>,
+    /// Pods load their TLS files only when the test says so.
+    pub secrets_stall: bool,
     /// Resizes of pods and volumes stay pending.
     pub resizes_stall: bool,
     /// The group whose pods and nodes this environment runs.
@@ -69,6 +73,7 @@ impl TestEnv {
             mounts: BTreeMap::new(),
             unschedulable: Vec::new(),
             uncreatable: Vec::new(),
+            secrets_stall: false,
             resizes_stall: false,
             number: 0,
             others: Vec::new(),
@@ -206,6 +211,9 @@ impl TestEnv {
         group.tick();
         drop(group);
         self.readiness();
+        if !self.secrets_stall {
+            self.load_certificates();
+        }
         if !self.resizes_stall {
             self.ordinals()
                 .into_iter()
@@ -363,6 +371,21 @@ impl TestEnv {
             let node = group.nodes[&address].clone();
             self.mounts.insert(address, claim.clone());
             self.volumes.insert(claim, node);
+        }
+    }
+
+    /// Every node with TLS loads the Secret as it is now.
+    fn load_certificates(&self) {
+        let secret = self.api.get("v1/namespaces/shop/secrets/orders-pki");
+        let pki = secret.and_then(|secret| Pki::read(&serde_json::from_value(secret).ok()?));
+        let Some(pki) = pki else { return };
+        for ordinal in self.ordinals() {
+            let has_tls = |pod: &Value| pod["spec"].to_string().contains("FLOWER_TLS_DIR");
+            if self.api.read(&self.pod_key(ordinal), has_tls) == Some(true)
+                && let Some(node) = self.nodes.0.lock().nodes.get_mut(&self.address(ordinal))
+            {
+                node.tls = Some(loaded(&pki));
+            }
         }
     }
 
@@ -579,5 +602,19 @@ fn context(api: &ApiServer, nodes: &Fake) -> Ctx {
         put_off: parking_lot::Mutex::default(),
         pod_monitors: parking_lot::Mutex::default(),
         now: || Timestamp::from_second(1_800_000_000).expect("a time"),
+    }
+}
+
+/// What a node reports once it has loaded these files.
+pub fn loaded(pki: &Pki) -> TlsStatus {
+    let (mode, certificate_sha256, ca_sha256) = pki.fingerprint();
+    TlsStatus {
+        mode,
+        certificate_sha256,
+        ca_sha256,
+        expires_at_ms: u64::MAX >> 20,
+        ca_expires_at_ms: u64::MAX >> 20,
+        handshake_failures: 0,
+        error: None,
     }
 }

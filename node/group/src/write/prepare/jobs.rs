@@ -25,7 +25,7 @@ pub(super) fn fire(
     };
     if migration::name_of(due).is_none()
         && !is_reverted(Fix::RestoredJobsWait)
-        && let Err(error) = jobs::check_caught_up(&*view)
+        && let Err(error) = jobs::check_may_run(&*view)
     {
         return outcome(Err(error), None);
     }

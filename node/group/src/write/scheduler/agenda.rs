@@ -12,6 +12,7 @@ use flower_engine::{
         Partition,
         catalog::{List, Tenancy},
         owner_of,
+        restored::Pending,
     },
 };
 use flower_raft::storage::recent::Recent;
@@ -28,6 +29,8 @@ pub type Run = (Partition, Due);
 pub struct Agenda {
     /// Whether it lists scheduled actions instead of timers, migrations and expiry.
     of_actions: bool,
+    /// Whether the group's jobs are held, so that only migrations run.
+    is_held: bool,
     declarations: Declarations,
     /// The log index up to which changes have been noted.
     seen: Option<u64>,
@@ -62,6 +65,12 @@ impl Agenda {
         // After the clock has stepped back, pending visits would wait for it to catch up.
         let steady = std::mem::replace(&mut self.now, now) <= now;
         let seen = self.seen.replace(index).filter(|_| steady);
+        // A hold begins before the group serves, so only its end has to be noticed.
+        let was_held = self.is_held;
+        if was_held || seen.is_none() {
+            self.is_held = Pending::JobHold.is_in(view)?;
+        }
+        let seen = seen.filter(|_| self.is_held == was_held);
         let Some(entries) = seen.and_then(|seen| recent.with(|ring| ring.since(seen))) else {
             self.visit_by(&Partition::ROOT, now);
             for (partition, tenancy) in List::Tenancies.page::<Tenancy>(view, "", usize::MAX)? {
@@ -161,7 +170,8 @@ impl Agenda {
                     }
                 }
             }
-            let is_held = deploy::is_catching_up(view)? && !is_reverted(Fix::RestoredJobsWait);
+            let is_held = self.is_held
+                || deploy::is_catching_up(view)? && !is_reverted(Fix::RestoredJobsWait);
             for table in expiry::tables(manifest).filter(|_| !self.of_actions) {
                 self.has_timers = true;
                 if is_held || is_expiring(&self.running, partition, table) {

@@ -105,6 +105,11 @@ impl Identity {
         }
     }
 
+    /// Whether its token came in on the admin port.
+    pub fn is_on_admin_port(&self) -> bool {
+        (self.authorized()).is_some_and(|token| token.port == Api::Admin)
+    }
+
     /// The authorization of the admin token or a named token.
     pub fn authorized(&self) -> Option<&Authorized> {
         match self.0.as_deref()? {

@@ -71,6 +71,11 @@ pub(super) fn routes(table: &mut Table) {
         node.backups.cancel_promotion().await?;
         Ok(node.group.done())
     });
+    table.add(requests::ReleaseJobs, async |call, ()| {
+        let node = call.node()?;
+        node.cluster.release_jobs(call.deadline).await?;
+        Ok(node.group.done())
+    });
     table.add(requests::Clock, async |call, body| {
         clock::status(&call.node()?.group, body, call.deadline).await
     });

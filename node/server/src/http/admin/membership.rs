@@ -19,7 +19,9 @@ use crate::http::admin::Table;
 
 pub(super) fn routes(table: &mut Table) {
     table.add(requests::Bootstrap, async |call, body| {
-        call.node()?.group.bootstrap(&body, call.deadline).await
+        let node = call.node()?;
+        node.backups.check_unused(&body).await?;
+        node.group.bootstrap(&body, call.deadline).await
     });
     table.add(requests::AddLearner, async |call, body| {
         let group = act_for(&call, &body.fence).await?;

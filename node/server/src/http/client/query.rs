@@ -57,6 +57,9 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
     if let ReadClass::Session { min } = &mut class {
         *min = call.session_floor(&node, *min);
     }
+    if !call.identity.is_on_admin_port() {
+        node.group.admit_read(class, call.deadline).await?;
+    }
     let caller = call.identity.query_caller(&name, &args)?;
     let count = |caller: &Caller| node.group.gate().call(call.partition.name(), caller);
     let counts_if_allowed = caller == Caller::Action && is_anonymous_file_access(&name, &args);

@@ -88,6 +88,7 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
         Revision(0) => ReadClass::Fresh,
         min => ReadClass::Session { min },
     };
+    node.group.admit_read(class, call.deadline).await?;
     let view = node
         .group
         .reader

@@ -30,8 +30,9 @@ impl Plaintext {
 
     fn forbidden_from(&self) -> Mode {
         match self.api {
-            Api::Client => Mode::RequireAll,
-            Api::Admin => Mode::Require,
+            Api::Admin if !self.loopback => Mode::Require,
+            // A port forward arrives on loopback, and has crossed the network encrypted.
+            Api::Admin | Api::Client => Mode::RequireAll,
         }
     }
 

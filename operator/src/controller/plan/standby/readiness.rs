@@ -103,7 +103,7 @@ pub(in crate::controller) fn backup_risk(
         return Some(Hold::new(Reason::BackupsUnencrypted, NO_KEYS));
     }
     if is_encrypted && backup.location.keys.is_none() {
-        let message = "the archive in spec.restore is encrypted, but this cluster's own backups of that data are plaintext; set spec.backup.encryption";
+        let message = "the archive in spec.restore is encrypted, so this cluster uploads no backups without keys of its own; set spec.backup.encryption";
         return Some(Hold::new(Reason::BackupsUnencrypted, message));
     }
     let why = store_problem(status.standby.as_ref()?)?;

@@ -1,7 +1,5 @@
-//! Lists the archives in the store before a cluster gets its first data. With `autoRestore` the
-//! listing decides between a restore and an empty start; without it, it only yields warnings.
-
-use std::time::Duration;
+//! Lists the archives in the backup store before a cluster gets its first data. The listing decides
+//! between a restore and an empty start.
 
 use flower_api::{backup::Phase, ids::ClusterId};
 
@@ -18,17 +16,18 @@ use crate::{
     },
 };
 
-/// How long a listing that only yields warnings may delay a new cluster.
-const WARNING_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Lists the archives if group 0 is about to be created, and turns `autoRestore` into the restore
+/// Lists the archives if group 0 is about to be created, and turns the choice into the restore
 /// settings of every group.
 pub(super) async fn survey(ctx: &Ctx, groups: &mut [Group]) -> Option<Survey> {
     let Group {
         cluster, observed, ..
     } = &groups[0];
     let own = observed.status.cluster_id.as_ref()?;
-    let automatic = cluster.backup.clone().filter(|backup| backup.auto_restore);
+    // A restore that the user has asked for never continues with another archive or target.
+    let status = &observed.status;
+    let is_chosen =
+        cluster.restore.is_some() || status.restore_request.is_some() && status.restored_groups > 0;
+    let automatic = (cluster.backup.clone()).filter(|_| !is_chosen && status.standby.is_none());
     let report = observed.report(0).and_then(|report| report.backup.as_ref());
     // Every member reports the source once the restore is complete.
     let restored = observed
@@ -49,7 +48,7 @@ pub(super) async fn survey(ctx: &Ctx, groups: &mut [Group]) -> Option<Survey> {
     let survey = match &automatic {
         _ if !due => None,
         Some(backup) => Some(choose(ctx, &groups[0], backup, own).await),
-        None => Some(warn(ctx, &groups[0], own).await),
+        None => Some(Survey::default()),
     };
     let (source, held) = match &survey {
         Some(survey) => (survey.status.source.clone(), survey.hold.is_some()),
@@ -66,35 +65,24 @@ pub(super) async fn survey(ctx: &Ctx, groups: &mut [Group]) -> Option<Survey> {
 
 async fn choose(ctx: &Ctx, group: &Group, backup: &Backup, own: &ClusterId) -> Survey {
     let listing = list(ctx, group, &backup.location.store).await.map_err(|why| {
-        let message = format!("the backup store cannot be listed, so spec.backup.autoRestore neither restores nor starts empty: {why}");
+        let message = format!("the backup store cannot be listed, so it is unknown whether this cluster has an archive to restore: {why}");
         Hold::new(Reason::SourceUnknown, message)
     });
     let mut survey = Survey::default();
-    match listing.and_then(|listing| origin::source(&listing, own, group.cluster.groups)) {
+    let cluster = &group.cluster;
+    let new = origin::Newcomer {
+        id: own,
+        domain: format!(
+            ".{}.{}.svc",
+            cluster.name.peers(cluster.group),
+            cluster.namespace
+        ),
+        groups: cluster.groups,
+        takes_any: backup.auto_restore,
+    };
+    match listing.and_then(|listing| origin::source(&listing, &new)) {
         Ok(source) => survey.status.source = source,
         Err(hold) => survey.hold = Some(hold),
     }
-    survey
-}
-
-async fn warn(ctx: &Ctx, group: &Group, own: &ClusterId) -> Survey {
-    let warning = async {
-        match (&group.cluster.restore, &group.cluster.backup) {
-            (Some(restore), _) => {
-                let source = restore.source.as_ref()?;
-                origin::superseded(
-                    &list(ctx, group, &restore.location.store).await.ok()?,
-                    source,
-                )
-            }
-            (None, Some(backup)) => {
-                origin::ignored_archives(&list(ctx, group, &backup.location.store).await.ok()?, own)
-            }
-            (None, None) => None,
-        }
-    };
-    let mut survey = Survey::default();
-    let found = tokio::time::timeout(WARNING_TIMEOUT, warning).await;
-    survey.status.warnings.extend(found.ok().flatten());
     survey
 }

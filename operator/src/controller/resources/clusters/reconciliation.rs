@@ -144,6 +144,8 @@ fn validate_live(groups: &[Group]) -> Result<(), Refusal> {
 /// Adds the operator's settings, and the observations that are made only for an accepted spec.
 async fn complete(ctx: &Ctx, state: &mut ClusterState) -> Result<(), Error> {
     let groups = &mut state.groups;
+    plan::tls_default::withhold(&state.object, groups);
+    plan::exposure::withhold_balancer(&state.object, groups);
     state.tls = tls::reconcile(ctx, &state.object, groups).await?;
     let survey = origin::survey(ctx, groups).await;
     for Group {

@@ -35,14 +35,43 @@ pub(super) async fn reconcile(
     object: &FlowerCluster,
     groups: &mut [Group],
 ) -> Result<Option<Hold>, Error> {
-    let frozen = groups
-        .iter()
-        .any(|group| plan::standstill(group.facts(), group.view.as_ref()).is_some());
-    if frozen || plan::removal::unlisted(groups).is_some() {
+    let standstill = |group: &Group| plan::standstill(group.facts(), group.view.as_ref());
+    let holds = Vec::from_iter(groups.iter().filter_map(standstill));
+    let is_only_paused = holds.iter().all(|hold| hold.reason == Reason::Paused);
+    if !is_only_paused || plan::removal::unlisted(groups).is_some() {
         return Ok(None);
     }
-    let advanced = advance(ctx, object, groups).await;
+    let advanced = match holds.is_empty() {
+        true => advance(ctx, object, groups).await,
+        false => renew(ctx, &groups[0]).await.map(|()| None),
+    };
     advanced.or_else(|error| objection::<()>(Err(error)))
+}
+
+/// Renews a generated certificate that is due, and changes nothing else. A pause may last longer.
+async fn renew(ctx: &Ctx, group: &Group) -> Result<(), Error> {
+    let Group {
+        cluster, observed, ..
+    } = group;
+    let tls = cluster.tls.as_ref().filter(|tls| tls.secret.is_none());
+    let Some((tls, pki)) = tls.zip(observed.pki.as_ref()) else {
+        return Ok(());
+    };
+    let (leaf, now) = (&pki.identity.leaf, observed.now);
+    let is_due = verify::validity(leaf)
+        .is_ok_and(|valid| valid.end - now.as_second() <= pki.lifetime_seconds().unwrap_or(0) / 3);
+    let authority = pki.authority.as_ref().filter(|_| is_due);
+    let names = cluster.certificate_names();
+    let Some(Ok(renewed)) = authority.map(|one| one.identity(leaf, &names, &tls.policy, now))
+    else {
+        return Ok(());
+    };
+    let mut next = pki.clone();
+    next.identity = pki.identity.toward(&renewed, false, now);
+    match next == *pki {
+        true => Ok(()),
+        false => write(ctx, group, &next).await,
+    }
 }
 
 async fn advance(
