@@ -134,6 +134,9 @@ const CI: Part = Part {
         Check::function("cgroup2-limits", |run| {
             Box::pin(checks::as_root(run, "e2e/suites/guest/cgroup2 limits"))
         }),
+        Check::function("paused-device", |run| {
+            Box::pin(checks::as_root(run, "e2e/suites/disks/run"))
+        }),
         // Last, so that no build takes the CPU that its load needs.
         Check::function("memory-limits", |run| {
             Box::pin(checks::as_root(

@@ -21,7 +21,7 @@ const CRATES: &[(&str, &str)] = &[
     (
         "node/raft/src",
         "node consensus server snapshot recovery health lag upkeep pace damage clock report \
-         propose read_index members voters leadership heartbeats addresses local failover settings \
+         propose read_index members voters leadership heartbeats addresses elections local failover settings \
          links identity wire storage status types",
     ),
     (

@@ -77,10 +77,11 @@ impl Fit {
     }
 }
 
-/// The size of a file system on which a backfill [fits](Fit::Fits).
+/// The size of a file system on which a backfill [fits](Fit::Fits), and then a snapshot beside the state.
 pub fn capacity_for(volume: &Volume, size: CopySize) -> u64 {
     let used = (volume.disk.capacity_bytes).saturating_sub(volume.disk.free_bytes);
-    let needed = used.saturating_add(volume.expected_use(size));
+    let needed =
+        (used.saturating_add(volume.expected_use(size))).saturating_add(volume.snapshot_use(size));
     let reserves = 2 * limits::reserve(needed.saturating_mul(2));
     needed.saturating_add(reserves).next_multiple_of(MIB)
 }
@@ -126,7 +127,7 @@ impl GroupGrowth {
             let missing = capacity_for(volume, size).saturating_sub(volume.disk.capacity_bytes);
             let missing = size_text(missing);
             format!(
-                "{growth}. That {verdict} the {free} that are free; enlarge each volume by at least {missing}"
+                "{growth}. That {verdict} the {free} that are free, beside the reserve; enlarge each volume by {missing}, which also leaves room for a snapshot"
             )
         };
         match Fit::of(volume, size) {
@@ -164,6 +165,8 @@ mod tests {
             let size = CopySize::plain(mib * MIB);
             let enlarged = volume(capacity_for(&small, size), 400 * MIB);
             assert_eq!(Fit::of(&enlarged, size), Fit::Fits, "{mib}");
+            let left = enlarged.disk.free_bytes - enlarged.expected_use(size);
+            assert!(left >= mib * MIB / 2 * 3 + enlarged.disk.reserve_bytes);
         }
         assert_eq!(Fit::of(&volume(0, 0), CopySize::plain(MIB)), Fit::Fits);
     }

@@ -23,3 +23,20 @@ pub enum CallError {
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("could not read the database state: {0}")]
 pub struct ViewError(pub String);
+
+/// Why a value cannot be stored. The text is for the application's author.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum Misfit {
+    /// It exceeds a fixed limit, which the caller's data can cause.
+    #[error("{0}")]
+    TooLarge(String),
+    /// It has the wrong form.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+impl From<Misfit> for String {
+    fn from(misfit: Misfit) -> Self {
+        misfit.to_string()
+    }
+}

@@ -19,6 +19,7 @@ mod timer;
 
 use std::sync::Arc;
 
+use flower_api::backup::hold::JobHold;
 use flower_api::{
     errors,
     jobs::{Changed, Selection},
@@ -100,6 +101,11 @@ pub fn execute(
     Ok(Executed::new(tx, changed.map_err(rejected)?))
 }
 
+/// Reads the record of a hold. A reason that this release does not know holds the jobs too.
+pub fn decode_hold(record: &[u8]) -> JobHold {
+    serde_json::from_slice(record).unwrap_or(JobHold::SourceRuns)
+}
+
 /// Refuses to run a job, other than a migration, while jobs are held or its partition catches up with
 /// the cluster.
 ///
@@ -107,7 +113,7 @@ pub fn execute(
 /// `jobs-held`, or if the state cannot be read.
 pub fn check_may_run(view: &dyn View) -> Result<(), CallError> {
     if let Some(record) = view.get(Space::Meta, meta::JOBS_HELD)? {
-        let hold = crate::partition::restored::decode_hold(&record);
+        let hold = decode_hold(&record);
         let problem = errors::JOBS_HELD.problem(hold.to_string());
         return Err(CallError::Refused(problem.retryable()));
     }
@@ -134,6 +140,7 @@ pub(crate) fn rejected(error: DbError) -> CallError {
         DbError::Wrong(why)
         | DbError::Duplicate(why)
         | DbError::Referenced(why)
+        | DbError::TooLarge(why)
         | DbError::Missing(why) => why,
         DbError::BadCursor => BAD_CURSOR.to_owned(),
     }))

@@ -8,6 +8,7 @@ use flower_api::{
 use crate::{error::CallError, limits::Limits};
 
 const DERIVED_LIMIT: &str = "A derived value exceeded a limit";
+const VALUE_LIMIT: &str = "A value is too large";
 
 /// A budget is exhausted. The error names it, its limit and the setting that raises it.
 pub(crate) fn budget(limits: &Limits, what: &str, limit: u64, setting: &'static str) -> CallError {
@@ -55,6 +56,7 @@ pub(crate) fn quotes_exception(problem: &Problem) -> bool {
         | code::ROW_REFERENCED
         | code::MISSING_ROW => true,
         code::BUDGET => problem.title == DERIVED_LIMIT,
+        code::TOO_LARGE => problem.title == VALUE_LIMIT,
         _ => false,
     }
 }
@@ -63,6 +65,11 @@ pub(crate) fn quotes_exception(problem: &Problem) -> bool {
 pub(crate) fn too_large(what: &str, bytes: u64, limit: u64, setting: &str) -> CallError {
     let detail = format!("{what} has {bytes} bytes; the limit is {limit}");
     CallError::Refused(errors::TOO_LARGE.problem(detail).setting(setting))
+}
+
+/// A value exceeds a fixed limit, and the handler did not catch the error.
+pub(crate) fn value_too_large(detail: String) -> CallError {
+    CallError::Refused(errors::TOO_LARGE.titled(VALUE_LIMIT).problem(detail))
 }
 
 /// The node has denied memory to a mutation's writes.

@@ -182,15 +182,16 @@ impl Monitor {
         let state = consensus.committed_stats();
         let lookups = state.value_cache.hits + state.page_cache.hits + state.page_cache.misses;
         let sizing = self.sizing.lock();
-        let window = sizing.history.window();
         let retention = Duration::from_millis(self.group.settings.retention_ms);
         Capacity {
             workers: self.group.settings.workers,
             target_workers: sizing.target_workers,
             recommended_memory_bytes: sizing.adviser.autoscaling_bytes(lookups),
-            forecast: window.and_then(|window| {
-                forecast::project(&window, &consensus.retained_log().available(), retention)
-            }),
+            forecast: forecast::of(
+                &sizing.history,
+                &consensus.retained_log().available(),
+                retention,
+            ),
             log_bytes: consensus.log_stats().log_bytes,
             snapshot_bandwidth_bytes: consensus.snapshot_bandwidth(),
             snapshot_seconds_left: consensus.snapshot_seconds_left(),

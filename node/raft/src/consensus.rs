@@ -14,7 +14,7 @@ use crate::{
     addresses,
     clock::{self, ClockMonitor},
     damage::DamageMonitor,
-    failover,
+    elections, failover,
     health::HealthMonitor,
     heartbeats,
     identity::LocalMember,
@@ -35,7 +35,7 @@ use crate::{
     recovery::QuorumRecovery,
     report::Reporter,
     server::Server,
-    settings::ConsensusSettings,
+    settings::{ConsensusSettings, Timing},
     snapshot::Snapshots,
     storage::{
         log::{FlushedLog, LogStore},
@@ -118,6 +118,7 @@ impl Consensus {
         let network = network::Network {
             shared_record: Arc::default(),
             links: links.clone(),
+            log: log.clone(),
             outgoing: outgoing.clone(),
         };
         let store = LogStore::new(log.clone(), state.clone());
@@ -129,6 +130,7 @@ impl Consensus {
         links.contacts().begin(&raft);
         let server = Server {
             integrity: Arc::default(),
+            log: log.clone(),
             state: state.clone(),
             clock: clock::AgreedClock::new(env),
             env: env.clone(),
@@ -154,12 +156,8 @@ impl Consensus {
             group_changes: watch::Sender::new(()),
             opened: env.clock.mono(),
         });
-        env.tasks.spawn(
-            "heartbeats",
-            heartbeats::run(local.clone(), settings.timing),
-        );
         let opened = Self::assemble(local, &server, &settings, full_repairs, listening);
-        opened.spawn_monitors(&server);
+        opened.spawn_monitors(&server, settings.timing);
         Ok(opened)
     }
 
@@ -233,9 +231,11 @@ impl Consensus {
         }))
     }
 
-    fn spawn_monitors(&self, server: &Server) {
+    fn spawn_monitors(&self, server: &Server, timing: Timing) {
         let local = &self.0.local;
         let tasks = &local.env.tasks;
+        tasks.spawn("heartbeats", heartbeats::run(local.clone(), timing));
+        tasks.spawn("elections", elections::run(local.clone(), timing));
         tasks.spawn("clocks", self.0.clocks.clone().run());
         let scrubs = server.integrity.scrubs.clone();
         tasks.spawn("scrubs", scrubs.run(local.env.clone(), local.state.clone()));

@@ -29,7 +29,7 @@ use flower_api::{
         health::{FaultKind, Health, WithdrawalReason},
     },
 };
-use flower_runtime::env::{Fatal, Mono};
+use flower_runtime::env::{Fatal, Mono, ThreadId};
 use flower_store::{Access, Activity, FileName};
 use parking_lot::Mutex;
 
@@ -39,7 +39,8 @@ pub(crate) use judge::Verdict;
 
 use self::{
     gauges::{FileGauge, Pause, Streak},
-    judge::{Signs, is_healthier, judge},
+    judge::{Signs, is_as_slow, is_healthier, judge},
+    peers::Answer,
 };
 use super::{
     clock::AgreedClock, damage::DamageMonitor, local::LocalRaft, members::membership::Members,
@@ -85,7 +86,7 @@ struct State {
     first_commit: Option<u64>,
     /// The longest stall for which it has recently handed over, and when that was.
     peak: (u64, Mono),
-    answers: BTreeMap<MemberId, (Trouble, Mono)>,
+    answers: BTreeMap<MemberId, (Answer, Mono)>,
     withdrawal: Option<Withdrawal>,
 }
 
@@ -226,7 +227,13 @@ impl HealthMonitor {
         state.withdrawal.take_if(|it| now >= it.until);
         let leader = report.leader.filter(|_| self.is_in_contact());
         let unreachable_since = leader.and_then(|id| self.local.links.health.unreachable_since(id));
-        let voting = state.answers.values().filter(|(it, _)| !it.is_mute).count();
+        let voting = (state.answers.values()).filter(|(it, _)| !it.trouble.is_mute);
+        let voting = voting.count();
+        let best = |by_disk| self.alternatives(state, by_disk).into_values();
+        let (best_peer, best_faster_peer) = (
+            best(false).reduce(Trouble::least),
+            best(true).reduce(Trouble::least),
+        );
         Signs {
             lifecycle: report.lifecycle,
             has_replayed: report.recovered,
@@ -245,10 +252,20 @@ impl HealthMonitor {
             leader_unreachable: unreachable_since.map(|since| (now - since).as_secs()),
             unreachable: state.unreachable.0,
             withdrawal: (state.withdrawal).map(|it| (it.reason, (now - it.since).as_secs())),
-            best_peer: (state.answers.values().map(|(trouble, _)| *trouble)).reduce(Trouble::least),
+            best_peer,
+            best_faster_peer,
             others_can_elect: voting > 0
                 && voting > self.local.metrics().membership_config.voter_ids().count() / 2,
         }
+    }
+
+    /// The voters that have answered. `by_disk` leaves out those whose disks are as slow as this one's.
+    fn alternatives(&self, state: &State, by_disk: bool) -> BTreeMap<MemberId, Trouble> {
+        let oldest = state.files.iter().map(|gauge| gauge.oldest.0).max();
+        let own = (self.local.log.flush_time()).max(Duration::from_secs(oldest.unwrap_or(0)));
+        let answers = state.answers.iter().map(|(id, (answer, _))| (*id, answer));
+        let faster = answers.filter(|(_, it)| !(by_disk && is_as_slow(it.flush_time, own)));
+        faster.map(|(id, it)| (id, it.trouble)).collect()
     }
 
     fn sample(&self, state: &mut State, report: &ConsensusReport) {
@@ -267,10 +284,20 @@ impl HealthMonitor {
             let sample = env.disk.pending_io().map(|io| io.sample(file, access));
             // A flush can also consist of many operations.
             let is_flush = (file, access) == (FileName::Log, Access::Write);
-            gauge.record(match is_flush && state.flush.samples.0 > 0 {
+            gauge.oldest.record(sample == Some(Activity::Stalled));
+            let activity = match is_flush && state.flush.samples.0 > 0 {
                 true => Activity::Stalled,
                 false => sample.unwrap_or(Activity::Idle),
-            });
+            };
+            let writer = match file {
+                FileName::State => ThreadId::State,
+                _ => ThreadId::Log,
+            };
+            // A writer that could run lacks a CPU, and does not wait for the disk.
+            let is_starved = activity != Activity::Idle
+                && access == Access::Write
+                && env.lanes.is_runnable(writer);
+            gauge.record(if is_starved { Activity::Idle } else { activity });
         }
     }
 
@@ -319,8 +346,9 @@ impl HealthMonitor {
             let Some(fault) = verdict.fault.as_ref().filter(|_| verdict.hands_over) else {
                 continue;
             };
-            let mut healthier = self.state.lock().answers.clone();
-            healthier.retain(|_, (trouble, _)| is_healthier(trouble.leading, verdict.stall));
+            let by_disk = fault.kind == FaultKind::DiskStalled;
+            let mut healthier = self.alternatives(&self.state.lock(), by_disk);
+            healthier.retain(|_, trouble| is_healthier(trouble.leading, verdict.stall));
             warn!(%fault, "giving up leadership");
             let handover = self.members.resign(|id| healthier.contains_key(&id));
             if handover.await.is_err() {

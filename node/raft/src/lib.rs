@@ -20,6 +20,7 @@ mod addresses;
 mod clock;
 pub mod consensus;
 mod damage;
+mod elections;
 mod failover;
 mod health;
 mod heartbeats;

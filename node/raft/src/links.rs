@@ -44,7 +44,7 @@ use runner::Runner;
 
 /// Timeout for connecting and the handshake.
 pub(crate) const CONNECT_LIMIT: Duration = Duration::from_secs(2);
-/// A link is closed if a request waits longer than this, plus its [`transit`] time.
+/// A link is closed if a request waits longer than this, plus its [`transit`] time, and beyond its deadline.
 const STUCK_LIMIT: Duration = Duration::from_secs(5);
 /// An unused link is closed after this time.
 const IDLE_LIMIT: Duration = Duration::from_secs(30);

@@ -3,6 +3,7 @@
 //! An uninitialized node waits to be bootstrapped or contacted by a leader. A node with a broken
 //! directory responds to requests but does not join its group.
 
+mod check;
 pub(crate) mod copy;
 pub(crate) mod revive;
 
@@ -70,16 +71,25 @@ impl Node {
             false => MemberId(env.seeds.child("member id").rng().next_u64()),
             true => named(&settings.name),
         };
+        let broken = |why: String, identity: Option<flower_store::Identity>| {
+            error!(%why, "the data directory is unusable; this node stays out of the group");
+            let identity = identity.map(Box::new);
+            Stage::Broken {
+                why,
+                identity,
+                group,
+            }
+        };
         let stage = match open_directory(env, settings.directory, mint).await? {
-            Opened::Fresh(open) | Opened::Member(open) => join(env, &settings, open).await?,
-            Opened::Broken { why, identity } => {
-                error!(%why, "the data directory is unusable; this node stays out of the group");
-                Stage::Broken {
-                    why,
-                    identity: identity.map(Box::new),
-                    group,
+            Opened::Fresh(open) | Opened::Member(open) => {
+                let (log, identity) = (open.log.reader(), open.dir.identity().clone());
+                // openraft also reads some applied records, to find where each term began.
+                match (join(env, &settings, open).await, log.damage()) {
+                    (Err(_), Some(damage)) => broken(damage.to_string(), Some(identity)),
+                    (joined, _) => joined?,
                 }
             }
+            Opened::Broken { why, identity } => broken(why, identity),
         };
         Ok(Self {
             name: settings.name,
@@ -163,7 +173,16 @@ fn named(name: &str) -> MemberId {
 
 async fn open_directory(env: &Env, settings: DirSettings, mint: MemberId) -> Result<Opened, Fatal> {
     let disk = env.disk.clone();
-    let open = move || DataDir::open(disk, &settings, mint).map_err(|e| Fatal::new(e.to_string()));
+    let open = move || {
+        let opened = DataDir::open(disk, &settings, mint).map_err(|e| Fatal::new(e.to_string()))?;
+        if let Opened::Fresh(open) | Opened::Member(open) = &opened
+            && let Some(damage) = check::damage(open)
+        {
+            let (why, identity) = (damage.to_string(), Some(open.dir.identity().clone()));
+            return Ok(Opened::Broken { why, identity });
+        }
+        Ok(opened)
+    };
     env.run_on(ThreadId::State, open)
         .await
         .map_err(|e| Fatal::new(e.to_string()))?

@@ -50,6 +50,7 @@ use crate::{
     links::transfer::Outgoing,
     server::receive::Receiver,
     storage::{
+        log::FlushedLog,
         space::{self, Space},
         state::{Raft, StateStore},
     },
@@ -78,6 +79,7 @@ pub(crate) struct Server {
     pub(crate) env: Env,
     pub(crate) clock: Arc<AgreedClock>,
     pub(crate) integrity: Arc<damage::IntegrityState>,
+    pub(crate) log: FlushedLog,
     pub(crate) state: StateStore,
     pub(crate) raft: Raft,
     pub(crate) links: Arc<Links>,
@@ -321,6 +323,7 @@ impl Server {
                 })
             }
             PeerRequest::Transfer { from, to, last } => {
+                self.log.elections().note_transfer(self.env.clock.mono());
                 let request = TransferLeaderRequest::new(from.into(), to, last.map(log_id));
                 let taken = self.raft.handle_transfer_leader(request).await;
                 taken
@@ -330,6 +333,7 @@ impl Server {
             PeerRequest::ReadIndex => return Ok(self.read_index().await),
             PeerRequest::Clock => return Ok(PeerResponse::Clock(self.clock.own_ms())),
             PeerRequest::Trouble => Ok(PeerResponse::Trouble(*self.links.health.trouble.lock())),
+            PeerRequest::FlushTime => Ok(PeerResponse::FlushTime(self.log.flush_time())),
             PeerRequest::Applied => Ok(PeerResponse::Applied(
                 self.state.view().applied().map(|at| at.index),
             )),

@@ -5,3 +5,4 @@ pub(crate) mod log;
 pub mod recent;
 pub mod space;
 pub(crate) mod state;
+pub(crate) mod votes;

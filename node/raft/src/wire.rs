@@ -80,6 +80,8 @@ pub(crate) enum PeerRequest {
     Applied,
     /// How badly the member would do in another's place.
     Trouble,
+    /// How long the member's log takes to flush.
+    FlushTime,
 }
 
 /// The health of a member's state file.
@@ -136,6 +138,7 @@ pub(crate) enum PeerResponse {
     Applied(Option<u64>),
     /// To `Trouble`: `None` before the member's first check.
     Trouble(Option<Trouble>),
+    FlushTime(Duration),
 }
 
 /// The outcome of an append.

@@ -33,6 +33,7 @@ struct Settings {
     wall_ms: AtomicI64,
     slow: AtomicU64,
     slow_log: AtomicU64,
+    sync_time: OnceLock<Duration>,
     /// The monotonic clock's reading at a true time, and its rate from then on.
     drift: Mutex<Option<Drift>>,
     stalled_until_ms: AtomicU64,
@@ -133,6 +134,13 @@ impl Controls {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         barriers.get(address.rsplit_once(':')?.0).copied()
+    }
+    /// Makes each flush of this host's log take this much longer, for good.
+    pub fn set_sync_time(&self, time: Duration) {
+        self.0.sync_time.get_or_init(|| time);
+    }
+    pub(crate) fn sync_time(&self, thread: ThreadId) -> Option<Duration> {
+        (self.0.sync_time.get().copied()).filter(|_| thread == ThreadId::Log)
     }
     /// Makes a file of this host's `disk` slow for good.
     pub fn set_slow_file(&self, disk: &SimDisk, slow: SlowFile) {

@@ -1,7 +1,8 @@
 //! Checks progress while a fault lasts. A seed picks a healthy majority in each group, and gives
-//! the other members a fault that never ends. No operator helps.
+//! the other members a fault that never ends. No operator helps. Or all members have slow disks, and
+//! a leader is lost.
 //!
-//! The invariant: within [`LIMIT`], every client completes its calls and has a current watch, and
+//! The invariant: within [`LIMIT`], or twenty slow syncs, every client completes its calls and has a current watch, and
 //! leadership then stays put.
 
 pub mod clients;
@@ -37,6 +38,8 @@ use crate::{
 
 /// The time for a client's round of calls, and for leadership to settle.
 pub const LIMIT: Duration = Duration::from_secs(30);
+/// With slow disks, the limit is at least this many syncs.
+const LIMIT_SYNCS: u32 = 20;
 /// How long leadership is watched after that.
 const STABLE: Duration = Duration::from_secs(15);
 /// The time in which the followers apply the clients' application.
@@ -131,8 +134,11 @@ impl<'a> Run<'a> {
         self.clients.start(&mut self.sim, &partitions);
         self.pass(WARM_UP)?;
         self.begin_faults()?;
+        if let Some(time) = self.plan.sync_time {
+            self.lose_slow_leader(time)?;
+        }
         let begun = self.sim.elapsed();
-        self.pass(LIMIT)?;
+        self.pass(self.limit())?;
         sabotage::reach(match self.clients.longest_round().as_secs() {
             0..5 => "longest round under 5 s",
             5..15 => "longest round under 15 s",
@@ -159,6 +165,32 @@ impl<'a> Run<'a> {
                 ));
             }
         }
+        Ok(())
+    }
+
+    fn limit(&self) -> Duration {
+        LIMIT.max(self.plan.sync_time.unwrap_or_default() * LIMIT_SYNCS)
+    }
+
+    /// Slows all disks, which must move no leader. Then one is killed, or falls silent.
+    fn lose_slow_leader(&mut self, sync_time: Duration) -> Result<(), String> {
+        let (hosts, leaders) = (self.groups.concat(), self.leaders());
+        for host in &hosts {
+            self.sim.places[host].controls.set_sync_time(sync_time);
+        }
+        self.pass(self.limit())?;
+        if self.leaders() != leaders {
+            return Err(format!(
+                "leadership: equal disks have deposed one of {leaders:?}"
+            ));
+        }
+        self.clients.restart_rounds(self.sim.elapsed());
+        if self.plan.seed.is_multiple_of(2) {
+            self.sim.crash(&hosts[0], false);
+            return Ok(());
+        }
+        let others = hosts[1..].iter().map(String::as_str).chain([clients::HOST]);
+        others.for_each(|other| self.sim.net().partition(&*hosts[0], other));
         Ok(())
     }
 
@@ -257,7 +289,7 @@ impl<'a> Run<'a> {
                 return Err(format!("workers: {host} blames a call for its disk"));
             }
         }
-        self.clients.check(LIMIT)
+        self.clients.check(self.limit())
     }
 
     /// A simulated node has one async thread, like one with a single CPU, so an operation on a slow

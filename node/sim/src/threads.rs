@@ -13,7 +13,7 @@ use std::{
 };
 
 use flower_runtime::env::{Job, SeedTree, ThreadGone, ThreadId, ThreadLocal, Threads};
-use flower_store::{Disk, SimDisk};
+use flower_store::{Access, Disk, FileName, SimDisk};
 use rand::{RngExt, rngs::StdRng};
 use tokio::sync::mpsc;
 
@@ -93,6 +93,12 @@ impl SimThreads {
                 ms += controls.thread_stalled(thread).as_millis() as u64;
                 if ms > 0 {
                     tokio::time::sleep(Duration::from_millis(ms)).await;
+                }
+                if let Some(time) = controls.sync_time(thread) {
+                    let io = disk.as_ref().and_then(Disk::pending_io);
+                    let _pending = io.map(|io| io.begin(FileName::Journal, Access::Write));
+                    let percent = lock(&rng).random_range(50..=150);
+                    tokio::time::sleep(time * percent / 100).await;
                 }
                 let slow = disk.as_ref().zip(controls.slow_file());
                 if let Some((disk, _)) = slow {

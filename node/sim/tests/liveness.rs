@@ -60,6 +60,7 @@ fn plan_for(fix: Fix) -> Plan {
         faults,
         returning: (fix == Fix::LogReadOffRaftThread).then_some(2),
         hides_cache: true,
+        sync_time: None,
     }
 }
 
@@ -89,6 +90,20 @@ fn each_fix_is_needed_and_suffices() {
 fn clients_make_progress_under_random_lasting_faults() {
     // In seed 4, a new leader cannot read the log that its followers lack.
     (2..=4).for_each(|seed| assert_passes(&Plan::from_seed(seed)));
+}
+
+#[test]
+fn a_group_whose_disks_are_all_slow_replaces_a_lost_leader() {
+    // Even seeds kill the leader, and odd ones silence it.
+    for (seed, members, sync_ms) in [(1, 3, 450), (2, 5, 1_700), (4, 3, 5_000)] {
+        assert_passes(&Plan {
+            seed,
+            members,
+            faults: Vec::new(),
+            sync_time: Some(Duration::from_millis(sync_ms)),
+            ..plan_for(Fix::StateFileWatched)
+        });
+    }
 }
 
 /// A group that the operator manages, with clients.

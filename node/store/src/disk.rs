@@ -266,7 +266,10 @@ impl StorageBackend for DataFile {
             reads.record_write(offset, data.len());
         }
         let _pending = self.pending.begin(self.name, Access::Write);
-        self.file.write(offset, data)
+        match &self.cache {
+            Some(cache) => cache.writing(|| self.file.write(offset, data)),
+            None => self.file.write(offset, data),
+        }
     }
     fn close(&self) -> Result<(), BackendError> {
         self.file.close()

@@ -7,7 +7,7 @@ mod journal;
 mod reader;
 mod tail;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
@@ -87,6 +87,8 @@ struct Shared {
     /// wait for that.
     open: RwLock<OpenFile>,
     tail: RwLock<Tail>,
+    /// The first damage that a read has found.
+    damage: OnceLock<String>,
 }
 
 impl Log {
@@ -114,6 +116,7 @@ impl Log {
             shared: Arc::new(Shared {
                 open: RwLock::new(found.open),
                 tail: RwLock::new(tail),
+                damage: OnceLock::new(),
             }),
             tail_bytes,
             walked: found.walked,

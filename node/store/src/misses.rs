@@ -43,8 +43,6 @@ pub trait Scheduler {
     fn end_wait(&self);
     /// The call has waited, on a file system that could not tell in advance.
     fn add_wait(&self, time: Duration);
-    /// The call begins or ends an operation that may turn out to wait.
-    fn set_reading(&self, _is_reading: bool) {}
 }
 
 /// The reads for which a deferred call waits. They are in progress.
@@ -64,9 +62,7 @@ impl PendingRead {
     }
 
     fn start(&mut self, cache: &Arc<dyn FileCache>, bytes: Range<u64>) {
-        set_reading(true);
         cache.request(bytes.clone());
-        set_reading(false);
         self.0.push(Request {
             cache: cache.clone(),
             bytes,
@@ -111,12 +107,7 @@ impl<'a> Read<'a> {
         match self {
             Self::Done => Ok(()),
             Self::Requested(cache, offset, out) => cache.read(offset, out),
-            Self::Untried(file, offset, out) => {
-                set_reading(true);
-                let read = file.read(offset, out);
-                set_reading(false);
-                Ok(read?)
-            }
+            Self::Untried(file, offset, out) => Ok(file.read(offset, out)?),
         }
     }
 }
@@ -237,8 +228,9 @@ pub(crate) fn after_slow_read(offset: u64, time: Duration) {
     SCHEDULER.with_borrow(|scheduler| scheduler.iter().for_each(|it| it.add_wait(time)));
 }
 
-fn set_reading(is_reading: bool) {
-    SCHEDULER.with_borrow(|scheduler| scheduler.iter().for_each(|it| it.set_reading(is_reading)));
+/// Whether this thread runs a call, which only reads.
+pub(crate) fn is_in_call() -> bool {
+    SCHEDULER.with_borrow(Option::is_some)
 }
 
 fn end_at(page: &Range<u64>) -> ! {

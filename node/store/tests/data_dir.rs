@@ -241,10 +241,7 @@ fn the_first_start_survives_a_power_cut_at_any_point() {
 #[test]
 fn a_damaged_file_never_causes_an_uncaught_panic() {
     let mut outcomes = [0; 2];
-    // A known limit: this seed damages a list of free pages so that redb panics again while it
-    // unwinds from its commit. That aborts the process, and no caller can catch it.
-    const ABORTS_IN_REDB: u64 = 82;
-    for seed in (0..120_u64).filter(|seed| *seed != ABORTS_IN_REDB) {
+    for seed in 0..120_u64 {
         let (sim, disk) = filled();
         let mut rng = common::SeededRng(seed + 1);
         let file = [FileName::Log, FileName::State][rng.below(2) as usize];

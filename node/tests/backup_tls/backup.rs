@@ -356,8 +356,9 @@ fn a_new_leader_completes_the_upload_and_the_log() {
     );
     assert_eq!(window(live), earliest, "the window has no gap");
     let follower = nodes[1 - new].admin().0;
-    let create = || common::json(&["backup", "--name", "manual", "--admin-url", &follower]);
-    assert_eq!(create()["snapshot"], create()["snapshot"]);
+    let create = ["backup", "--name", "manual", "--admin-url", &follower];
+    common::json(&create);
+    fails(&create, "is named 'manual' already");
     let shown = common::json(&["backup", "status", "--admin-url", &follower]);
     assert_eq!(shown["lastSnapshot"]["name"], "manual");
     // The first snapshot has one part, and the named one has two.

@@ -77,7 +77,7 @@ fn a_pin_in_cold_storage_is_named_and_stops_no_sweep() {
     let node = start(&fixture);
     let cold = &fixture.s3.controls.cold;
     upload(&node, b"contract");
-    pin(&node, "audit", &[]);
+    let at = super::backup::time(pin(&node, "audit", &[]));
     cold.store(true, SeqCst);
     run(&node, &["files", "sweep"]);
     await_keep_error(&node, None);
@@ -97,7 +97,7 @@ fn a_pin_in_cold_storage_is_named_and_stops_no_sweep() {
     run(&node, &["files", "sweep"]);
     await_keep_error(&node, Some(advice));
     cold.store(false, SeqCst);
-    pin(&node, "audit", &[]);
+    pin(&node, "audit", &["--time", &at]);
     await_keep_error(&node, None);
     assert_eq!(files(&duplicates).len(), 1);
 }
@@ -106,7 +106,7 @@ fn a_pin_in_cold_storage_is_named_and_stops_no_sweep() {
 fn a_vanished_pin_is_reported_until_it_returns() {
     let fixture = Fixture::new();
     let node = start(&fixture);
-    pin(&node, "audit", &[]);
+    let at = super::backup::time(pin(&node, "audit", &[]));
     let mut paths = files(&fixture.s3.objects);
     paths.retain(|path| path.contains("/test/kept"));
     let objects = Vec::from_iter(paths.iter().map(|path| (path, fs::read(path).unwrap())));
@@ -119,6 +119,6 @@ fn a_vanished_pin_is_reported_until_it_returns() {
     }
     let damage = run(&node, &["backup", "kept"])[0]["damage"].to_string();
     assert!(damage.contains("its pin 'audit' is missing"), "{damage}");
-    pin(&node, "audit", &[]);
+    pin(&node, "audit", &["--time", &at]);
     await_keep_error(&node, None);
 }

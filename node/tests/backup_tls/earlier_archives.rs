@@ -315,7 +315,7 @@ fn a_rejoined_group_stays_encrypted_and_reports_the_keys_of_its_earlier_timeline
     common::json(&[&rejoin[..], &store].concat());
 
     nodes[1].restart(&strs(&settings(&site, 1, "archive", None)));
-    is_blocked(&nodes[1], "the archive is encrypted");
+    is_blocked(&nodes[1], "is encrypted, but");
     nodes[1].stop();
     nodes[1].restart(&strs(&settings(&site, 1, "archive", Some("both"))));
     needs(&nodes[1], &[OLD[1], NEW[1]]);

@@ -327,7 +327,7 @@ fn without_a_key_the_database_serves_and_the_archive_stays_as_it_is() {
         &["backup", "verify", "--admin-url", &node.admin().0],
         OLD[1],
     );
-    for (encrypts, reason) in [(true, "line 2 is not"), (false, "the archive is encrypted")] {
+    for (encrypts, reason) in [(true, "line 2 is not"), (false, "is encrypted, but")] {
         site.restart(node, encrypts, &[]);
         note(node, reason);
         is_blocked(node, reason);
@@ -361,7 +361,7 @@ fn during_a_rolling_restart_only_the_leaders_with_a_key_continue_the_log() {
     snapshot_after(new, &plain);
     transfer(&[old, new], old);
     note(old, "while no key is loaded");
-    is_blocked(old, "the archive is encrypted");
+    is_blocked(old, "is encrypted, but");
     transfer(&[old, new], new);
     let live = archived(new);
     assert_eq!(live.backup.unwrap().gaps, Some(0));

@@ -80,9 +80,12 @@ fn an_empty_cluster_with_the_old_id_never_touches_the_archive() {
     let before = contents(&fixture.s3.objects);
 
     let settings = [fixture.settings(), vec!["--backup-retention-ms", "1000"]].concat();
-    let mut nodes = [Node::start(fixture.dir.path(), "new", &settings)];
+    // With its store, the node would refuse to form a cluster of that id.
+    let mut nodes = [Node::start(fixture.dir.path(), "new", &[])];
     form(&nodes, APP);
     let [new] = &mut nodes;
+    new.stop();
+    new.restart(&settings);
     status(new, "it refuses", fails_with("another cluster"));
     fill(new, 36);
     new.report("its log is purged past the archive's end", |report| {
@@ -264,11 +267,5 @@ fn archives_record_which_one_they_were_restored_from() {
     };
     assert_eq!(Some(&newest.cluster), report.identity.cluster.as_ref());
     assert_eq!(newest.restored_from, Some(source));
-    let superseded = fixture.restore("c", &["--source", "test"]);
-    assert!(
-        superseded["warnings"][0]
-            .as_str()
-            .unwrap()
-            .contains("later writes")
-    );
+    fixture.restore_fails(&["--source=test"], "has gone on");
 }

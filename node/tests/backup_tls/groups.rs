@@ -154,6 +154,7 @@ fn partitions_of_all_groups_are_restored_beside_their_running_source() {
     }
 
     // One group is enough to export one of its partitions.
+    let revision = format!("--revision={}", leads(&source[1]).positions.revision);
     let command = [
         "restore",
         "--from",
@@ -161,7 +162,7 @@ fn partitions_of_all_groups_are_restored_beside_their_running_source() {
         "--data",
         &site.path("z"),
     ];
-    common::json(&[&command[..], &["--source=old", "--group=1"]].concat());
+    common::json(&[&command[..], &["--source=old", "--group=1", &revision]].concat());
     let scratch = site.start("z", 1);
     leads(&scratch);
     site.run(

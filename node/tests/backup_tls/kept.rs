@@ -81,7 +81,9 @@ fn bad_requests_leave_the_pin_alone(node: &Node, at_ms: u64) {
         &["backup", "release", "other"],
         "no kept snapshot is named",
     );
-    run(node, &["backup", "pin", "audit", "--for", "1s"]);
+    let again = ["backup", "pin", "audit", "--for", "1d"];
+    refused(node, &again, "add --time");
+    run(node, &[&again[..], &["--time", &time(at_ms)]].concat());
     pin(node, "case-7", &["--time", &time(at_ms)]);
     let pins = run(node, &["backup", "kept"])[0]["pins"].take();
     assert!(

@@ -131,7 +131,7 @@ fn only_the_winner_is_promoted_and_only_at_its_cut() {
         ]
     };
     fails(&query("fresh"), "was promoted in place of this one");
-    let count = common::json(&query("local"));
+    fails(&query("local"), "was promoted in place of this one");
 
     north.follow(Some(PromotionKind::Forced), |status| status.error.is_some());
     north.refuses(cut, "west has been promoted");
@@ -141,10 +141,6 @@ fn only_the_winner_is_promoted_and_only_at_its_cut() {
 
     assert_eq!(west.promote(cut).unwrap().error, None);
     west.node.report("it is ready", |report| report.ready);
-    assert_eq!(
-        call(&west.node, "q/count", &json!({}), None),
-        count["result"]
-    );
-    let warnings = fixture.restore("x", &[])["warnings"].to_string();
-    assert!(warnings.contains("west was promoted"), "{warnings}");
+    assert_eq!(call(&west.node, "q/count", &json!({}), None), 2);
+    fixture.restore_fails(&[], "was promoted in place of");
 }

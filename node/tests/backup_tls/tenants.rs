@@ -137,6 +137,7 @@ fn a_partition_is_restored_to_before_a_timer_deleted_its_rows() {
     held.stop();
     held.restart(&["--group=1"]);
     leads(&held);
+    common::json(&["jobs", "release", "--admin-url", &held.admin().0]);
     eventually("the timer fires", || {
         (count(&held, "acme") == 0).then_some(())
     });
@@ -221,7 +222,10 @@ fn a_lost_group_rejoins_from_its_archive_and_a_foreign_one_is_refused() {
     archived(&first);
     drop(first);
     abandon_archive(&site, 0);
-    let mut empty = site.start("empty0", 0);
+    // With its store, the node would refuse to form a cluster of that id.
+    let [group, tls, _, _, join] = site.settings(0);
+    let mut empty = Node::start(site.0.path(), "empty0", &[&group, &tls, &join]);
+    empty.ca_file = Some(site.path("tls/ca.crt").into());
     form(&empty);
     let error = register([&empty, &second]).unwrap_err().to_string();
     assert!(error.contains("another group 0"), "{error}");

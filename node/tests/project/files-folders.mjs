@@ -38,7 +38,8 @@ test("a second cluster with the same id stores nothing", async (t) => {
 
 test("the check covers pins and undos, which then outlive the source's folder", async (t) => {
   const store = await fileStore(t);
-  const archive = newArchive();
+  // A backup would supply the files that are removed below.
+  const archive = { ...newArchive(), FLOWER_FILES_BACKUP: "false" };
   const shop = await startShop(t, APP, { ...store.env, ...archive });
   await shop.flower("partition create acme");
   await shop.archived();

@@ -26,7 +26,11 @@ test("the mark reaches standbys and restores, and lasts until it is cleared", as
   const listed = async () => (await west.admin("archives", { store: { url: store.url } })).archives[0].moved;
   assert.deepEqual((await follow(store, (status) => status.caughtUp)).warnings, []);
 
-  const namesake = await startShop(t, APP, archive);
+  // With the store, it would refuse to form a cluster of that id.
+  const namesake = await startShop(t, APP);
+  await namesake.kill();
+  namesake.start(archive);
+  await namesake.ready();
   assert.match(await namesake.flower("backup mark-moved", 3), /holds no archive of this cluster/);
   await namesake.kill();
   assert.equal(await listed(), undefined);
@@ -35,7 +39,7 @@ test("the mark reaches standbys and restores, and lasts until it is cleared", as
   await shop.flower(`backup mark-moved --to ${to}`);
   assert.deepEqual(await listed(), { to });
   assert.match((await follow(store, (status) => status.warnings.length)).warnings[0], /has moved its backups to/);
-  assert.match(await (await newNode(t)).restore(archive, `--keys-file ${keysFile}`), /lacks any later writes/);
+  await assert.rejects((await newNode(t)).restore(archive, `--keys-file ${keysFile}`), /lacks the latest state/);
 
   await follow({ url: to }, (status) => status.waiting || status.error);
   assert.deepEqual((await west.report()).backup.sourceMoved, { to }, "an empty store does not make its state current");

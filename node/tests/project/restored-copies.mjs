@@ -12,7 +12,7 @@ const EGRESS = { FLOWER_EGRESS_ALLOW: "127.0.0.1" };
 const app = (bank, more = "") => `
 import { action, migration, mutation, query, t, table, timer } from "@flower/sdk";
 table("notes", { text: t.text().optional() });
-table("sessions", { until: t.number() }, { expires: { field: "until" } });
+table("sessions", { until: t.number() }, { expires: "until" });
 export const charge = action({ args: {}, internal: true }, async () => { await fetch("${bank.url}/charge", { method: "POST" }); });
 const note = timer("note", { args: {} }, (tx) => { tx.notes.insert({}); });
 export const plan = mutation({ args: {} }, (tx) => {

@@ -70,7 +70,7 @@ await test("a source", { concurrency: true }, async (t) => {
     }
     await watched;
     assert.equal(await refusal(watch()), "503 superseded");
-    assert.equal(await (await read(`${shop.adminUrl}/v1/admin/call`, "local")).json(), 0);
+    assert.equal(await (await read(`${shop.adminUrl}/v1/admin/call/v1`, "local")).json(), 0);
     await shop.flower("export rest.ndjson");
     await assert.rejects(shop.flower("export --tables notes stale"), /was promoted in place of this one/);
     await shop.flower("export --tables notes --read local stale");

@@ -9,7 +9,7 @@ use flower_operator::{
     controller::observe::raft_view::CONTACT_MS,
 };
 
-use crate::cluster::Cluster;
+use crate::{cluster::Cluster, kubectl::items};
 
 /// The method, cause and progress of each catch-up. Without the leaders' figures, it describes the
 /// snapshot in the status.
@@ -54,8 +54,29 @@ fn describe_follower(leader: &Report, follower: &FollowerCatchUp) -> Option<Stri
     ))
 }
 
+/// The latest rebuild and the longest estimate. An assumed speed says less than a real rebuild.
+pub fn describe_rebuilds(status: &serde_json::Value, leaders: &[Report]) -> String {
+    let real = items(&status["groups"]).iter().map(|it| &it["lastRebuild"]);
+    let last = real.max_by_key(|it| it["at"].as_str()).and_then(|it| {
+        Some(format!(
+            "the last took {} for {}, from the loss to a voter",
+            duration_text(it["seconds"].as_u64()?.max(1) * 1_000),
+            size_text(it["storedBytes"].as_u64()?)
+        ))
+    });
+    let estimate = describe_rebuild(leaders);
+    let is_better = !estimate.is_empty() && !estimate.ends_with(ASSUMED);
+    match last {
+        Some(last) if is_better => format!("{last}\n{estimate}"),
+        Some(last) => last,
+        None => estimate,
+    }
+}
+
+const ASSUMED: &str = "an assumed speed";
+
 /// The longest rebuild of any group; empty if no leader has an estimate.
-pub fn describe_rebuild(leaders: &[Report]) -> String {
+fn describe_rebuild(leaders: &[Report]) -> String {
     let estimates = leaders
         .iter()
         .filter_map(|leader| Some((leader.catch_up.as_ref()?.rebuild?, leader.identity.group)));
@@ -72,7 +93,7 @@ pub fn describe_rebuild(leaders: &[Report]) -> String {
     };
     let speed = match rebuild.measured {
         true => "the speed of an earlier snapshot",
-        false => "an assumed speed",
+        false => ASSUMED,
     };
     format!("{member} would take {time}, at {speed}")
 }

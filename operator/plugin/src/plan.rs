@@ -98,7 +98,9 @@ async fn plan_object(
     let children = children(kubectl, cluster, wanted, moves).await;
     let mut change = change(live, object, children.as_deref())?;
     if let Some(Change { effects, .. }) = &mut change {
-        effects.extend(deployment::effects(kubectl, object, wanted).await?);
+        effects.extend(
+            deployment::effects(kubectl, (cluster, object), wanted, children.as_deref()).await?,
+        );
         effects.sort_by_key(|effect| effect.kind);
     }
     Ok(change)

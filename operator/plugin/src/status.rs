@@ -161,11 +161,10 @@ fn summary(cluster: &Cluster, leaders: &[Report]) -> impl Iterator<Item = [Strin
     let restore_warnings = Vec::from_iter(items(&restore["warnings"]).iter().map(text)).join("\n");
     let lag = standby::is_standby(cluster).then(|| standby::lag(cluster));
     let catch_up = catch_up::describe(cluster, leaders);
-    let rebuild = catch_up::describe_rebuild(leaders);
+    let rebuild = catch_up::describe_rebuilds(cluster.status(), leaders);
     let size = Amount::from(field("/status/storage")).bytes();
     let size = size.map(size_text).unwrap_or_default();
-    let days = field("/status/daysUntilFull").parse::<f64>().ok();
-    let full = days.map(|days| time_until_full((days * 86_400.0) as u64));
+    let (usage, full) = usage(cluster.status(), leaders);
     let rows = [
         ["Namespace:", field("/metadata/namespace")],
         ["Being deleted since:", field("/metadata/deletionTimestamp")],
@@ -178,7 +177,7 @@ fn summary(cluster: &Cluster, leaders: &[Report]) -> impl Iterator<Item = [Strin
         ["Image:", field("/status/image")],
         ["Application:", field("/status/app/hash")],
         ["Volume size:", &size],
-        ["Usage:", field("/status/footprint/summary")],
+        ["Usage:", &usage],
         ["Volumes full:", full.as_deref().unwrap_or_default()],
         ["TLS:", field("/status/tls/mode")],
         ["Recoverable:", &windows],
@@ -192,6 +191,27 @@ fn summary(cluster: &Cluster, leaders: &[Report]) -> impl Iterator<Item = [Strin
     rows.map(|row| row.map(String::from))
         .into_iter()
         .filter(|[_, value]| !value.is_empty())
+}
+
+/// The memory and the stored data, and the time until a volume is full. The status has them only once
+/// a minute, so the leaders' figures replace it if all have responded.
+fn usage(status: &serde_json::Value, leaders: &[Report]) -> (String, Option<String>) {
+    let days = text(&status["daysUntilFull"]).parse::<f64>().ok();
+    let mut seconds = days.map(|days| (days * 86_400.0) as u64);
+    let mut usage = text(&status["footprint"]["summary"]).to_owned();
+    if !leaders.is_empty() && leaders.len() == items(&status["groups"]).len() {
+        let stored = leaders.iter().map(|it| it.footprint.stored_bytes).sum();
+        let resident = status["footprint"]["residentBytes"].as_u64();
+        let resident = resident.map_or(String::new(), |it| format!("{} RSS, ", size_text(it)));
+        usage = format!("{resident}{} stored", size_text(stored));
+        let forecasts = leaders
+            .iter()
+            .filter_map(|it| it.capacity.as_ref()?.forecast);
+        let live = forecasts.filter_map(|it| it.seconds_until_full).min();
+        // A follower's volume may be the one that is full.
+        seconds = seconds.and_then(|old| if old == 0 { Some(0) } else { live });
+    }
+    (usage, seconds.map(time_until_full))
 }
 
 fn pod_row(cluster: &Cluster, pod: &Pod, leaders: &[Report]) -> [String; 8] {

@@ -9,6 +9,7 @@ pub(super) mod containers;
 pub(super) mod cordons;
 pub(super) mod edits;
 pub(super) mod expansions;
+pub(super) mod fallback;
 pub(super) mod groups;
 pub(super) mod hosts;
 pub mod observed;

@@ -32,6 +32,7 @@ mod damage;
 mod drain;
 pub(super) mod expansion;
 pub(super) mod exposure;
+mod fallback;
 mod groups;
 mod growth;
 pub(crate) mod hibernation;

@@ -16,6 +16,7 @@ mod notices;
 pub(super) mod outlook;
 mod progress;
 pub(super) mod protection;
+mod rebuild;
 mod recommendation;
 pub mod refused;
 pub(super) mod report;
@@ -246,7 +247,8 @@ fn group(old: &FlowerClusterStatus, inputs: &Inputs<'_>) -> GroupStatus {
         .has(cluster.group)
         .unwrap_or(group.registered);
     group.plan = plan_status(inputs, hold(inputs).as_ref()).filter(|_| cluster.groups > 1);
-    group.members = members(inputs);
+    let before = std::mem::replace(&mut group.members, members(inputs));
+    rebuild::update(&mut group, &before, inputs);
     group.fork = copies::fork_status(cluster, inputs.observed, inputs.view.is_some());
     group
 }

@@ -200,6 +200,35 @@ pub struct GroupStatus {
     /// Pods and members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,
+    /// A voter that is down, until it returns or has been rebuilt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_member: Option<LostMember>,
+    /// The last rebuild of a member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_rebuild: Option<RebuildStatus>,
+}
+
+/// A voter that is down.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+pub struct LostMember {
+    /// Its pod.
+    pub pod: String,
+    /// Its member ID.
+    pub member: MemberId,
+    /// When the operator first missed it.
+    pub since: Time,
+}
+
+/// A member that was rebuilt on an empty volume.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RebuildStatus {
+    /// When it became a voter.
+    pub at: Time,
+    /// The time from the loss of its predecessor until then.
+    pub seconds: i64,
+    /// The group's keys and values at that time.
+    pub stored_bytes: i64,
 }
 
 fn is_zero(number: &i32) -> bool {

@@ -1,6 +1,10 @@
 //! A bundle waits for the disk space that its backfill is predicted to need.
 
-use flower_api::{limits::MIB, partitions::CopySize};
+use flower_api::{
+    limits::MIB,
+    partitions::{CopySize, Volume},
+};
+use flower_operator::controller::preview::{EffectKind, deployment};
 use serde_json::{Value, json};
 
 use super::support::{tenants::Fleet, test_env::TestEnv};
@@ -59,6 +63,45 @@ async fn a_bundle_that_cannot_fit_waits_for_the_advised_size_or_an_override() {
             fleet.notes("SpaceLow").join("").contains("may fail"),
             is_overridden
         );
+        assert_eq!(fleet.notes("SpaceLow").is_empty(), !is_overridden);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_preview_refuses_exactly_the_bundles_that_the_operator_holds() {
+    let grows = json!({ "maxSize": "4Gi" });
+    for (mib, storage, is_held) in [
+        (600, json!({}), false),
+        (900, json!({}), true),
+        (900, json!({ "autoGrow": grows }), false),
+        (9_000, json!({ "autoGrow": grows }), true),
+        (
+            900,
+            json!({ "autoGrow": grows, "storageClassName": "rigid" }),
+            true,
+        ),
+    ] {
+        let mut fleet = deploying(0, storage.clone()).await;
+        let (env, size) = (&fleet.env, CopySize::plain(mib * MIB));
+        let reports = Vec::from_iter((0..3).map(|ordinal| env.report(ordinal)));
+        let groups = json!([{
+            "group": 0, "added": [], "rebuilt": [], "size": size, "sampledRows": 1,
+            "volume": Volume::of(&reports[0]),
+        }]);
+        let prediction = deployment::Prediction {
+            source: "third",
+            growth: serde_json::from_value(json!({ "groups": groups })).unwrap(),
+            reports,
+        };
+        let children = Vec::from_iter(env.api.0.lock().objects.values().cloned());
+        let (object, now) = (env.object(), (env.ctx.now)());
+        let effects = deployment::growth(&object, &object, Some(&children), prediction, now);
+        let is_refused = effects[0].kind == EffectKind::Refused;
+        fleet.catalog.lock().operations.growth = size;
+        fleet.env.bundle("third");
+        fleet.run(40).await;
+        let seen = (is_refused, bundle(&fleet) == "second");
+        assert_eq!(seen, (is_held, is_held), "{mib} {storage} {effects:?}");
     }
 }
 
@@ -72,7 +115,7 @@ async fn a_bundle_that_may_not_fit_waits_for_volumes_that_can_grow() {
 
 #[tokio::test(start_paused = true)]
 async fn volumes_grow_first_unless_even_their_maximum_is_too_small() {
-    for (mib, expected, volume) in [(900, "second", "3328Mi"), (9_000, "first", "1Gi")] {
+    for (mib, expected, volume) in [(900, "second", "4Gi"), (9_000, "first", "1Gi")] {
         let fleet = deploying(mib, json!({ "autoGrow": { "maxSize": "4Gi" } })).await;
         assert_eq!(fleet.env.volumes(), vec![format!("{volume} elastic"); 3]);
         assert_eq!(bundle(&fleet), expected);

@@ -225,7 +225,7 @@ async fn a_restore_covers_the_initial_groups_and_never_falls_back_to_empty() {
     assert!(!env.is("Available"), "group 1 is still restoring");
     env.edit(|spec| spec["restore"] = Value::Null);
     env.run(15).await;
-    env.assert_holds("spec.restore was removed");
+    env.assert_holds("spec.restore or spec.backup was removed");
 
     env.edit(|spec| spec["restore"] = restore);
     respond(&env.others[0], Phase::Completed);

@@ -126,7 +126,7 @@ async fn the_gateways_verdict_on_the_current_route_is_reported() {
 #[tokio::test(start_paused = true)]
 async fn a_load_balancer_takes_a_class_and_a_traffic_policy() {
     let balancer = json!({ "className": "example.com/nlb", "externalTrafficPolicy": "Local" });
-    let env = TestEnv::formed(json!({ "expose": { "loadBalancer": balancer } })).await;
+    let env = TestEnv::formed(json!({ "expose": { "loadBalancer": balancer }, "tls": {} })).await;
     let spec = &env.api.get(BALANCER).unwrap()["spec"];
     assert_eq!(spec["loadBalancerClass"], "example.com/nlb");
     assert_eq!(spec["externalTrafficPolicy"], "Local");

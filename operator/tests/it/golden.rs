@@ -303,7 +303,9 @@ fn template_hashes_match_the_released_operator() {
         "a08bc66965e38ebb",
         "5392a1fdaa744a95",
     ];
-    for ((name, spec), hash) in specs().into_iter().zip(released) {
+    for ((name, mut spec), hash) in specs().into_iter().zip(released) {
+        // A cluster that runs without TLS has this template until its next image.
+        spec["disableTls"] = json!(true);
         assert_eq!(
             statefulset::template_hash(&validated("orders", spec)),
             hash,

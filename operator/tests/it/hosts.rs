@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::support::{
     sizing::LONG_AGO,
-    test_env::{TestEnv, claim, pod},
+    test_env::{SET, TestEnv, claim, pod},
 };
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
@@ -211,24 +211,21 @@ async fn a_damaged_member_on_a_cordoned_node_waits_for_a_node() {
         "topologyKey": "zone", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector(),
     }] });
     let tainted = json!({ "taints": [{ "key": "gpu", "effect": "NoSchedule" }] });
-    let mut tolerant = apart(HOSTNAME);
-    tolerant["tolerations"] = json!([{ "key": "gpu", "operator": "Exists" }]);
-    let mut zoned = apart(HOSTNAME);
-    zoned["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] = json!({
-        "nodeSelectorTerms": [{ "matchExpressions": [{ "key": "zone", "operator": "Lt", "values": ["3"] }] }],
-    });
+    let tolerant = json!({ "tolerations": [{ "key": "gpu", "operator": "Exists" }] });
+    let zoned = json!({ "affinity": { "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": {
+        "nodeSelectorTerms": [{ "matchExpressions": [{ "key": "zone", "operator": "Gt", "values": ["1"] }] }],
+    } } } });
+    let cordoned = json!({ "unschedulable": true });
     for (placement, spare_zone, spare, waits) in [
-        (json!({}), 2, &tainted, false),
-        (apart(HOSTNAME), 2, &tainted, true),
+        (json!({}), 2, &json!({}), false),
+        (json!({}), 2, &tainted, true),
         (tolerant, 2, &tainted, false),
-        (apart(HOSTNAME), 0, &json!({}), false),
-        (apart("zone"), 0, &json!({}), true),
-        (zoned, 3, &json!({}), true),
-        (spread.clone(), 0, &json!({}), true),
-        (spread, 2, &json!({}), false),
+        (zoned, 0, &json!({}), true),
+        (apart(HOSTNAME), 2, &json!({}), true),
+        (spread, 2, &json!({}), true),
     ] {
         let mut env = placed(json!({ "pod": placement }), HOSTNAME).await;
-        put_node(&env, 2, 2, &json!({ "unschedulable": true }));
+        (0..3).for_each(|node| put_node(&env, node, node, &cordoned));
         put_node(&env, 3, spare_zone, spare);
         env.node(2, |node| node.damaged = true);
         env.run(3).await;
@@ -247,4 +244,82 @@ async fn a_change_of_class_waits_for_a_node_too() {
     env.run(8).await;
     env.assert_holds("node node-1 is cordoned");
     assert!(!env.published("ClaimDeleted"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_toleration_keeps_the_pod_that_needs_it() {
+    let tolerations = json!([{ "key": "dedicated", "operator": "Exists" }]);
+    let spec = json!({ "replicas": 1, "pod": { "tolerations": tolerations } });
+    let mut env = placed(spec, HOSTNAME).await;
+    let taints = json!({ "taints": [{ "key": "dedicated", "effect": "NoSchedule" }] });
+    put_node(&env, 0, 0, &taints);
+    let (live, pods) = (env.object(), env.uids("pods"));
+    env.edit(|spec| spec["pod"] = json!({}));
+    let children = Vec::from_iter(env.api.0.lock().objects.values().cloned());
+    let effects =
+        preview::observed_cluster(Some(&live), &env.object(), Some(&children), (env.ctx.now)());
+    assert_eq!(effects[0].kind, EffectKind::Refused, "{effects:?}");
+    env.run(5).await;
+    env.assert_holds("has a taint");
+    assert_eq!(env.uids("pods"), pods);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_template_that_stays_unschedulable_gives_way_to_the_last_one_that_ran() {
+    for replicas in [1, 3] {
+        let mut env = placed(json!({ "replicas": replicas }), "zone").await;
+        let template = env.template();
+        env.unschedulable.extend(0..replicas);
+        env.edit(|spec| spec["pod"]["priorityClassName"] = json!("typo"));
+        env.run(10).await;
+        let is_pending = |at: &u32| env.api.get(&pod(*at)).unwrap()["status"]["phase"] == "Pending";
+        let pending = (0..replicas).find(is_pending).unwrap();
+        let unschedulable = |env: &TestEnv, since: &str| {
+            env.change(&pod(pending), |pod| {
+                pod["status"]["conditions"] = json!([{
+                    "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
+                    "message": "0/3 nodes are available: 3 Insufficient cpu.", "lastTransitionTime": since,
+                }]);
+            });
+        };
+        unschedulable(&env, &(env.ctx.now)().to_string());
+        env.run(3).await;
+        assert_ne!(env.template(), template);
+        env.unschedulable.clear();
+        unschedulable(&env, LONG_AGO);
+        env.run(15).await;
+        assert_eq!(env.template(), template);
+        assert!(env.is("Stalled") && env.is("Available"));
+        env.assert_holds("3 Insufficient cpu");
+
+        // Another edit does not take the pod down again, but a restart tries once more.
+        let pods = env.uids("pods");
+        env.restart_operator();
+        env.edit(|spec| spec["monitoring"] = json!({ "podMonitor": false }));
+        env.run(10).await;
+        assert!(env.uids("pods") == pods && env.is("Stalled"));
+        env.change(SET, |set| {
+            let annotations = &mut set["spec"]["template"]["metadata"]["annotations"];
+            annotations["kubectl.kubernetes.io/restartedAt"] = json!(LONG_AGO);
+        });
+        env.settle().await;
+        assert_eq!(env.template()["spec"]["priorityClassName"], "typo");
+        let set = env.api.get(SET).unwrap();
+        assert!(set["metadata"]["annotations"]["flowerdb.dev/fallback"].is_null());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_status_keeps_a_rebuild_and_forgets_a_restart() {
+    let mut env = TestEnv::formed(json!({})).await;
+    let group = |env: &TestEnv| env.status().groups.remove(0);
+    env.edit(|spec| spec["image"] = json!("flower:2"));
+    env.settle().await;
+    assert_eq!(
+        (group(&env).lost_member, group(&env).last_rebuild),
+        (None, None)
+    );
+    env.lose_volume(2);
+    env.settle().await;
+    assert!(group(&env).lost_member.is_none() && group(&env).last_rebuild.is_some());
 }

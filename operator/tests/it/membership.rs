@@ -148,14 +148,9 @@ async fn perform(env: &mut TestEnv, act: &Act) {
                 node.broken = node.cluster.is_some();
             }
         }
-        Act::Stop(ordinal) => {
+        Act::Stop(ordinal) | Act::Start(ordinal) => {
             if let Some(node) = env.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
-                node.up = false;
-            }
-        }
-        Act::Start(ordinal) => {
-            if let Some(node) = env.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
-                node.up = true;
+                node.up = matches!(act, Act::Start(_));
             }
         }
         Act::CrashAfterCall => {

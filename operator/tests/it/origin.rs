@@ -297,11 +297,9 @@ async fn a_restore_onto_retained_volumes_stalls_the_cluster() {
         let claims = [env.api.get(&claim(0)).unwrap()];
         let planned =
             preview::observed_cluster(None, &env.object(), Some(&claims), (env.ctx.now)());
-        assert!(
-            planned[0]
-                .message
-                .contains("while the claims data-orders-g0-0 hold data")
-        );
+        let planned = json!(planned).to_string();
+        let expected = "while the claims data-orders-g0-0 hold data";
+        assert!(planned.contains(expected), "{planned}");
         assert!(stall(&env).contains("the volumes already held data"));
         assert!(events(&env, "RestoreIgnored").contains("the volumes already held data"));
 

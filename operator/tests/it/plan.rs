@@ -13,8 +13,11 @@ use flower_api::{
 use flower_operator::{
     conditions::Reason,
     controller::{
-        observe::observed::{AppView, AuthView},
-        plan::{Plan, Step},
+        observe::{
+            observed::{AppView, AuthView},
+            raft_view::RaftView,
+        },
+        plan::{Facts, Plan, Step, withdrawal},
     },
     crd::status::GroupStatus,
 };
@@ -456,6 +459,23 @@ fn withdrawn_for(withdrawn_seconds: Option<u64>) -> Case {
             ..Health::default()
         });
     })
+}
+
+#[test]
+fn a_cancelled_scale_down_ends_the_withdrawal() {
+    for (replicas, expected) in [(3, vec![(4, 45)]), (5, vec![(4, 0)])] {
+        let mut case = withdrawn_for(Some(3));
+        case.cluster.replicas = replicas;
+        let facts = Facts {
+            cluster: &case.cluster,
+            observed: &case.observed,
+            template_hash: "",
+        };
+        let view = RaftView::of(&case.cluster.name, case.cluster.group, &case.observed).unwrap();
+        let due = withdrawal::due(facts, &view);
+        let seconds = Vec::from_iter(due.iter().map(|(at, request)| (*at, request.seconds)));
+        assert_eq!(seconds, expected);
+    }
 }
 
 /// A group of five that shrinks, led by its last member, in which pod 0 has a wrong clock.

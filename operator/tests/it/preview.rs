@@ -71,7 +71,7 @@ fn less_protection_is_reported() {
             vec![DataAtRisk],
         ),
         (json!({ "groups": 3 }), json!({ "groups": 2 }), vec![Move]),
-        (json!({}), json!({ "tls": {} }), vec![Disruption, Restart]),
+        (json!({}), json!({ "tls": {} }), vec![Disruption]),
         (
             json!({ "replicas": 1 }),
             json!({ "replicas": 1, "image": "b" }),

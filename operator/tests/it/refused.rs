@@ -248,7 +248,8 @@ async fn a_refused_label_blocks_nothing_else() {
     silence(&env, &[0], false);
     env.turn();
     let leader = env.leader().expect("another leader");
-    refuse(&env, "/pods/orders-g0-0", "PATCH", 403);
+    // The first request asks a silent pod to reload its certificate.
+    (0..2).for_each(|_| refuse(&env, "/pods/orders-g0-0", "PATCH", 403));
     env.reconcile().await;
     assert_eq!(labelled(&env), [0, leader]);
     let reported = env.status().plan.and_then(|plan| plan.message);

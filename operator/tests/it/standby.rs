@@ -256,10 +256,8 @@ async fn a_standby_follows_the_restored_source_or_is_cut_off() {
         let mut env = following().await;
         env.edit(|spec| spec["restore"]["clusterId"] = json!(is_pinned.then_some("source")));
         env.run(1).await;
-        env.nodes.0.lock().archives = vec![
-            archive("source", None),
-            archive("next", Some("source")),
-        ];
+        env.nodes.0.lock().archives =
+            vec![archive("source", None), archive("next", Some("source"))];
         a_minute_later(&env);
         env.run(2).await;
         assert!(!env.is("Ready"));
@@ -377,7 +375,7 @@ async fn plaintext_backups_of_an_encrypted_archive_cause_warnings_from_the_start
         let effects = json!(preview::cluster(None, &env.object())).to_string();
         env.run(1).await;
         let warnings = [
-            effects.contains("plaintext"),
+            effects.contains("uploads no backups"),
             env.is("BackupsAtRisk"),
             env.published("BackupsUnencrypted"),
         ];

@@ -20,7 +20,7 @@ use crate::workload::Caller;
 /// The test.
 pub const TEST: Test = Test {
     name: "auto-restore",
-    description: "backup.autoRestore holds while the store is down, starts empty, and restores the newest generation after each deletion of the namespace, which the operator does not report as a lost quorum",
+    description: "by default, a cluster with backups holds while the store is down, starts empty, and restores the newest generation after each deletion of the namespace, which the operator does not report as a lost quorum",
     run: |fixture| Box::pin(run(fixture)),
 };
 
@@ -33,7 +33,7 @@ async fn run(mut fixture: Fixture) -> Result<String> {
     let mut previous: Option<String> = None;
     for generation in 0..3 {
         let flower = Flower::new(&fixture, "db");
-        let backup = json!({"store": server.store(&fixture).await?, "autoRestore": true});
+        let backup = json!({"store": server.store(&fixture).await?});
         flower.apply(json!({"backup": backup})).await?;
         if generation == 0 {
             reported(&flower, "Progressing", "SourceUnknown", "cannot be listed").await?;

@@ -50,6 +50,7 @@ pub async fn install_gateway_api(fixture: &Fixture) -> Result<()> {
 /// All three kinds of routes.
 pub fn all_routes() -> Value {
     json!({
+        "allowPlaintext": true,
         "ingress": {"host": "localhost"},
         "httpRoute": {"parentRefs": [{"name": "edge"}], "hostnames": ["localhost"]},
         "loadBalancer": {
@@ -69,7 +70,8 @@ async fn run(fixture: Fixture) -> Result<String> {
     install_gateway_api(&fixture).await?;
     let _proxy = start_proxy(&fixture).await?;
     let (flower, routes) = (Flower::new(&fixture, "db"), all_routes());
-    let spec = json!({"replicas": 3, "expose": {"ingress": routes["ingress"]}});
+    let spec =
+        json!({"replicas": 3, "expose": {"allowPlaintext": true, "ingress": routes["ingress"]}});
     flower.apply_app(&loaded::app("").await?, spec).await?;
     flower.ready().await?;
     let (url, pods) = (

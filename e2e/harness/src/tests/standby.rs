@@ -201,7 +201,9 @@ async fn monitored(standby: &Flower) -> Result<()> {
             };
             let lags = query(format!("flower_standby_lag_seconds{{{labels}}} < 70")).await?;
             ensure!(lags.len() == 2, "{lags:?}");
-            let alerts = query(format!("ALERTS{{{labels}}}")).await?;
+            // All pods share the only node.
+            let others = r#"alertname!="FlowerVotersColocated""#;
+            let alerts = query(format!("ALERTS{{{labels},{others}}}")).await?;
             ensure!(alerts.is_empty(), "{alerts:?}");
             Ok(())
         },

@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use flower_api::{ports, tls::REQUIRED};
+use flower_api::{ports, request::Request, requests, tls::REQUIRED};
 use flower_operator::pki::{
     Identity, Pair,
     authority::{Authority, Policy},
 };
+use flower_operator::{admin::HttpConnect, context::Connect};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
@@ -16,7 +17,7 @@ use super::{
     loaded::{self, Load, ledger},
 };
 use crate::cluster::Fixture;
-use crate::flower::Flower;
+use crate::flower::{Flower, admin_endpoint};
 use crate::paths::{root, target};
 use crate::progress::step;
 use crate::run::run_in;
@@ -39,17 +40,22 @@ pub const ROTATION: Test = Test {
 
 async fn switch(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
-    let load = Load::extended(&flower, 2, json!({}), ledger()).await?;
+    let load = Load::extended(&flower, 2, json!({"disableTls": true}), ledger()).await?;
     let steady = Steady::start(&flower).await?;
     let tls = json!({"allowPlaintextClients": true, "caOverlap": "0s"});
-    flower.change(json!({"tls": tls})).await?;
+    flower
+        .change(json!({"disableTls": null, "tls": tls}))
+        .await?;
     flower.shows("/tls/mode", "Off").await?;
     let on = step("TLS on", flower.ready()).await?["status"]["tls"].take();
     ensure!(on["mode"] == "Require", "the mode is {}", on["mode"]);
-    ensure!(
-        flower.reports().await?.is_empty(),
-        "an admin port accepts plaintext"
-    );
+    let plain = HttpConnect::new()?.connect(&[flower.token("admin").await?], None);
+    for pod in flower.pods().await? {
+        let report = requests::GetReport
+            .send(&*plain, &admin_endpoint(&pod)?, &())
+            .await;
+        ensure!(report.is_err(), "an admin port accepts plaintext");
+    }
     steady.wait_for_calls().await?;
     let rotated = step("new CA", rotate(&flower)).await?;
     steady.wait_for_calls().await?;
@@ -57,7 +63,11 @@ async fn switch(fixture: Fixture) -> Result<String> {
         !rotated.contains(bundle(&on)?),
         "the old CA is still trusted"
     );
-    step("TLS off", change(&flower, json!({"tls": null}))).await?;
+    step(
+        "TLS off",
+        change(&flower, json!({"tls": null, "disableTls": true})),
+    )
+    .await?;
     ensure!(
         flower.wait_leader().await?.1.tls.is_none(),
         "TLS is still on"

@@ -114,6 +114,13 @@ impl Volume {
         self.record_bytes(size).saturating_sub(self.reusable_bytes)
     }
 
+    /// The space that a snapshot takes once a copy has been added, even if the records are small.
+    pub fn snapshot_use(&self, size: CopySize) -> u64 {
+        let present = self.encoded_bytes.unwrap_or(self.stored_bytes);
+        let records = present.saturating_add(self.record_bytes(size));
+        (records / 4).saturating_mul(7).saturating_add(8 * MIB)
+    }
+
     fn record_bytes(&self, size: CopySize) -> u64 {
         match self.encoded_bytes {
             Some(_) => size.dense_bytes,

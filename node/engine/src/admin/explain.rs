@@ -64,7 +64,7 @@ pub fn cell(
     };
     let id = match CellId::new(name, declared, &key.to_string()) {
         Ok(id) => id,
-        Err(why) => return Ok(Err(why)),
+        Err(why) => return Ok(Err(why.into())),
     };
     let (space, at) = id.location(declared, deployment.generation_of(name));
     let stored = view.get(space, &at)?;

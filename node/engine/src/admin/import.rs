@@ -369,7 +369,7 @@ impl Roots {
             let name = &line.derived;
             let declared = deployment.manifest.derived.get(name);
             match declared.filter(|d| d.materialize == Materialize::Always) {
-                Some(declared) => CellId::new(name, declared, line.key.get()),
+                Some(declared) => Ok(CellId::new(name, declared, line.key.get())?),
                 None => Err(format!(
                     "the application does not declare '{name}' with materialize: \"always\""
                 )),

@@ -20,6 +20,7 @@ use super::{
     record,
     types::{self, Errors},
 };
+use crate::error::Misfit;
 
 /// Format of cell records; the first byte after the revision.
 const FORMAT: u8 = 1;
@@ -102,8 +103,8 @@ impl CellId {
     ///
     /// # Errors
     /// A message for the application's author if the key is invalid.
-    pub fn new(name: &str, declared: &Derived, key: &str) -> Result<Self, String> {
-        let wrong = |why: String| format!("{name}: invalid key: {why}");
+    pub fn new(name: &str, declared: &Derived, key: &str) -> Result<Self, Misfit> {
+        let wrong = |why: String| Misfit::Invalid(format!("{name}: invalid key: {why}"));
         let mut object = plain::object(key).map_err(|e| wrong(e.to_string()))?;
         types::normalize_fields(&declared.key, &mut object);
         let mut errors = Errors::default();
@@ -119,7 +120,8 @@ impl CellId {
         }
         let (size, most) = (bytes.len() as u64, limits::KEY_BYTES);
         if size > most {
-            return Err(wrong(format!("it has {size} bytes; the limit is {most}")));
+            let why = format!("{name}: the key has {size} bytes; the limit is {most}");
+            return Err(Misfit::TooLarge(why));
         }
         Ok(Self(bytes.into()))
     }

@@ -19,6 +19,7 @@ use super::{
     text::{self, Tokenizer},
     totals::Totals,
 };
+use crate::error::Misfit;
 use crate::error::ViewError;
 
 /// Items in an indexed list.
@@ -78,7 +79,7 @@ impl<'a> StoredIndex<'a> {
         text::weights(self.tokenizer().unwrap_or(Tokenizer::V1), values, keep)
     }
 
-    fn text_entries(&self, row: &'a Row, id: &str) -> Result<Entries, String> {
+    fn text_entries(&self, row: &'a Row, id: &str) -> Result<Entries, Misfit> {
         let scope = self.key(row, "", None)?;
         let key = |(term, weight): (String, u32)| {
             let mut key = scope.clone();
@@ -98,7 +99,7 @@ impl<'a> StoredIndex<'a> {
     ///
     /// # Errors
     /// A message for the developer if the row exceeds a limit or cannot be indexed.
-    pub fn entries(&self, row: Option<&'a Row>, id: &str) -> Result<Entries, String> {
+    pub fn entries(&self, row: Option<&'a Row>, id: &str) -> Result<Entries, Misfit> {
         let Some(row) = row else {
             return Ok(Entries::default());
         };
@@ -115,11 +116,11 @@ impl<'a> StoredIndex<'a> {
                 vec![self.key(row, id, Some((field, &Value::Null)))?]
             }
             Some((field, items)) if items.len() > MAX_LIST_ITEMS => {
-                return Err(format!(
+                return Err(Misfit::TooLarge(format!(
                     "field '{field}' of {} has {} items; the limit for an indexed list is {MAX_LIST_ITEMS}",
                     self.table,
                     items.len()
-                ));
+                )));
             }
             Some((field, items)) => {
                 let key = |item| self.key(row, id, Some((field, item)));
@@ -134,7 +135,7 @@ impl<'a> StoredIndex<'a> {
     }
 
     /// An entry's key, with `item` in place of the list field that it names.
-    fn key(&self, row: &Row, id: &str, item: Option<(&String, &Value)>) -> Result<Vec<u8>, String> {
+    fn key(&self, row: &Row, id: &str, item: Option<(&String, &Value)>) -> Result<Vec<u8>, Misfit> {
         let Self {
             table, physical, ..
         } = *self;
@@ -145,21 +146,22 @@ impl<'a> StoredIndex<'a> {
                 _ => self.value(row, field),
             };
             if !codec::push(&mut key, value) {
-                return Err(format!("field '{field}' of {table} cannot be indexed"));
+                let why = format!("field '{field}' of {table} cannot be indexed");
+                return Err(Misfit::Invalid(why));
             }
         }
         key.extend_from_slice(id.as_bytes());
         self.check_size(key)
     }
 
-    fn check_size(&self, key: Vec<u8>) -> Result<Vec<u8>, String> {
+    fn check_size(&self, key: Vec<u8>) -> Result<Vec<u8>, Misfit> {
         let (table, physical) = (self.table, self.physical);
         let (bytes, most) = (record::counted_bytes(&key, physical), limits::KEY_BYTES);
         if bytes > most {
-            return Err(format!(
+            return Err(Misfit::TooLarge(format!(
                 "the index on {} of table {table} would need a key of {bytes} bytes; the limit is {most}",
                 self.declared.on.join(", ")
-            ));
+            )));
         }
         Ok(key)
     }

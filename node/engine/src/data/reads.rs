@@ -36,6 +36,15 @@ impl Window {
             && (space != Space::Data || key.ends_with(ROW_TAIL))
     }
 
+    /// Those of these sorted keys that lie between its ends.
+    pub fn span<'k>(&self, keys: &'k [(Space, Bytes)]) -> &'k [(Space, Bytes)] {
+        let start = (self.space, &self.from);
+        let rest = &keys[keys.partition_point(|(space, key)| (*space, key) < start)..];
+        &rest[..rest.partition_point(|(space, key)| {
+            *space == self.space && self.to.as_ref().is_none_or(|to| key < to)
+        })]
+    }
+
     /// Whether it can hold no key. Merging with such a window would shorten another.
     pub(crate) fn is_empty(&self) -> bool {
         self.to.as_ref().is_some_and(|to| *to <= self.from)
@@ -121,11 +130,7 @@ impl ReadSet {
         }
         let written = |record| keys.binary_search(record).is_ok();
         let written_in = |window: &Window| {
-            let start = (window.space, &window.from);
-            let rest = &keys[keys.partition_point(|(space, key)| (*space, key) < start)..];
-            rest.iter()
-                .take_while(|(space, key)| *space == window.space && !window.ends_before(key))
-                .any(|(space, key)| window.covers(*space, key))
+            (window.span(keys).iter()).any(|(space, key)| window.covers(*space, key))
         };
         self.records.iter().any(written) || self.windows.iter().any(written_in)
     }

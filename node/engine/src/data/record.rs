@@ -20,6 +20,7 @@ use super::{
     range::ROW_TAIL,
     types::{self, Errors},
 };
+use crate::error::Misfit;
 
 /// A row: its fields without the id.
 pub(crate) type Row = Map<String, Value>;
@@ -219,8 +220,12 @@ fn same_value(one: &Value, other: &Value) -> bool {
 ///
 /// # Errors
 /// If it is not an object or contains an unpaired surrogate.
-pub(crate) fn parse(name: &str, json: &str) -> Result<Row, String> {
+pub(crate) fn parse(name: &str, json: &str) -> Result<Row, Misfit> {
     plain::object(json).map_err(|error| {
+        if error.to_string().starts_with("recursion limit") {
+            let why = format!("a row of {name} is nested too deeply; the limit is 126 levels");
+            return Misfit::TooLarge(why);
+        }
         let why = match unpaired_surrogate_field(json) {
             Some(field) => format!(
                 "field '{field}' contains an unpaired surrogate, probably because a string was cut \
@@ -228,7 +233,7 @@ pub(crate) fn parse(name: &str, json: &str) -> Result<Row, String> {
             ),
             None => error.to_string(),
         };
-        format!("a row of {name} cannot be stored: {why}")
+        Misfit::Invalid(format!("a row of {name} cannot be stored: {why}"))
     })
 }
 

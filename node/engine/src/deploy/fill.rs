@@ -28,6 +28,12 @@ pub(crate) enum FillError {
     Storage(#[from] ViewError),
 }
 
+impl From<crate::error::Misfit> for FillError {
+    fn from(why: crate::error::Misfit) -> Self {
+        Self::Misfit(why.into())
+    }
+}
+
 impl From<String> for FillError {
     fn from(why: String) -> Self {
         Self::Misfit(why)

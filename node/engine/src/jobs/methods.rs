@@ -48,6 +48,9 @@ impl Transaction {
         };
         match call() {
             Err(DbError::Wrong(why)) => invalid(format!("{name}.{method}: {why}")),
+            Err(DbError::TooLarge(why)) => {
+                Err(DbError::TooLarge(format!("{name}.{method}: {why}")))
+            }
             result => Ok(result?.to_string()),
         }
     }
@@ -169,10 +172,8 @@ impl Store<'_> {
             types::check(ty, payload, "", &mut errors);
         }
         if depth(payload) > MAX_PAYLOAD_DEPTH {
-            errors.add(
-                "",
-                format!("it is nested more than {MAX_PAYLOAD_DEPTH} levels deep"),
-            );
+            let why = format!("the payload is nested more than {MAX_PAYLOAD_DEPTH} levels deep");
+            return Err(DbError::TooLarge(why));
         }
         match errors.0.is_empty() {
             true => Ok(()),
@@ -199,6 +200,10 @@ fn depth(value: &Value) -> usize {
 fn key(value: &Value) -> Result<&str> {
     match value.as_str() {
         Some(key) if (1..=MAX_KEY_BYTES).contains(&key.len()) => Ok(key),
+        Some(key) if !key.is_empty() => Err(DbError::TooLarge(format!(
+            "the key has {} bytes; the limit is {MAX_KEY_BYTES} bytes",
+            key.len()
+        ))),
         _ => invalid(format!(
             "the key must be a string of 1 to {MAX_KEY_BYTES} bytes"
         )),

@@ -35,6 +35,8 @@ pub(super) const UNIQUE_ERROR: &str = "UniqueError";
 pub(super) const RESTRICT_ERROR: &str = "RestrictError";
 /// The name of the error that a write throws if it changes, or refers to, a row that does not exist.
 pub(super) const MISSING_ERROR: &str = "MissingRowError";
+/// The name of the error for a key, an index entry or a nesting beyond its fixed limit.
+pub(super) const TOO_LARGE_ERROR: &str = "TooLargeError";
 
 fn kind_name(kind: FunctionKind) -> &'static str {
     match kind {
@@ -331,6 +333,9 @@ fn error(name: &str, json: &str, bad_cursor: bool) -> Failure {
     }
     if thrown.name == MISSING_ERROR {
         return problem::missing_row(thrown.message).into();
+    }
+    if thrown.name == TOO_LARGE_ERROR {
+        return problem::value_too_large(thrown.message).into();
     }
     if let Some(over) = derived_limit(&thrown) {
         return over.into();

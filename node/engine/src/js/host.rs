@@ -7,7 +7,7 @@ use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, Value, object::P
 
 use super::{
     callee,
-    calls::{MISSING_ERROR, RESTRICT_ERROR, UNIQUE_ERROR},
+    calls::{MISSING_ERROR, RESTRICT_ERROR, TOO_LARGE_ERROR, UNIQUE_ERROR},
     meter::Meter,
     row::Row,
 };
@@ -66,6 +66,7 @@ pub(super) fn with<T>(
         DbError::Duplicate(why) => named_error(ctx, UNIQUE_ERROR, &why).unwrap_or_else(|e| e),
         DbError::Referenced(why) => named_error(ctx, RESTRICT_ERROR, &why).unwrap_or_else(|e| e),
         DbError::Missing(why) => named_error(ctx, MISSING_ERROR, &why).unwrap_or_else(|e| e),
+        DbError::TooLarge(why) => named_error(ctx, TOO_LARGE_ERROR, &why).unwrap_or_else(|e| e),
         DbError::BadCursor => Exception::throw_range(ctx, BAD_CURSOR),
         DbError::Stop(failure) => Exception::throw_internal(ctx, &failure.to_string()),
     })

@@ -543,6 +543,7 @@ fn unbuilt(error: DbError) -> CallError {
         DbError::Wrong(why)
         | DbError::Duplicate(why)
         | DbError::Referenced(why)
+        | DbError::TooLarge(why)
         | DbError::Missing(why) => why,
         DbError::BadCursor => BAD_CURSOR.to_owned(),
     };

@@ -4,7 +4,7 @@ use flower_api::backup::{Store, hold::JobHold};
 use serde::{Deserialize, Serialize};
 
 use super::command::Execution;
-use crate::{PatchBuilder, Space, View, ViewError, data::key::meta};
+use crate::{PatchBuilder, Space, View, ViewError, data::key::meta, jobs::decode_hold};
 
 /// What a restored or forked group has yet to settle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,11 +43,6 @@ impl Pending {
 pub fn job_hold(group: &dyn View) -> Result<Option<JobHold>, ViewError> {
     let record = group.get(Space::Meta, meta::JOBS_HELD)?;
     Ok(record.as_deref().map(decode_hold))
-}
-
-/// A reason that this release does not know holds the jobs too.
-pub fn decode_hold(record: &[u8]) -> JobHold {
-    serde_json::from_slice(record).unwrap_or(JobHold::SourceRuns)
 }
 
 /// Adds the record of a hold to a patch.

@@ -22,7 +22,7 @@ impl Transaction {
         let kind = deployment.manifest.files.get(table);
         let kind = kind.ok_or_else(|| format!("{table} is not a kind of file"))?;
         let invalid = |why: String| refusal(problem::invalid_args(why));
-        let mut row = record::parse(table, json).map_err(invalid)?;
+        let mut row = record::parse(table, json).map_err(|why| invalid(String::from(why)))?;
         let (size, mut limit) = (size_of_file(&row), kind.max_bytes);
         if size > limit {
             let detail = format!("a file in {table} must not exceed {limit} bytes");

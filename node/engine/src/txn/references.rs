@@ -213,7 +213,7 @@ impl Transaction {
     ) -> Result<()> {
         self.write_dependents(deployment, dependents)
             .map_err(|error| match error {
-                DbError::Wrong(why) | DbError::Duplicate(why) => {
+                DbError::Wrong(why) | DbError::Duplicate(why) | DbError::TooLarge(why) => {
                     let why = format!("an onDelete rule cannot be applied: {why}");
                     CallError::Refused(problem::internal(why)).into()
                 }

@@ -24,7 +24,7 @@ use crate::{
         view::{PatchBuilder, View},
     },
     deploy::{Deployment, is_injected},
-    error::{CallError, ViewError},
+    error::{CallError, Misfit, ViewError},
     limits::{Cost, Deadline, Limits, Stamp, setting},
     problem,
 };
@@ -42,6 +42,8 @@ pub(crate) enum DbError {
     Referenced(String),
     /// A write changes, or refers to, a row that does not exist. The handler may catch this.
     Missing(String),
+    /// A value exceeds a fixed limit. The handler may catch this.
+    TooLarge(String),
     /// The client's paging cursor is invalid for this range.
     BadCursor,
 }
@@ -55,6 +57,15 @@ impl From<ViewError> for DbError {
 impl From<CallError> for DbError {
     fn from(error: CallError) -> Self {
         Self::Stop(Box::new(error))
+    }
+}
+
+impl From<Misfit> for DbError {
+    fn from(misfit: Misfit) -> Self {
+        match misfit {
+            Misfit::TooLarge(why) => Self::TooLarge(why),
+            Misfit::Invalid(why) => Self::Wrong(why),
+        }
     }
 }
 

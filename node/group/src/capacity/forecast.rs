@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flower_api::{capacity::Forecast, report::Disk};
 
-use super::history::Window;
+use super::history::{History, Window};
 
 /// Bounds on disk bytes per encoded byte. The measured ratio is too low while freed pages are
 /// reused, and too high when something else writes to the volume.
@@ -14,8 +14,23 @@ const DAY_SECONDS: f64 = 86_400.0;
 /// A volume that lasts longer than this is not filling up.
 const HORIZON_SECONDS: f64 = 3_650.0 * DAY_SECONDS;
 
+/// Growth must have gone on in the last `1 / RECENT_PART` of the time that is said to be left.
+const RECENT_PART: u64 = 6;
+
+/// The forecast from all of the history, unless the growth has slowed since, as after a backfill.
+pub(super) fn of(history: &History, disk: &Disk, retention: Duration) -> Option<Forecast> {
+    let whole = project(&history.window()?, disk, retention)?;
+    let recent = whole.seconds_until_full.and_then(|seconds| {
+        let window = history.latest(Duration::from_secs(seconds / RECENT_PART))?;
+        project(&window, disk, retention)
+    });
+    let time_left = |forecast: &Forecast| forecast.seconds_until_full.unwrap_or(u64::MAX);
+    let later = recent.filter(|recent| time_left(recent) > time_left(&whole));
+    Some(later.unwrap_or(whole))
+}
+
 /// Projects the window's growth; `None` if the volume's size is unknown.
-pub(super) fn project(window: &Window, disk: &Disk, retention: Duration) -> Option<Forecast> {
+fn project(window: &Window, disk: &Disk, retention: Duration) -> Option<Forecast> {
     let stored = window.rate(|sample| sample.stored_bytes);
     let receipts = window.rate(|sample| sample.receipt_bytes);
     let (rows, receipts) = (stored - receipts, receipts.max(0.0));
@@ -48,6 +63,29 @@ mod tests {
     use super::*;
     use crate::capacity::history::Sample;
     use flower_runtime::env::Mono;
+
+    #[test]
+    fn growth_that_has_ended_predicts_no_full_volume() {
+        let disk = Disk {
+            capacity_bytes: 10_000,
+            free_bytes: 2_000,
+            reserve_bytes: 0,
+        };
+        let mut history = History::default();
+        let forecasts = Vec::from_iter((0..=700).map(|second: u64| {
+            let bytes = 100 * second.clamp(540, 600);
+            history.push(Sample {
+                at: Mono(Duration::from_secs(second)),
+                used_bytes: bytes,
+                stored_bytes: bytes,
+                encoded_bytes: bytes,
+                ..Sample::default()
+            });
+            of(&history, &disk, Duration::ZERO).and_then(|it| it.seconds_until_full)
+        }));
+        assert!(forecasts[600].is_some_and(|seconds| seconds <= 100));
+        assert_eq!(forecasts[630..], [None; 71]);
+    }
 
     #[test]
     fn the_forecast_matches_a_workload_played_to_the_end() {

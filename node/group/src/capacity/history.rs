@@ -69,6 +69,14 @@ impl History {
         self.latest = sample;
     }
 
+    /// The shortest window that covers the last `period`.
+    pub(super) fn latest(&self, period: Duration) -> Option<Window> {
+        let last = self.latest;
+        let is_old = |sample: &&Sample| last.at - sample.at >= period.max(MIN_WINDOW);
+        let first = *self.samples.iter().rfind(is_old)?;
+        Some(Window { first, last })
+    }
+
     pub(super) fn window(&self) -> Option<Window> {
         let window = Window {
             first: *self.samples.front()?,

@@ -7,6 +7,7 @@ pub mod canonical;
 mod evaluate;
 mod pace;
 mod personal;
+mod rests;
 
 use std::{
     sync::{
@@ -50,6 +51,7 @@ pub use canonical::is_canonical;
 use evaluate::Evaluation;
 use pace::Pace;
 use personal::PersonalQueries;
+use rests::{Rest, Rests};
 
 /// Evaluates and caches queries. Cheap to clone.
 #[derive(Clone)]
@@ -62,6 +64,9 @@ struct Inner {
     registry: Mutex<QueryRegistry>,
     active: Mutex<ActiveCache>,
     pace: Mutex<Pace>,
+    rests: Mutex<Rests>,
+    /// Notified when a watch begins to wait for a rest.
+    resting: tokio::sync::Notify,
     personal: PersonalQueries,
     /// The last stamp, whose seed is reused until the revision changes.
     stamp: Mutex<Option<Stamp>>,
@@ -87,6 +92,8 @@ impl Queries {
             registry: Mutex::new(QueryRegistry::new(cache_bytes, hub)),
             active: Mutex::default(),
             pace: Mutex::new(Pace::default()),
+            rests: Mutex::default(),
+            resting: tokio::sync::Notify::new(),
             personal: PersonalQueries::default(),
             stamp: Mutex::default(),
             evaluations: AtomicU64::new(0),
@@ -335,6 +342,35 @@ impl Queries {
         }
     }
 
+    fn rests(&self) -> MutexGuard<'_, Rests> {
+        let readers = (self.0.workers.count() as u32).saturating_sub(1);
+        let mut rests = self.0.rests.lock();
+        rests.advance(self.0.env.clock.mono(), readers);
+        rests
+    }
+
+    /// The rests that these watched queries must take before they run again.
+    pub(crate) fn rests_of(&self, keys: Vec<Key>) -> Vec<Arc<Rest>> {
+        let shared = Vec::from_iter(keys.iter().filter_map(|key| self.shared_key(key)));
+        let mut rests = self.rests();
+        let found = Vec::from_iter(keys.iter().chain(&shared).filter_map(|key| rests.rest(key)));
+        if !found.is_empty() {
+            self.0.resting.notify_one();
+        }
+        found
+    }
+
+    /// Ends the rests on time. Never returns.
+    pub(crate) async fn end_rests(&self) {
+        loop {
+            let next = self.rests().next();
+            match next {
+                Some(at) => drop(self.0.env.until(at, self.0.resting.notified()).await),
+                None => self.0.resting.notified().await,
+            }
+        }
+    }
+
     /// Processes all applied writes, and wakes the watches that they invalidate.
     pub fn catch_up(&self) {
         let now_ms = self.0.env.clock.mono().ms();
@@ -348,7 +384,7 @@ impl Queries {
     /// Returns the time until the next rerun.
     pub fn tick(&self) -> Option<Duration> {
         let (now, mut registry) = (self.now_ms(), self.registry());
-        registry.tick(now, self.0.workers.count() as u32);
+        registry.tick(now);
         let next_ms = registry.hub.next_rerun_ms()?;
         Some(Duration::from_millis(next_ms.saturating_sub(now.1)))
     }

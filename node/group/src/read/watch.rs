@@ -10,6 +10,7 @@ mod outbox;
 mod patches;
 mod release;
 mod session;
+mod turns;
 
 use std::{
     collections::BTreeMap,
@@ -112,6 +113,7 @@ struct Inner {
     numbered: AtomicU32,
     /// Wakes the task that follows applied entries, which sleeps while there are no watches.
     opened: Notify,
+    turns: turns::Turns,
 }
 
 /// Counts as a proxied watch until it is dropped.
@@ -178,14 +180,31 @@ impl Watches {
             steps: AtomicU64::new(0),
             numbered: AtomicU32::new(0),
             opened: Notify::new(),
+            turns: turns::Turns::new(),
         }));
         let follower = watches.clone();
         env.tasks
-            .spawn("watch hub", async move { follower.follow().await });
+            .spawn("watch hub", async move { follower.run().await });
+        let renewer = watches.clone();
+        env.tasks.spawn("watch turns", async move {
+            tokio::select! {
+                biased;
+                () = renewer.0.env.tasks.stopping() => Ok(()),
+                () = renewer.0.turns.renew() => Ok(()),
+            }
+        });
         watches
     }
 
-    async fn follow(self) -> Result<(), Fatal> {
+    async fn run(self) -> Result<(), Fatal> {
+        tokio::select! {
+            biased;
+            ended = self.follow() => ended,
+            () = self.0.queries.end_rests() => Ok(()),
+        }
+    }
+
+    async fn follow(&self) -> Result<(), Fatal> {
         let inner = &self.0;
         let mut applied = inner.consensus.applied();
         // Kept across iterations, or a steady stream of applied entries would starve the tick.

@@ -5,10 +5,7 @@
 //! repeated afterwards. Long scans would be repeated too often, so they keep their worker instead,
 //! and take turns for the workers that the other calls can spare.
 
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use flower_runtime::env::{Fatal, Mono, ThreadId, ThreadLocal};
 use flower_store::{PendingRead, Scheduler};
@@ -212,11 +209,6 @@ impl Scheduler for WorkerScheduler {
 
     fn add_wait(&self, time: Duration) {
         self.update(|waits, _| waits.waited += time);
-    }
-
-    fn set_reading(&self, is_reading: bool) {
-        let state = &self.workers.0.states[self.worker];
-        state.is_reading.store(is_reading, Ordering::Relaxed);
     }
 }
 

@@ -60,8 +60,8 @@ pub(super) struct WorkerState {
     pub unload: Mutex<Option<Unload>>,
     /// Whether the worker is loading a bundle, and when that last changed.
     pub loading: Mutex<(bool, Mono)>,
-    /// Whether it is in a read that may be waiting, and does not count as a wait until it ends.
-    pub is_reading: AtomicBool,
+    /// Its thread's CPU time shortly before the running call, and when that was read.
+    pub cpu_time: Mutex<Option<(Duration, Mono)>>,
 }
 
 impl WorkerState {
@@ -123,6 +123,11 @@ pub struct Call<'a> {
 }
 
 impl Isolates {
+    /// The time that a call has taken since `started`, without loading its bundle.
+    pub(crate) fn run_time(&self, started: Mono) -> Duration {
+        self.clock.mono() - started.max(self.state.loading.lock().1)
+    }
+
     pub(super) fn new(
         limits: Limits,
         state: Arc<WorkerState>,

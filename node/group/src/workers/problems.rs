@@ -56,8 +56,8 @@ pub(crate) fn no_worker() -> Problem {
 
 /// The call's deadline passed while it waited for the disk.
 pub(super) fn disk_too_slow() -> Problem {
-    let detail = "timed out waiting for the disk; nothing was applied. Retry, read fewer rows, or \
-                  give the node more memory or a faster volume";
+    let detail = "timed out waiting for the disk or a CPU; nothing was applied. Retry, read fewer \
+                  rows, or give the node more memory, a faster volume or more CPU";
     errors::TIMEOUT.problem(detail).retryable()
 }
 

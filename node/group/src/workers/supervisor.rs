@@ -33,6 +33,8 @@ const WAITING_CHECK: Duration = Duration::from_millis(10);
 /// How often the disk is checked while an interrupted call goes on. The call then has two such
 /// intervals to stop.
 const EXCUSE_CHECK: Duration = Duration::from_secs(1);
+/// A worker reads its CPU time at most this often, so a call is charged for at most this much more.
+const CPU_SAMPLE: Duration = Duration::from_millis(10);
 /// How long a bundle that got a thread stuck is limited to one worker.
 const PENALTY: Duration = Duration::from_secs(300);
 
@@ -136,7 +138,6 @@ impl Workers {
     ) -> Option<Mono> {
         let call = pool.workers[worker].running.as_mut()?;
         let times = |factor| self.0.limits.wall_ms.saturating_mul(factor);
-        let is_reading = self.0.states[worker].is_reading.load(Ordering::Relaxed);
         let Some((at, problem)) = &call.interrupted else {
             let (loading, since) = *self.0.states[worker].loading.lock();
             let (ms, passed) = match loading && times(LOAD_FACTOR) > call.wall.ms {
@@ -144,7 +145,10 @@ impl Workers {
                 false => (call.wall.ms, call.wall.passed),
             };
             let without_waits = call.started.max(since) + Duration::from_millis(ms);
-            let with_waits = without_waits + call.waits.total(now);
+            // The kernel can make a thread sleep anywhere, also in reads that should not wait.
+            let used = (now >= without_waits).then(|| self.cpu_time_of_call(worker));
+            let slept = (used.flatten()).map(|used| (now - call.started).saturating_sub(used));
+            let with_waits = without_waits + call.waits.total(now).max(slept.unwrap_or_default());
             let due = (call.wall.disk_until).map_or(without_waits, |until| {
                 until.clamp(without_waits, with_waits)
             });
@@ -157,10 +161,7 @@ impl Workers {
                     false => next,
                 });
             }
-            if is_reading && call.wall.disk_until.is_some_and(|until| now < until) {
-                return Some(now + WAITING_CHECK);
-            }
-            let has_waited = call.wall.disk_until.is_some() && (now < with_waits || is_reading);
+            let has_waited = call.wall.disk_until.is_some() && now < with_waits;
             let problem = match has_waited || call.waits.is_stalled(now) {
                 true => disk_too_slow(),
                 false => passed(ms),
@@ -188,12 +189,33 @@ impl Workers {
         if now < stuck {
             return Some(stuck.min(now + EXCUSE_CHECK));
         }
+        let grace = Duration::from_millis(times(GRACE_FACTOR));
+        if (self.cpu_time_of_call(worker)).is_some_and(|used| used < grace) {
+            return Some(now + EXCUSE_CHECK);
+        }
         self.abandon(pool, worker, now);
         None
     }
 
+    /// The CPU time that a worker's running call has used, if the system tells.
+    fn cpu_time_of_call(&self, worker: usize) -> Option<Duration> {
+        let (before, _) = (*self.0.states[worker].cpu_time.lock())?;
+        let total = self.0.env.lanes.cpu_time(ThreadId::Worker(worker as u32))?;
+        Some(total.saturating_sub(before))
+    }
+
+    /// Precedes a call. Reading the CPU time is a system call, so a recent value will do.
+    fn sample_cpu_time(&self, worker: usize, now: Mono) {
+        let sample = &mut *self.0.states[worker].cpu_time.lock();
+        if sample.is_none_or(|(_, at)| now - at >= CPU_SAMPLE) {
+            let total = self.0.env.lanes.cpu_time(ThreadId::Worker(worker as u32));
+            *sample = total.map(|total| (total, now));
+        }
+    }
+
     fn abandon(&self, pool: &mut Pool, worker: usize, now: Mono) {
         let bundle = self.0.states[worker].bundle.lock().take();
+        *self.0.states[worker].cpu_time.lock() = None;
         error!(
             worker,
             ?bundle,
@@ -229,6 +251,7 @@ impl Workers {
             let Some((mut work, deadline, _)) = started else {
                 return;
             };
+            self.sample_cpu_time(worker, now);
             state.apply_unload(local);
             let isolates = local.get_or_insert_with(|| {
                 Isolates::new(

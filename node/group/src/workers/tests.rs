@@ -4,7 +4,7 @@ use std::{sync::mpsc, time::Duration};
 
 use flower_api::Revision;
 use flower_engine::{data::view::MemoryView, deploy::plan_deployment};
-use flower_runtime::env::{Clock, Fut, RealClock, ThreadId};
+use flower_runtime::env::{Clock, Fut, Job, RealClock, ThreadGone, ThreadId, Threads};
 use flower_store::{Scheduler, SimDisk};
 use tokio::sync::watch;
 
@@ -53,12 +53,33 @@ impl Clock for SkippingClock {
     }
 }
 
+/// Real threads that do not tell their CPU time, so that skipped time counts as work.
+struct Untimed(Arc<dyn Threads>);
+
+impl Threads for Untimed {
+    fn submit(&self, thread: ThreadId, job: Job) -> Result<(), ThreadGone> {
+        self.0.submit(thread, job)
+    }
+    fn retire(&self, thread: ThreadId) {
+        self.0.retire(thread);
+    }
+    fn replace(&self, stuck: ThreadId) {
+        self.0.replace(stuck);
+    }
+    fn abandoned(&self) -> usize {
+        self.0.abandoned()
+    }
+}
+
 fn workers(count: u32, queue: usize) -> (Workers, Env, SkippingClock) {
+    let mut env = Env::real(Arc::new(SimDisk::new(1))).unwrap();
+    env.lanes = Arc::new(Untimed(env.lanes));
+    workers_in(env, count, queue)
+}
+
+fn workers_in(mut env: Env, count: u32, queue: usize) -> (Workers, Env, SkippingClock) {
     let clock = SkippingClock::default();
-    let env = Env {
-        clock: Arc::new(clock.clone()),
-        ..Env::real(Arc::new(SimDisk::new(1))).unwrap()
-    };
+    env.clock = Arc::new(clock.clone());
     let limits = Limits {
         wall_ms: LIMIT.as_millis() as u64,
         ..Limits::default()
@@ -342,4 +363,22 @@ async fn waits_for_the_disk_count_toward_the_deadline_but_not_the_time_limit() {
     assert_eq!((&late.code[..], late.retryable), ("timeout", true));
     assert!(late.detail.contains("waiting for the disk"), "{late}");
     assert_eq!(run(3 * LIMIT, LIMIT).await.unwrap_err().code, "budget");
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_that_sleeps_is_neither_over_its_budget_nor_stuck() {
+    let (workers, env, clock) = workers_in(Env::real(Arc::new(SimDisk::new(1))).unwrap(), 2, 8);
+    let (call, release) = start_unresponsive(&workers, &env, None).await;
+    clock.spend(50 * LIMIT);
+    drop(release);
+    assert_eq!(call.await.unwrap(), Ok(()));
+
+    let (call, _release) = start_unresponsive(&workers, &env, None).await;
+    while !call.is_finished() {
+        clock.spend(200 * LIMIT);
+    }
+    assert_eq!(call.await.unwrap().unwrap_err().code, "timeout");
+    (0..3).for_each(|_| clock.spend(200 * LIMIT));
+    assert_eq!(workers.stuck(), 0);
 }

@@ -40,6 +40,8 @@ impl Pause {
 pub(super) struct FileGauge {
     pub signs: FileSigns,
     quick: Streak,
+    /// The age of its oldest unfinished operation, in whole seconds.
+    pub oldest: Streak,
 }
 
 impl FileGauge {
@@ -53,6 +55,7 @@ impl FileGauge {
                 busy: 0,
             },
             quick: Streak::default(),
+            oldest: Streak::default(),
         };
         let both = |file| [gauge(file, Access::Read), gauge(file, Access::Write)];
         let files = [FileName::Log, FileName::Journal, FileName::State];

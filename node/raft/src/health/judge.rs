@@ -39,6 +39,10 @@ const BALANCER_DELAY: u64 = 5;
 const QUORUM_WAIT: u64 = 7;
 /// How long calls wait for the group on a member that is known to be no help.
 const SHORT_WAIT: Duration = Duration::from_secs(1);
+/// A disk is slow from this time for a flush on.
+const SLOW_FLUSH: Duration = Duration::from_millis(250);
+/// The operations of equal disks differ by less than this factor.
+const SLOWER_FACTOR: u32 = 4;
 const NO_QUORUM: &str = "no contact with a quorum";
 
 /// The reads or the writes of one file.
@@ -87,6 +91,8 @@ pub(super) struct Signs {
     pub withdrawal: Option<(WithdrawalReason, u64)>,
     /// The least that the other voters have had of late; `None` without an answer.
     pub best_peer: Option<Trouble>,
+    /// The same, without those whose disks are as slow as this member's.
+    pub best_faster_peer: Option<Trouble>,
     /// Whether the other voters that can vote are a majority.
     pub others_can_elect: bool,
 }
@@ -119,20 +125,30 @@ pub(super) fn is_healthier(trouble: u64, stall: u64) -> bool {
     trouble.saturating_mul(2) < stall
 }
 
+/// Whether a member whose log takes `flush_time` would do no better than one whose disk takes `own`.
+/// How long each has been stalled is then a matter of chance.
+pub(super) fn is_as_slow(flush_time: Duration, own: Duration) -> bool {
+    flush_time >= SLOW_FLUSH && flush_time * SLOWER_FACTOR >= own
+}
+
 pub(super) fn judge(signs: &Signs) -> Verdict {
     let (stall, lag) = (longest_stall(signs), signs.lag.as_secs());
     let seconds = stall.seconds;
+    let best = match stall.kind {
+        FaultKind::DiskStalled => signs.best_faster_peer,
+        _ => signs.best_peer,
+    };
     let stall = (seconds >= FAULT).then_some(stall);
-    let peer = |trouble: fn(Trouble) -> u64| signs.best_peer.map_or(u64::MAX, trouble);
-    let is_behind_peer = |seconds| is_healthier(peer(|it| it.serving), seconds);
+    let is_behind =
+        |peer: Option<Trouble>, seconds| peer.is_some_and(|it| is_healthier(it.serving, seconds));
     // A leader without a successor still confirms reads.
-    let has_successor =
-        is_healthier(peer(|it| it.leading), seconds) && (signs.others_can_elect || !is_mute(signs));
+    let has_successor = best.is_some_and(|it| is_healthier(it.leading, seconds))
+        && (signs.others_can_elect || !is_mute(signs));
     let hands_over = signs.leads && stall.is_some() && has_successor;
     // The clients that still reach an unreachable leader are well served.
     let unfit = (stall.as_ref())
-        .filter(|stall| is_behind_peer(seconds) && stall.kind != FaultKind::Unreachable);
-    let is_left_behind = !signs.leads && lag >= LONG_LAG && is_behind_peer(lag);
+        .filter(|stall| is_behind(best, seconds) && stall.kind != FaultKind::Unreachable);
+    let is_left_behind = !signs.leads && lag >= LONG_LAG && is_behind(signs.best_peer, lag);
     let isolation = isolation(signs).filter(|_| !is_reverted(Fix::IsolatedMemberReleases));
     let is_silent = isolation.is_some() && signs.silence >= FAULT;
     let behind = why_behind(signs);

@@ -7,6 +7,7 @@ use futures::future::join_all;
 
 use super::Trouble;
 use crate::{
+    links::Stream,
     local::LocalRaft,
     status::contact,
     types::{decode, encode},
@@ -61,8 +62,16 @@ pub(super) async fn probe_leader(local: &LocalRaft) {
     }
 }
 
-/// The trouble of each other voter that answers.
-pub(super) async fn ask_voters(local: &LocalRaft) -> Vec<(MemberId, Trouble)> {
+/// What another voter says of itself.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Answer {
+    pub trouble: Trouble,
+    /// Zero if it does not tell.
+    pub flush_time: Duration,
+}
+
+/// The answer of each other voter that gives one.
+pub(super) async fn ask_voters(local: &LocalRaft) -> Vec<(MemberId, Answer)> {
     let metrics = local.metrics();
     let members = &metrics.membership_config;
     let answer_of = async |id: u64| {
@@ -76,14 +85,25 @@ pub(super) async fn ask_voters(local: &LocalRaft) -> Vec<(MemberId, Trouble)> {
 }
 
 /// It takes a new connection, since old ones may outlive a fault.
-async fn ask(local: &LocalRaft, member: MemberId, address: &str) -> Option<Trouble> {
+async fn ask(local: &LocalRaft, member: MemberId, address: &str) -> Option<Answer> {
     let connected = local.links.handshake(member, address, Purpose::Control);
     let (mut stream, _) = connected.await?.ok()?;
-    let question = encode(&PeerRequest::Trouble);
-    write_frame(&mut stream, 0, &question).await.ok()?;
-    let (_, body) = read_frame(&mut stream, SMALL_FRAME).await.ok()??;
-    match decode(&body).ok()? {
-        PeerResponse::Trouble(trouble) => trouble,
-        _ => None,
-    }
+    let PeerResponse::Trouble(Some(trouble)) = exchange(&mut stream, PeerRequest::Trouble).await?
+    else {
+        return None;
+    };
+    let flush_time = match exchange(&mut stream, PeerRequest::FlushTime).await {
+        Some(PeerResponse::FlushTime(time)) => time,
+        _ => Duration::ZERO,
+    };
+    Some(Answer {
+        trouble,
+        flush_time,
+    })
+}
+
+async fn exchange(stream: &mut Stream, question: PeerRequest) -> Option<PeerResponse> {
+    write_frame(stream, 0, &encode(&question)).await.ok()?;
+    let (_, body) = read_frame(stream, SMALL_FRAME).await.ok()??;
+    decode(&body).ok()
 }

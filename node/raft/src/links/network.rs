@@ -20,7 +20,8 @@ use super::{CallError, Links};
 
 use crate::{
     links::transfer::{self, Outgoing},
-    storage::state::SnapshotBody,
+    storage::votes,
+    storage::{log::FlushedLog, state::SnapshotBody},
     types::{LogId, Peer, Types, Vote, WireVote, log_id, position, record},
     wire::{
         Append, AppendOutcome, PeerRequest, PeerResponse, Purpose, TransferRefusal,
@@ -28,7 +29,7 @@ use crate::{
     },
 };
 
-/// Timeout for an append, plus its transit time. It allows for a slow follower disk, because
+/// Timeout for an append, plus its transit time and a few of this member's flushes. It allows for a slow follower disk, because
 /// openraft discards a late response and resends the same entries.
 const APPEND_LIMIT: Duration = Duration::from_secs(3);
 /// Timeout for a heartbeat, in heartbeat intervals. A late response still renews the lease, so a
@@ -48,6 +49,7 @@ type Rpc<T> = Result<T, RPCError<Types>>;
 /// Creates openraft's network clients.
 pub(crate) struct Network {
     pub(crate) links: Arc<Links>,
+    pub(crate) log: FlushedLog,
     pub(crate) outgoing: Arc<Outgoing>,
     pub(crate) shared_record: Arc<SharedRecord>,
 }
@@ -55,6 +57,7 @@ pub(crate) struct Network {
 /// A client for one member and purpose.
 pub(crate) struct Client {
     links: Arc<Links>,
+    log: FlushedLog,
     outgoing: Arc<Outgoing>,
     shared_record: Arc<SharedRecord>,
     member: MemberId,
@@ -68,6 +71,7 @@ impl Network {
     fn client(&self, target: u64, peer: &Peer, append: Purpose) -> Client {
         Client {
             links: self.links.clone(),
+            log: self.log.clone(),
             outgoing: self.outgoing.clone(),
             shared_record: self.shared_record.clone(),
             member: MemberId(target),
@@ -122,7 +126,6 @@ impl Client {
         &self,
         rpc: VoteRequest<Types>,
         pre: bool,
-        option: &RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let request = PeerRequest::Vote {
             pre,
@@ -130,10 +133,9 @@ impl Client {
             last: rpc.last_log_id.as_ref().map(position),
             transfer: rpc.leadership_transfer_from.is_some(),
         };
-        match self
-            .call(Purpose::Control, request, option.soft_ttl())
-            .await?
-        {
+        // openraft counts a late vote for as long as its election runs.
+        let limit = self.log.elections().vote_limit(self.log.flush_time());
+        match self.call(Purpose::Control, request, limit).await? {
             PeerResponse::Vote {
                 vote,
                 granted,
@@ -186,7 +188,7 @@ impl RaftNetworkV2<Types> for Client {
         });
         let limit = match self.append {
             Purpose::Heartbeat => option.hard_ttl() * HEARTBEAT_INTERVALS,
-            _ => APPEND_LIMIT,
+            _ => APPEND_LIMIT + votes::allowance(self.log.flush_time()),
         };
         let previous = rpc.prev_log_id;
         let last = rpc.entries.last().map(|entry| position(&entry.log_id));
@@ -232,17 +234,17 @@ impl RaftNetworkV2<Types> for Client {
     async fn vote(
         &mut self,
         rpc: VoteRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_for_vote(rpc, false, &option).await
+        self.ask_for_vote(rpc, false).await
     }
 
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_for_vote(rpc, true, &option).await
+        self.ask_for_vote(rpc, true).await
     }
 
     async fn full_snapshot(

@@ -143,6 +143,7 @@ impl Runner {
         let env = &self.links.env;
         let number = open.waiting.next.fetch_add(1, Ordering::Relaxed);
         let until = env.clock.mono() + STUCK_LIMIT + transit(call.body.len() as u64);
+        let until = until.max(call.deadline);
         open.waiting
             .replies
             .lock()

@@ -21,6 +21,7 @@ use openraft::{
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::{
+    elections::Abstention,
     local::LocalRaft,
     members::rejoined::rejoined,
     status::{configuration, version},
@@ -205,12 +206,9 @@ impl Members {
         if self.local.leading().is_err() {
             return Ok(());
         }
-        let raft = &self.local.raft;
-        raft.runtime_config().elect(false);
+        let abstention = Abstention::begin(&self.local);
         let handed = self.hand_to(best).await;
-        raft.runtime_config().elect(true);
-        // Any message makes Raft look at its timer again.
-        let _ = raft.trigger().heartbeat().await;
+        drop(abstention);
         match self.local.leader() {
             Some(leader) if leader.member != self.local.me.member => Ok(()),
             _ => handed.map(drop),
@@ -241,6 +239,7 @@ impl Members {
     }
 
     async fn hand_to(&self, member: MemberId) -> Result<Done, Problem> {
+        (self.local.log.elections()).note_transfer(self.local.env.clock.mono());
         if self
             .local
             .raft

@@ -241,7 +241,10 @@ fn is_managed(open: &OpenDir) -> Result<bool, Failure> {
     Ok(owned)
 }
 
-fn for_each_unapplied(open: &OpenDir, mut visit: impl FnMut(Payload)) -> Result<(), Failure> {
+pub(super) fn for_each_unapplied(
+    open: &OpenDir,
+    mut visit: impl FnMut(Payload),
+) -> Result<(), Failure> {
     let log = open.log.reader();
     let end = log.bounds().last.map_or(0, |last| last.index + 1);
     let mut next = open.state.applied().map_or(0, |at| at.index + 1);

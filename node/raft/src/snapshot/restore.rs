@@ -139,7 +139,7 @@ fn recording(state: &mut Verified, source: &Source, founder: &Founder) -> Result
     let mut patch = PatchBuilder::new();
     // The restore of a copy is a copy too.
     let inherited = state.meta(Pending::JobHold.key())?;
-    let inherited = inherited.map(|record| restored::decode_hold(&record).lasting());
+    let inherited = inherited.map(|record| flower_engine::jobs::decode_hold(&record).lasting());
     if let Some(hold) = inherited.or(founder.hold) {
         restored::hold_jobs(&mut patch, hold);
     }

@@ -8,10 +8,11 @@ use std::{
     io,
     ops::{Bound, Range, RangeBounds},
     sync::Arc,
+    time::Duration,
 };
 
 use flower_api::ids::MemberId;
-use flower_runtime::env::{Env, Fatal, ThreadId};
+use flower_runtime::env::{Env, Fatal, Mono, ThreadId};
 use flower_store::{
     Bounds, Flushed, Log, LogPosition, LogReader, LogRecord,
     sabotage::{self, Bug, Fix, has_bug, is_reverted},
@@ -26,6 +27,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::{backlog::Backlog, state::StateStore};
 
+use crate::storage::votes::Elections;
 use crate::types::{
     LogId, Proposed, RaftEntry, Stages, Types, Vote, WireVote, decode, encode, entry, log_id,
     position, record,
@@ -59,6 +61,7 @@ struct Shared {
     backlog: Backlog,
     queue: Mutex<Queue>,
     flushed: watch::Sender<Option<Flushed>>,
+    elections: Elections,
 }
 
 /// Waiters for the next flush.
@@ -69,6 +72,9 @@ struct Queue {
     /// The numbers of flushes scheduled and completed.
     requested: u64,
     ended: u64,
+    /// Since when the pending flush has been due, and how long the last one took.
+    since: Mono,
+    took: Duration,
 }
 
 enum Waiter {
@@ -96,6 +102,7 @@ impl FlushedLog {
             reader,
             queue: Mutex::default(),
             flushed: watch::Sender::new(None),
+            elections: Elections::default(),
         }))
     }
 
@@ -145,6 +152,20 @@ impl FlushedLog {
         (queue.ended < queue.requested).then_some(queue.ended)
     }
 
+    /// How long the last flush took, or the pending one has taken if that is more.
+    pub(crate) fn flush_time(&self) -> Duration {
+        let queue = self.0.queue.lock();
+        match queue.ended < queue.requested {
+            true => queue.took.max(self.0.env.clock.mono() - queue.since),
+            false => queue.took,
+        }
+    }
+
+    /// The elections that this member has saved votes in.
+    pub(crate) fn elections(&self) -> &Elections {
+        &self.0.elections
+    }
+
     /// See [`Log::release`].
     pub(crate) fn release(&self, index: u64) {
         self.0.log.release(index);
@@ -182,6 +203,9 @@ impl Shared {
             return;
         }
         queue.scheduled = true;
+        if queue.ended == queue.requested {
+            queue.since = self.env.clock.mono();
+        }
         queue.requested += 1;
         drop(queue);
         let shared = self.clone();
@@ -201,10 +225,12 @@ impl Shared {
         };
         let begun = self.env.clock.mono();
         let flushed = self.log.flush();
-        self.queue.lock().ended += 1;
+        let (now, mut queue) = (self.env.clock.mono(), self.queue.lock());
+        (queue.ended, queue.took, queue.since) = (queue.ended + 1, now - queue.since, now);
+        drop(queue);
         match flushed {
             Ok(flushed) => {
-                self.env.probe.log_flushed(self.env.clock.mono() - begun);
+                self.env.probe.log_flushed(now - begun);
                 self.flushed.send_replace(Some(flushed));
                 for waiter in waiters {
                     match waiter {
@@ -286,8 +312,10 @@ impl RaftLogStorage<Types> for LogStore {
         let vote = WireVote::from(vote);
         self.shared.log.save_vote(encode(&vote));
         if !has_bug(Bug::VoteAfterLog) {
+            self.shared.elections.begin_saving(vote);
             let flushed = self.shared.wait_for_flush().await;
             flushed.map_err(|_| gone(&self.shared.env))?;
+            (self.shared.elections).end_saving(self.shared.env.clock.mono());
         }
         sabotage::vote_sent(self.shared.member.0, vote.parts());
         Ok(())

@@ -1,6 +1,7 @@
 //! The operating system's clock, sockets and threads. No other library code may use them directly.
 
 mod bind;
+mod kernel_thread;
 mod runtime_threads;
 
 use std::{
@@ -19,6 +20,7 @@ use flower_store::CallScope;
 use parking_lot::{Condvar, Mutex};
 use tokio::net::{TcpListener, TcpStream};
 
+use self::kernel_thread::KernelThread;
 use super::{
     ByteStream, Clock, Fut, Job, Listener, Mono, Net, ThreadGone, ThreadId, ThreadLocal, Threads,
 };
@@ -134,6 +136,8 @@ struct ThreadState {
     generation: u64,
     busy: bool,
     closed: bool,
+    /// The thread of the current generation, once it runs.
+    kernel: Option<KernelThread>,
 }
 
 impl RealThreads {
@@ -143,6 +147,13 @@ impl RealThreads {
             lanes: Mutex::new(HashMap::new()),
             abandoned: Arc::new(AtomicUsize::new(0)),
         }
+    }
+}
+
+impl RealThreads {
+    fn kernel_thread(&self, id: ThreadId) -> Option<KernelThread> {
+        let thread = self.lanes.lock().get(&id)?.clone();
+        thread.state.lock().kernel
     }
 }
 
@@ -198,6 +209,14 @@ impl Threads for RealThreads {
         }
     }
 
+    fn cpu_time(&self, thread: ThreadId) -> Option<Duration> {
+        self.kernel_thread(thread)?.cpu_time()
+    }
+
+    fn is_runnable(&self, thread: ThreadId) -> bool {
+        (self.kernel_thread(thread)).is_some_and(KernelThread::is_runnable)
+    }
+
     fn replace(&self, stuck: ThreadId) {
         let Some(thread) = self.lanes.lock().get(&stuck).cloned() else {
             return;
@@ -245,6 +264,7 @@ fn start(thread: &Arc<DedicatedThread>, generation: u64) -> Result<(), ThreadGon
 }
 
 fn run(thread: &DedicatedThread, generation: u64) {
+    thread.state.lock().kernel = KernelThread::current();
     let mut local = ThreadLocal::default();
     let _calls = matches!(thread.id, ThreadId::Worker(_)).then(CallScope::enter);
     while let Some(job) = next(thread, generation) {

@@ -103,6 +103,16 @@ pub trait Threads: Send + Sync {
         false
     }
 
+    /// The CPU time that a thread has used, if the system tells.
+    fn cpu_time(&self, _thread: ThreadId) -> Option<std::time::Duration> {
+        None
+    }
+
+    /// Whether a thread is known to be running or waiting for a CPU, and so not for the disk.
+    fn is_runnable(&self, _thread: ThreadId) -> bool {
+        false
+    }
+
     /// Abandons a thread that is stuck in a job, and runs the queued jobs in order on a new one.
     /// The old thread exits when its job returns.
     fn replace(&self, stuck: ThreadId);

@@ -217,6 +217,14 @@ impl Clients {
         self.balancer.has_left_home.store(true, Relaxed);
     }
 
+    /// Counts the time of the rounds in progress from `now`.
+    pub fn restart_rounds(&self, now: Duration) {
+        let rounds = &mut self.progress.borrow_mut().rounds;
+        rounds
+            .iter_mut()
+            .for_each(|it| it.begun = it.begun.max(now));
+    }
+
     /// What they have done so far.
     pub fn progress(&self) -> Ref<'_, Progress> {
         self.progress.borrow()

@@ -15,6 +15,8 @@ use crate::{
 /// The delays of a slow file. The last outlasts any run.
 const DELAYS_MS: [u64; 8] = [100, 700, 1_500, 3_000, 8_000, HANG_MS, HANG_MS, HANG_MS];
 const HANG_MS: u64 = 3_600_000;
+/// The times of a sync when all members are slow.
+const SYNCS_MS: [u64; 7] = [100, 250, 450, 800, 1_700, 3_000, 5_000];
 
 /// What is wrong with the way from one host to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,10 +54,13 @@ pub struct Plan {
     /// Whether calls cannot park on a slow file, because its file system does not tell what it caches.
     /// The few records that request threads read then stay cached, or the node would stop first.
     pub hides_cache: bool,
+    /// The average time of a sync on all members, whose first group then loses its leader.
+    pub sync_time: Option<Duration>,
 }
 
 impl Plan {
-    /// Seeds take turns with a group of three, a group of five, and two groups of three.
+    /// Seeds take turns with a group of three, a group of five, and two groups of three. In every
+    /// fifth, all members are slow instead of some being faulty.
     pub fn from_seed(seed: u64) -> Self {
         let rng = &mut SeedTree::from_number(seed).child("liveness").rng();
         let (groups, members) = [(1, 3), (1, 5), (2, 3)][(seed % 3) as usize];
@@ -66,7 +71,12 @@ impl Plan {
             faults: Vec::new(),
             returning: None,
             hides_cache: seed.is_multiple_of(2),
+            sync_time: None,
         };
+        if seed.is_multiple_of(5) {
+            plan.sync_time = Some(Duration::from_millis(*pick(rng, &SYNCS_MS)));
+            return plan;
+        }
         let spared = rng.random_range(0..4).max(usize::from(groups == 1));
         for group in (0..groups).filter(|group| *group != spared) {
             let mut hosts = Vec::from_iter(group * members..(group + 1) * members);

@@ -47,6 +47,11 @@ impl StorageBackend for Gate {
     }
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.check()?;
+        // A reader whose cache is full writes committed pages, and would wait with the volume. For
+        // redb that write is optional: it keeps the page, and remembers no error.
+        if crate::misses::is_in_call() {
+            return Err(io::Error::from(io::ErrorKind::WouldBlock).into());
+        }
         self.inner.write(offset, data)
     }
     fn close(&self) -> Result<(), BackendError> {

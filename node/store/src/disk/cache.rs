@@ -10,7 +10,7 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Instant,
 };
@@ -26,6 +26,9 @@ use super::{
 /// Linux reads no more than its readahead window for one request.
 const REQUEST_BYTES: u64 = 128 << 10;
 
+/// XFS refuses to read without waiting while the file is being written, so such a read is repeated.
+const TRIES_BESIDE_WRITES: u32 = 16;
+
 /// The result of [`FileCache::try_read`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cached {
@@ -39,7 +42,7 @@ pub enum Cached {
 
 /// The cache of an open file.
 pub trait FileCache: fmt::Debug + Send + Sync {
-    /// Reads without waiting for the disk.
+    /// Reads without waiting for the disk, unless the device's queue is full.
     fn try_read(&self, offset: u64, out: &mut [u8]) -> Cached;
 
     /// Starts reading these bytes into the cache.
@@ -79,6 +82,8 @@ pub(super) struct KernelCache {
     lookups: File,
     /// Cleared if the file system cannot read without waiting, as NFS cannot.
     can_try: AtomicBool,
+    /// The writes in progress.
+    writes: AtomicU32,
     pub writeback: Writeback,
     pub call_reads: Option<Arc<CallReads>>,
     pending: Arc<PendingIo>,
@@ -95,10 +100,32 @@ impl KernelCache {
             scans: file.try_clone()?,
             lookups: readahead::open_without(path)?,
             can_try: AtomicBool::new(true),
+            writes: AtomicU32::new(0),
             writeback: Writeback::new(file.try_clone()?),
             call_reads,
             pending: pending.clone(),
         })
+    }
+
+    /// Runs a write to the file.
+    pub fn writing<T>(&self, write: impl FnOnce() -> T) -> T {
+        self.writes.fetch_add(1, Ordering::SeqCst);
+        let result = write();
+        self.writes.fetch_sub(1, Ordering::SeqCst);
+        result
+    }
+
+    fn read_cached(&self, offset: u64, out: &mut [u8]) -> io::Result<usize> {
+        let is_written = || self.writes.load(Ordering::SeqCst) > 0;
+        let mut tries = 1;
+        loop {
+            let was_written = is_written();
+            let read = read_without_waiting(self.file(), offset, out);
+            if read.is_ok() || !(was_written || is_written()) || tries == TRIES_BESIDE_WRITES {
+                return read;
+            }
+            tries += 1;
+        }
     }
 
     /// The file to read on this thread.
@@ -115,7 +142,7 @@ impl FileCache for KernelCache {
         if !self.can_try.load(Ordering::Relaxed) {
             return Cached::Unknown;
         }
-        match read_without_waiting(self.file(), offset, out) {
+        match (self.pending).attempt(FileName::State, || self.read_cached(offset, out)) {
             Ok(bytes) if bytes == out.len() => {
                 (self.call_reads.iter()).for_each(|reads| reads.record_read(offset, bytes));
                 Cached::Hit

@@ -26,7 +26,9 @@ struct Operations {
     period: AtomicU64,
     /// By the parity of their period.
     unfinished: [AtomicU64; 2],
-    /// Since the last sample.
+    /// Likewise, those that normally do not wait.
+    attempts: [AtomicU64; 2],
+    /// Since the last sample, without the attempts.
     finished: AtomicU64,
 }
 
@@ -36,7 +38,8 @@ impl Operations {
     }
 
     fn has_old(&self) -> bool {
-        self.of_period(self.period.load(SeqCst) + 1).load(SeqCst) > 0
+        let old = ((self.period.load(SeqCst) + 1) % 2) as usize;
+        self.unfinished[old].load(SeqCst) + self.attempts[old].load(SeqCst) > 0
     }
 }
 
@@ -74,6 +77,17 @@ impl PendingIo {
         let period = operations.period.load(SeqCst);
         operations.of_period(period).fetch_add(1, SeqCst);
         Unfinished(operations, period)
+    }
+
+    /// Runs a read that should not wait, and may do so all the same. It counts only if it hangs,
+    /// because thousands of them say nothing about the device's speed.
+    pub fn attempt<T>(&self, file: FileName, read: impl FnOnce() -> T) -> T {
+        let operations = &self.0[file as usize][Access::Read as usize];
+        let count = &operations.attempts[(operations.period.load(SeqCst) % 2) as usize];
+        count.fetch_add(1, SeqCst);
+        let result = read();
+        count.fetch_sub(1, SeqCst);
+        result
     }
 
     /// Looks at a file's operations. Only one caller may sample, once a second.
@@ -124,6 +138,14 @@ mod tests {
         drop(hung);
         assert_eq!(sample(), Idle);
         assert!(!pending.is_state_waiting());
+    }
+
+    #[test]
+    fn a_read_that_should_not_wait_is_a_stall_if_it_does() {
+        let pending = PendingIo::default();
+        let sample = || pending.sample(FileName::State, Read);
+        let seen = pending.attempt(FileName::State, || [sample(), sample(), sample()]);
+        assert_eq!((seen, sample()), ([Idle, Stalled, Stalled], Idle));
     }
 
     #[test]

@@ -6,7 +6,12 @@ use bytes::Bytes;
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable};
 
 use super::{Bounds, FILE, LogStats, Shared, Tail};
-use crate::{error::Fatal, record::LogRecord, tables::LOG};
+use crate::{
+    damage,
+    error::{Fatal, OpenError},
+    record::LogRecord,
+    tables::LOG,
+};
 
 /// Reads the log from any thread, from the in-memory tail if possible and otherwise from the file.
 #[derive(Clone)]
@@ -47,7 +52,14 @@ impl LogReader {
         let mut remaining = max_bytes;
         if let Some((range, txn)) = disk {
             let wanted = range.end - range.start;
-            records = read_records(&txn, range, &mut remaining)?;
+            let what = format!("reading the log from record {}", range.start);
+            let read = damage::contain(|| read_records(&txn, range, &mut remaining));
+            records = read.map_err(|error| {
+                if let Some(why) = damage::cause(&error) {
+                    self.shared.damage.get_or_init(|| why);
+                }
+                Fatal::with(FILE, what, error)
+            })?;
             if (records.len() as u64) < wanted {
                 return Ok(records);
             }
@@ -71,6 +83,11 @@ impl LogReader {
         }
         let record = tail.departed(range.start)?;
         (range.end == range.start + 1 || record.size() >= max_bytes).then(|| vec![record])
+    }
+
+    /// Why the file is unusable, if a read has failed for that reason.
+    pub fn damage(&self) -> Option<OpenError> {
+        Some(OpenError::damaged(FILE, self.shared.damage.get()?))
     }
 
     /// The log's bounds, including unflushed changes.
@@ -122,21 +139,18 @@ fn read_records(
     txn: &ReadTransaction,
     range: Range<u64>,
     remaining: &mut u64,
-) -> Result<Vec<LogRecord>, Fatal> {
-    let what = format!("reading the log from record {}", range.start);
-    let failed = |e: redb::Error| Fatal::with(FILE, &what, e);
-    let log = txn.open_table(LOG).map_err(|e| failed(e.into()))?;
+) -> Result<Vec<LogRecord>, redb::Error> {
+    let damaged = |index: u64, why: &dyn std::fmt::Display| {
+        redb::Error::Corrupted(format!("record {index}: {why}"))
+    };
+    let log = txn.open_table(LOG)?;
     let mut records: Vec<LogRecord> = Vec::new();
-    for found in log.range(range.clone()).map_err(|e| failed(e.into()))? {
-        let (index, raw) = found.map_err(|e| failed(e.into()))?;
+    for found in log.range(range.clone())? {
+        let (index, raw) = found?;
         let expected = range.start + records.len() as u64;
-        let record = LogRecord::decode(raw.value()).map_err(|e| Fatal::with(FILE, &what, e))?;
+        let record = LogRecord::decode(raw.value()).map_err(|e| damaged(expected, &e))?;
         if index.value() != expected || record.position.index != expected {
-            return Err(Fatal::with(
-                FILE,
-                &what,
-                format_args!("record {expected} is missing"),
-            ));
+            return Err(damaged(expected, &"it is missing"));
         }
         if !records.is_empty() && record.size() > *remaining {
             break;
@@ -145,7 +159,7 @@ fn read_records(
         records.push(record);
     }
     if records.is_empty() {
-        return Err(Fatal::with(FILE, &what, "it is missing"));
+        return Err(damaged(range.start, &"it is missing"));
     }
     Ok(records)
 }

@@ -3,6 +3,7 @@
 use anyhow::Result;
 use flower_api::{
     growth::{Growth, PredictGrowth},
+    report::Report,
     request::Request,
     requests,
 };
@@ -49,7 +50,12 @@ pub async fn affected_clusters(kubectl: &Kubectl, wanted: &[Value]) -> Vec<Value
 }
 
 /// The effects of a cluster's bundle, from the file or else from its live ConfigMap.
-pub async fn effects(kubectl: &Kubectl, object: &Value, wanted: &[Value]) -> Result<Vec<Effect>> {
+pub async fn effects(
+    kubectl: &Kubectl,
+    (live, object): (&Value, &Value),
+    wanted: &[Value],
+    children: Option<&[Value]>,
+) -> Result<Vec<Effect>> {
     let cluster: FlowerCluster = from_value(object.clone())?;
     let Some(app) = &cluster.spec.app else {
         return Ok(Vec::new());
@@ -74,19 +80,44 @@ pub async fn effects(kubectl: &Kubectl, object: &Value, wanted: &[Value]) -> Res
             return Ok(vec![Effect { kind, message }]);
         }
     };
-    let predicted = predict(&kubectl, name(object), source).await;
-    let growth = predicted.unwrap_or_else(|error| Growth {
-        groups: Vec::new(),
-        unpredicted: vec![format!("the growth of the stored data, because {error:#}")],
+    let predicted = predict(&kubectl, name(object), source.clone()).await;
+    let (growth, reports) = predicted.unwrap_or_else(|error| {
+        let unpredicted = vec![format!("the growth of the stored data, because {error:#}")];
+        let groups = Vec::new();
+        (
+            Growth {
+                groups,
+                unpredicted,
+            },
+            Vec::new(),
+        )
     });
-    Ok(deployment::growth(&cluster, &growth))
+    let prediction = deployment::Prediction {
+        source: &source,
+        growth,
+        reports,
+    };
+    let (live, now) = (
+        from_value(live.clone())?,
+        k8s_openapi::jiff::Timestamp::now(),
+    );
+    Ok(deployment::growth(
+        &live, &cluster, children, prediction, now,
+    ))
 }
 
-async fn predict(kubectl: &Kubectl, name: &str, source: String) -> Result<Growth> {
+/// The growth, and the reports of the pods that respond.
+async fn predict(kubectl: &Kubectl, name: &str, source: String) -> Result<(Growth, Vec<Report>)> {
     let cluster = Cluster::find(kubectl, name).await?;
-    let (admin, _) = Admin::leader(&cluster, &cluster.tokens().await?, 0).await?;
+    let tokens = cluster.tokens().await?;
+    let (admin, _) = Admin::leader(&cluster, &tokens, 0).await?;
     let call = PredictGrowth { source };
-    Ok(requests::PredictGrowth
-        .send(&admin, &admin.endpoint, &call)
-        .await?)
+    let growth = requests::PredictGrowth.send(&admin, &admin.endpoint, &call);
+    let (growth, mut reports) = (growth.await?, Vec::new());
+    for pod in cluster.running_pods() {
+        if let Ok(admin) = Admin::open(&cluster, &tokens, &pod.name).await {
+            reports.extend(admin.report().await.ok());
+        }
+    }
+    Ok((growth, reports))
 }

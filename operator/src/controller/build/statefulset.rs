@@ -137,6 +137,12 @@ pub(crate) fn keep_template_but_image(
     keep_template(manifest, &live);
 }
 
+/// Records the last template that ran. The applied hash covers it, so that it is also removed.
+pub(crate) fn note_fallback(manifest: &mut Manifest, fallback: &Value) {
+    manifest.object["metadata"]["annotations"][labels::FALLBACK] = json!(fallback.to_string());
+    manifest.object = sealed(manifest.object.take());
+}
+
 /// Records the additions of others to the template that stay. All later ones are undone.
 pub(crate) fn note_kept_edits(manifest: &mut Manifest, paths: &[&String]) {
     manifest.object["metadata"]["annotations"][labels::KEPT_EDITS] =

@@ -1,5 +1,7 @@
 //! Executes one group's plan: applies its objects, runs its tasks and takes its step.
 
+use serde_json::json;
+
 use super::{
     act::{self, Stage, StepOutcome},
     apply,
@@ -153,6 +155,13 @@ fn manifests(
                 build::statefulset::keep_template_but_image(manifest, &cluster, live);
             }
             _ => {}
+        }
+        if let Some(fallback) = &planned.fallback {
+            if fallback.rejected.is_some() {
+                let set = json!({ "spec": { "template": fallback.template } });
+                build::statefulset::keep_template(manifest, &set);
+            }
+            build::statefulset::note_fallback(manifest, &json!(fallback));
         }
         let kept = Vec::from_iter(set.iter().flat_map(|set| &set.kept));
         build::statefulset::note_kept_edits(manifest, &kept);

@@ -10,7 +10,7 @@ use super::{
     groups::Group,
     observed::Observed,
     pinned,
-    scheduling::{self, Neighbor, Successor},
+    scheduling::{self, Successor},
 };
 use crate::{
     context::Ctx,
@@ -67,7 +67,6 @@ pub(in crate::controller) async fn read(
 /// to read nodes, every successor counts as schedulable.
 pub(in crate::controller) async fn unschedulable(
     ctx: &Ctx,
-    groups: &[Group],
     group: &Group,
     cordoned: &BTreeSet<String>,
 ) -> Result<BTreeMap<Ordinal, String>, Error> {
@@ -78,19 +77,14 @@ pub(in crate::controller) async fn unschedulable(
         let is_at_risk = observed.storage_classes.is_some()
             && host_name(pod).is_some_and(|host| cordoned.contains(host));
         if is_at_risk || observed.faulty_members().any(|faulty| faulty == ordinal) {
-            let why = if_allowed(obstacle(ctx, groups, group, pod).await, "nodes")?;
+            let why = if_allowed(obstacle(ctx, group, pod).await, "nodes")?;
             obstacles.extend(why.map(|why| (ordinal, why)));
         }
     }
     Ok(obstacles)
 }
 
-async fn obstacle(
-    ctx: &Ctx,
-    groups: &[Group],
-    group: &Group,
-    pod: &Pod,
-) -> kube::Result<Option<String>> {
+async fn obstacle(ctx: &Ctx, group: &Group, pod: &Pod) -> kube::Result<Option<String>> {
     let set = group.observed.statefulset.as_ref();
     let template = set.and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
     let Some((template, host)) = template.zip(host_name(pod)) else {
@@ -99,29 +93,19 @@ async fn obstacle(
     let Some(home) = node(ctx, host).await? else {
         return Ok(None);
     };
-    let mut successor = Successor {
+    let successor = Successor {
         template,
-        predecessor: pod,
-        home: &home,
-        neighbors: Vec::new(),
+        added: scheduling::added_tolerations(&group.observed, pod),
         volume: None,
     };
-    for group in groups {
-        for other in group.observed.pod_objects.values() {
-            if successor.is_constrained_by(other)
-                && let Some(host) = host_name(other)
-                && let Some(node) = node(ctx, host).await?
-            {
-                successor.neighbors.push(Neighbor {
-                    pod: other,
-                    node_labels: node.labels().clone(),
-                });
-            }
-        }
-    }
     let Some(why) = successor.obstacle(&home) else {
         return Ok(None);
     };
+    if scheduling::keeps_apart(template) {
+        return Ok(Some(format!(
+            "node {host} {why}, and the rules that keep the pods apart may leave no other; uncordon it, or delete the pod and its claim yourself"
+        )));
+    }
     Ok((!fits_any_node(ctx, &successor).await?).then(|| {
         no_other_node(host, why) + "; uncordon or add a node, or relax the placement in spec.pod"
     }))
@@ -160,9 +144,7 @@ pub(in crate::controller) async fn placement_obstacle(
     let template = without_resources(&wanted_pod(cluster)?);
     let mut successor = Successor {
         template: &template,
-        predecessor: pod,
-        home: &home,
-        neighbors: Vec::new(),
+        added: scheduling::added_tolerations(observed, pod),
         volume: None,
     };
     let Some(why) = successor.obstacle(&home) else {
@@ -192,12 +174,10 @@ pub(in crate::controller) fn placement_obstacle_among(
     let host = host_name(pod)?;
     let successor = Successor {
         template: &without_resources(template),
-        predecessor: pod,
-        home: nodes.iter().find(|node| node.name_any() == host)?,
-        neighbors: Vec::new(),
+        added: scheduling::added_tolerations(observed, pod),
         volume,
     };
-    let why = successor.obstacle(successor.home)?;
+    let why = successor.obstacle(nodes.iter().find(|node| node.name_any() == host)?)?;
     let fits = nodes.iter().any(|node| successor.obstacle(node).is_none());
     (!fits).then(|| no_other_node(host, why))
 }

@@ -1,37 +1,46 @@
-//! The scheduler's hard rules for the pod that replaces another, because Kubernetes has no dry run
-//! for scheduling. Other workloads are unknown, so a node that passes may still be too full. Pure.
+//! The scheduler's rules that concern only a pod and a node, because Kubernetes has no dry run for
+//! scheduling. A node that passes may still refuse the pod because of other pods. Pure.
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::{
-    api::core::v1::{
-        Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume, Pod, PodAffinityTerm,
-        PodSpec, Taint, TopologySpreadConstraint,
-    },
-    apimachinery::pkg::apis::meta::v1::LabelSelector,
+use k8s_openapi::api::core::v1::{
+    Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume, Pod, PodSpec, Taint,
+    Toleration,
 };
-use kube::{
-    ResourceExt,
-    core::{Selector, SelectorExt},
-};
+use kube::ResourceExt;
 
+use super::{fallback::Fallback, observed::Observed};
 use crate::amount::milli;
 
 /// A pod that is yet to be created.
 pub(super) struct Successor<'a> {
     pub template: &'a PodSpec,
-    pub predecessor: &'a Pod,
-    /// The predecessor's node.
-    pub home: &'a Node,
-    pub neighbors: Vec<Neighbor<'a>>,
+    /// The tolerations that admission adds.
+    pub added: Vec<Toleration>,
     /// The volume that it keeps, if any.
     pub volume: Option<&'a PersistentVolume>,
 }
 
-/// Another pod of the cluster.
-pub(super) struct Neighbor<'a> {
-    pub pod: &'a Pod,
-    pub node_labels: BTreeMap<String, String>,
+/// The tolerations of a pod that are in no template that it may have been made from.
+pub(super) fn added_tolerations(observed: &Observed, pod: &Pod) -> Vec<Toleration> {
+    let live = (observed.statefulset.iter()).filter_map(|set| Some(&set.spec.as_ref()?.template));
+    let fallback = Fallback::of(observed);
+    let templates = live.chain(fallback.iter().map(|it| &it.template));
+    let specs = templates.filter_map(|template| template.spec.as_ref());
+    let given = Vec::from_iter(specs.flat_map(|spec| &spec.tolerations).flatten());
+    let all = pod.spec.iter().flat_map(|spec| &spec.tolerations).flatten();
+    all.filter(|one| !given.contains(one)).cloned().collect()
+}
+
+/// Whether it depends on the other pods where a pod of this template can run.
+pub(super) fn keeps_apart(template: &PodSpec) -> bool {
+    let affinity = template.affinity.iter();
+    let repelling = affinity.flat_map(|affinity| &affinity.pod_anti_affinity);
+    let mut required =
+        repelling.flat_map(|rules| &rules.required_during_scheduling_ignored_during_execution);
+    let mut spread = template.topology_spread_constraints.iter().flatten();
+    required.any(|terms| !terms.is_empty())
+        || spread.any(|rule| rule.when_unsatisfiable == "DoNotSchedule")
 }
 
 /// A node's resources in thousandths.
@@ -67,25 +76,13 @@ impl Successor<'_> {
             Some("cannot mount the pod's volume")
         } else if self.exceeds(node) {
             Some("is smaller than the pod's requests")
-        } else if self.is_repelled(node) || self.is_skewed(node) {
-            Some("is too close to the cluster's other pods")
         } else {
             None
         }
     }
 
-    /// Whether the location of another pod matters.
-    pub fn is_constrained_by(&self, other: &Pod) -> bool {
-        let repelling = self.anti_affinity().map(|term| &term.label_selector);
-        let mut selectors = repelling.chain(self.spread().map(|rule| &rule.label_selector));
-        other.metadata.name != self.predecessor.metadata.name
-            && selectors.any(|selector| selects_pod(selector.as_ref(), other))
-    }
-
-    /// The predecessor has the tolerations that admission adds.
     fn tolerates(&self, taint: &Taint) -> bool {
-        let specs = self.predecessor.spec.iter().chain([self.template]);
-        let mut tolerations = specs.flat_map(|spec| &spec.tolerations).flatten();
+        let mut tolerations = (self.template.tolerations.iter().flatten()).chain(&self.added);
         let covers = |given: Option<&str>, actual: &str| {
             given.is_none_or(|given| given.is_empty() || given == actual)
         };
@@ -140,73 +137,6 @@ impl Successor<'_> {
             requests.sum::<u128>() > *available
         })
     }
-
-    fn anti_affinity(&self) -> impl Iterator<Item = &PodAffinityTerm> {
-        let affinity = self.template.affinity.iter();
-        affinity
-            .flat_map(|affinity| &affinity.pod_anti_affinity)
-            .flat_map(|rules| &rules.required_during_scheduling_ignored_during_execution)
-            .flatten()
-    }
-
-    /// The constraints under which the predecessor's domain counts even while it is cordoned.
-    fn spread(&self) -> impl Iterator<Item = &TopologySpreadConstraint> {
-        let rules = self.template.topology_spread_constraints.iter().flatten();
-        rules.filter(|rule| {
-            rule.when_unsatisfiable == "DoNotSchedule"
-                && rule.node_taints_policy.as_deref() != Some("Honor")
-        })
-    }
-
-    fn is_repelled(&self, node: &Node) -> bool {
-        self.anti_affinity().any(|term| {
-            let selector = term.label_selector.as_ref();
-            let mut near = self.near(node, &term.topology_key, selector);
-            near.any(|pod| {
-                let is_shared = |key: &String| self.shares_label(pod, key);
-                term.match_label_keys.iter().flatten().all(is_shared)
-                    && !term.mismatch_label_keys.iter().flatten().any(is_shared)
-            })
-        })
-    }
-
-    fn is_skewed(&self, node: &Node) -> bool {
-        self.spread().any(|rule| {
-            let count = |node| {
-                let near = self.near(node, &rule.topology_key, rule.label_selector.as_ref());
-                let keys = || rule.match_label_keys.iter().flatten();
-                near.filter(|pod| keys().all(|key| self.shares_label(pod, key)))
-                    .count()
-            };
-            !node.labels().contains_key(&rule.topology_key)
-                || count(node) >= count(self.home) + rule.max_skew.unsigned_abs() as usize
-        })
-    }
-
-    /// The selected neighbors in a node's domain.
-    fn near(
-        &self,
-        node: &Node,
-        topology_key: &str,
-        selector: Option<&LabelSelector>,
-    ) -> impl Iterator<Item = &Pod> {
-        let domain = node.labels().get(topology_key);
-        self.neighbors
-            .iter()
-            .filter(move |other| domain.is_some() && other.node_labels.get(topology_key) == domain)
-            .map(|other| other.pod)
-            .filter(move |pod| selects_pod(selector, pod))
-    }
-
-    fn shares_label(&self, other: &Pod, key: &str) -> bool {
-        other.labels().get(key) == self.predecessor.labels().get(key)
-    }
-}
-
-fn selects_pod(selector: Option<&LabelSelector>, pod: &Pod) -> bool {
-    selector
-        .and_then(|selector| Selector::try_from(selector.clone()).ok())
-        .is_some_and(|selector| selector.matches(pod.labels()))
 }
 
 /// The only field that a term can name is `metadata.name`.

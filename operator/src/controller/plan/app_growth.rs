@@ -31,7 +31,7 @@ const ADVICE_STEP: u64 = GIB / 8;
 const OVERRIDE: &str = "set spec.app.ignoreDiskSpace to deploy it all the same";
 
 /// Sets [`ClusterPlan::app`] while the wanted bundle lacks a prediction or room.
-pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) {
+pub(in crate::controller) fn advance(state: &ClusterState, plan: &mut ClusterPlan) {
     let first = &state.groups[0];
     let saved = plan.status.app_growth.take();
     let Some(view) = first.view.as_ref().filter(|_| !first.is_frozen()) else {
@@ -143,15 +143,12 @@ pub(super) fn claim_size(facts: Facts<'_>, ordinal: Ordinal, size: u64, max: u64
     let member = Member::of(facts, ordinal, facts.observed.status.app_growth.as_ref()?)?;
     let mut largest = member.volume;
     largest.disk.free_bytes += max.saturating_sub(size);
-    // If more than half were used afterwards, the backfill's pace would cause a second expansion.
-    let used = size.saturating_sub(member.volume.disk.free_bytes);
-    let twice = (used + member.volume.expected_use(member.size)).saturating_mul(2);
     (member.fit() != Fit::Fits && Fit::of(&largest, member.size) != Fit::TooSmall)
-        .then(|| (member.claim_bytes()).max(twice.next_multiple_of(ADVICE_STEP)))
+        .then(|| member.claim_bytes())
 }
 
-/// The size of a claim on which the deployment fits, given that of the present one.
-pub(in crate::controller) fn advised_size(volume: &Volume, size: CopySize, claim: u64) -> u64 {
+/// The size of a claim on which the deployment, a snapshot and the reserve fit.
+fn advised_size(volume: &Volume, size: CopySize, claim: u64) -> u64 {
     // The file system keeps a part of its volume for itself.
     let overhead = claim as f64 / volume.disk.capacity_bytes.max(1) as f64;
     let bytes = capacity_for(volume, size) as f64 * overhead.clamp(1.0, 1.25);
@@ -180,10 +177,11 @@ impl<'a> Member<'a> {
 
     fn shortage(&self, hash: &str) -> String {
         format!(
-            "bundle {hash:.12} needs about {} of disk space, and pod {} has {} free",
+            "bundle {hash:.12} needs about {} of disk space, and pod {} has {} free, of which {} must stay free",
             size_text(self.volume.expected_use(self.size)),
             self.facts.pod(self.ordinal),
             size_text(self.volume.disk.free_bytes),
+            size_text(self.volume.min_free_bytes()),
         )
     }
 
@@ -193,7 +191,7 @@ impl<'a> Member<'a> {
             _ => "size",
         };
         let size = Amount::of_bytes(self.claim_bytes());
-        format!("raise spec.storage.{field} to {size}")
+        format!("for the bundle, the reserve and a snapshot, raise spec.storage.{field} to {size}")
     }
 
     fn hold(&self, hash: &str) -> Option<Hold> {
@@ -221,9 +219,10 @@ impl<'a> Member<'a> {
         let missing = (space.needed_bytes + growth).checked_sub(space.free_bytes)?;
         (self.facts.cluster.replicas > 1).then(|| {
             format!(
-                "after bundle {hash:.12}, pod {} will lack about {} for a snapshot beside its state; raise spec.storage.size",
+                "after bundle {hash:.12}, pod {} will lack about {} for a snapshot beside its state; {}",
                 self.facts.pod(self.ordinal),
-                size_text(missing)
+                size_text(missing),
+                self.remedy()
             )
         })
     }

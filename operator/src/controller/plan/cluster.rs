@@ -17,7 +17,8 @@ use flower_api::{
 use k8s_openapi::jiff::Timestamp;
 
 use super::{
-    Facts, Hold, Plan, Requeue, Step, app_growth, app_rollout, drain, groups, hibernation,
+    Facts, Hold, Plan, Requeue, Step, app_growth, app_rollout, drain, fallback, groups,
+    hibernation,
     image_rollout::{self, Assignment},
     limits::Limits,
     maintenance, memory_scaling, refusals, releases, removal, resize, restore, specs, spread,
@@ -31,7 +32,8 @@ use crate::{
     controller::{
         build::statefulset,
         observe::{
-            archives::StandbyStores, groups::Group, references::Unresolved, sources::SourceKeys,
+            archives::StandbyStores, fallback::Fallback, groups::Group, references::Unresolved,
+            sources::SourceKeys,
         },
         validate::ValidatedCluster,
     },
@@ -178,6 +180,8 @@ pub(in crate::controller) struct GroupPlan {
     pub template_hash: String,
     /// The StatefulSet keeps its template, and takes only the image of `spec`.
     pub is_pinned: bool,
+    /// The last template that ran, while the pods change to another.
+    pub fallback: Option<Fallback>,
     pub limits: Limits,
     pub plan: Plan,
     /// Replaces `plan` in the status if the group refuses the bundle that it deploys.
@@ -192,6 +196,11 @@ pub(in crate::controller) struct GroupPlan {
 }
 
 impl GroupPlan {
+    /// The template that the StatefulSet has gone back to, because the wanted one was unschedulable.
+    pub fn reverted(&self) -> Option<&Fallback> {
+        self.fallback.as_ref().filter(|it| it.rejected.is_some())
+    }
+
     fn facts<'a>(&'a self, group: &'a Group) -> Facts<'a> {
         Facts {
             cluster: &self.spec,
@@ -349,12 +358,60 @@ fn with_hash(mut spec: ValidatedCluster, group: &Group, limits: &Limits) -> Hash
     }
 }
 
+/// Plans with the wanted template, or with the last one that ran if that could not be scheduled.
 fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> GroupPlan {
+    let mut hashed = with_hash(spec, group, &limits);
+    let facts = Facts {
+        cluster: &hashed.spec,
+        observed: &group.observed,
+        template_hash: &hashed.template_hash,
+    };
+    let fallback = fallback::next(facts);
+    let reverted = fallback
+        .as_ref()
+        .and_then(|it| it.hash().zip(it.rejected.as_ref()));
+    let Some((hash, rejected)) = reverted else {
+        let planned = plan_template(group, hashed, limits);
+        // A template that waits for maintenance has replaced nothing yet.
+        let is_waiting = planned.limits.defers_template && Fallback::of(&group.observed).is_none();
+        let fallback = fallback.filter(|_| !is_waiting);
+        return GroupPlan {
+            fallback,
+            ..planned
+        };
+    };
+    let hold = fallback::hold(facts, rejected);
+    let others = group.observed.pods.iter();
+    let others =
+        others.filter(|(_, pod)| pod.started && pod.template_hash.as_deref() != Some(hash));
+    limits.canaries.extend(others.map(|(ordinal, _)| *ordinal));
+    hashed.spec.equivalent_template = Some(hash.to_owned());
+    hash.clone_into(&mut hashed.template_hash);
+    let mut planned = plan_template(group, hashed, limits);
+    // These would take the spec's template for the one in effect.
+    planned.tasks.retain(|task| {
+        use Task::{FinishResize, RecordShape, RecreateStatefulSet, Resize};
+        !matches!(
+            task,
+            Resize(_) | FinishResize(_) | RecordShape(_) | RecreateStatefulSet
+        )
+    });
+    if !planned.spec.hibernated && planned.plan.apply {
+        let other = planned.plan.hold.replace(hold);
+        (planned.plan).also(other.filter(|other| !other.reason.is_expected()));
+    }
+    GroupPlan {
+        fallback,
+        ..planned
+    }
+}
+
+fn plan_template(group: &Group, hashed: HashedSpec, mut limits: Limits) -> GroupPlan {
     let HashedSpec {
         spec,
         template_hash,
         is_pinned,
-    } = with_hash(spec, group, &limits);
+    } = hashed;
     let facts = Facts {
         cluster: &spec,
         observed: &group.observed,
@@ -400,6 +457,7 @@ fn plan_group(group: &Group, spec: ValidatedCluster, mut limits: Limits) -> Grou
         spec,
         template_hash,
         is_pinned,
+        fallback: None,
         limits,
         plan,
         without_deployment,

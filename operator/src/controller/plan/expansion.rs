@@ -29,7 +29,7 @@ pub(crate) fn unsupported(facts: Facts<'_>, claim: &ClaimView) -> bool {
     })
 }
 
-pub(super) fn tasks(facts: Facts<'_>, failures: &Failures) -> Vec<Task> {
+pub(in crate::controller) fn tasks(facts: Facts<'_>, failures: &Failures) -> Vec<Task> {
     let bytes = facts.cluster.capacity.volume_bytes;
     let claims = || {
         facts

@@ -38,7 +38,8 @@ pub(in crate::controller) struct Limits {
     pub oversized: BTreeMap<Ordinal, String>,
     /// Pods on cordoned nodes.
     pub cordoned: BTreeSet<Ordinal>,
-    /// Pods that run an image under test, which the template does not have.
+    /// Pods that run what the template does not have: an image under test, or a template that
+    /// another pod could not be scheduled with.
     pub canaries: BTreeSet<Ordinal>,
     /// Pods that keep their image until another one has passed its checks.
     pub protected: BTreeSet<Ordinal>,

@@ -23,6 +23,8 @@ pub(super) fn of(state: &ClusterState, plan: &ClusterPlan) -> Vec<String> {
         WorkKind::Refusal(why) => Some(format!("spec.storage cannot be applied: {why}")),
         _ => None,
     }));
+    let reverted = plan.groups.iter().filter(|one| one.reverted().is_some());
+    all.extend(reverted.filter_map(|one| Some(one.plan.hold.as_ref()?.message.clone())));
     let reasons = [Reason::RolledBack, Reason::RollbackUnsafe];
     let holds = plan
         .holds

@@ -396,7 +396,7 @@ fn superseded(groups: &[Group]) -> Option<Hold> {
         leader.backup.as_ref()?.superseded_by.as_ref()
     })?;
     let message = format!(
-        "the standby cluster {standby} was promoted in place of this one, which refuses mutations; switch the clients, then hibernate or delete this cluster"
+        "the standby cluster {standby} was promoted in place of this one, which refuses all calls; switch the clients, then hibernate or delete this cluster"
     );
     Some(Hold::new(Reason::Superseded, message))
 }

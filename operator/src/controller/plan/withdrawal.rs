@@ -18,7 +18,7 @@ const REMOVAL_SECONDS: u64 = 45;
 /// The time in which a member leaves the Services, and its clients then reconnect.
 const RELEASE_SECONDS: u64 = 10;
 
-/// The withdrawals to begin or renew. There are none unless a ready leader stays in the Services.
+/// The withdrawals to begin, renew or end. There are none unless a ready leader stays in the Services.
 pub fn due(facts: Facts<'_>, view: &RaftView) -> Vec<(Ordinal, Withdraw)> {
     if !leader_serves(facts, view) {
         return Vec::new();
@@ -35,6 +35,10 @@ pub fn due(facts: Facts<'_>, view: &RaftView) -> Vec<(Ordinal, Withdraw)> {
             }
             Some(fault) if fault.kind.is_isolation() => {
                 (WithdrawalReason::Isolated, ISOLATED_SECONDS)
+            }
+            // The scale-down was cancelled.
+            _ if health.withdrawn_seconds.is_some() && *ordinal < facts.cluster.replicas => {
+                (WithdrawalReason::Removal, 0)
             }
             _ => return None,
         };

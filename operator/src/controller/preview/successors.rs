@@ -74,7 +74,9 @@ fn unplaced(
     volumes: &[PersistentVolume],
 ) -> Option<String> {
     let placement = |pod: &PodSpec| (pod.node_selector.clone(), pod.affinity.clone());
-    (placement(current) != placement(template)).then_some(())?;
+    let live = group.observed.pod_specs().next()?;
+    (placement(current) != placement(template) || live.tolerations != template.tolerations)
+        .then_some(())?;
     let volume = group.observed.claims.get(&ordinal)?.volume.as_ref();
     let volume = (volumes.iter()).find(|one| one.metadata.name.as_ref() == volume);
     hosts::placement_obstacle_among(&group.observed, ordinal, template, volume, nodes)

@@ -294,7 +294,7 @@ impl Group {
         }
     }
 
-    pub(super) fn report(&self, address: &str) -> Option<Report> {
+    pub fn report(&self, address: &str) -> Option<Report> {
         let node = self.at(address).filter(|node| node.reachable)?;
         let leads = self.leader.as_deref() == Some(address);
         let known = node.configuration.as_ref();

@@ -23,6 +23,10 @@ impl TestEnv {
         env
     }
 
+    pub fn report(&self, ordinal: u32) -> flower_api::report::Report {
+        self.nodes.0.lock().report(&address(ordinal)).unwrap()
+    }
+
     pub fn add_classes(&self) {
         for (name, elastic) in [("elastic", true), ("rigid", false)] {
             let default =

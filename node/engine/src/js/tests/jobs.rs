@@ -408,8 +408,10 @@ fn invalid_calls_are_rejected() {
         (json!(["mail", "claim", {"max": 101}]), "from 1 to 100"),
         (json!(["mail", "ack", "id"]), "expected the lease"),
     ] {
-        let detail = w.fails("run", json!({ "call": call })).detail;
-        assert!(detail.contains(expected), "{expected}: {detail}");
+        let problem = w.fails("run", json!({ "call": call }));
+        assert!(problem.detail.contains(expected), "{expected}: {problem}");
+        let is_size = ["256 bytes", "the limit is 65536", "64 levels"].contains(&expected);
+        assert_eq!(problem.status == 413, is_size, "{problem}");
     }
     let in_query = w.query_fails("read", json!({"call": ["mail", "claim"]}));
     assert!(in_query.detail.contains("a query cannot write"));

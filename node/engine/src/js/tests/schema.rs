@@ -98,6 +98,7 @@ fn a_filtered_page_fills_across_chunks() {
 #[test]
 fn an_indexed_list_has_a_limit() {
     let problem = database(APP).fails("add", json!({ "text": "a", "tags": vec![1; 1001] }));
+    assert_eq!(problem.status, 413);
     assert!(
         problem
             .detail

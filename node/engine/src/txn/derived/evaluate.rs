@@ -74,7 +74,7 @@ impl Transaction {
     fn find_cell(&mut self, name: &str, key: &str) -> Result<HostAction> {
         let deployment = Arc::clone(&self.deployment);
         let declared = Self::derived(&deployment, name)?;
-        let id = CellId::new(name, declared, key).map_err(DbError::Wrong)?;
+        let id = CellId::new(name, declared, key)?;
         if let Some(step) = self.unfinished()? {
             return Ok(step);
         }

@@ -100,14 +100,21 @@ impl Dependencies {
         KEY_BYTES * self.keys.len() as u64 + ranges.sum::<u64>()
     }
 
-    /// Whether one of its ranges holds the key.
-    pub fn has_in_range(&self, space: Space, key: &[u8]) -> bool {
-        let begun = (self.ranges).partition_point(|w| (w.space, &w.from[..]) <= (space, key));
-        let mut begun = self.ranges[..begun].iter().rev();
+    /// Whether one of its ranges holds one of these sorted keys.
+    pub fn has_in_range(&self, keys: &[(Space, Bytes)]) -> bool {
+        let Some((first, last)) = keys.first().zip(keys.last()) else {
+            return false;
+        };
+        let begun = |(space, key): &(Space, Bytes)| {
+            (self.ranges).partition_point(|w| (w.space, &w.from) <= (*space, key))
+        };
+        let ranges = &self.ranges[..begun(last)];
         match self.is_coarse {
             // Unlike a scan, these also stand for the cells between rows.
-            true => begun.any(|w| w.space == space && w.to.as_ref().is_none_or(|to| key < to)),
-            false => begun.next().is_some_and(|w| w.covers(space, key)),
+            true => ranges.iter().any(|w| !w.span(keys).is_empty()),
+            false => ranges[begun(first).saturating_sub(1)..]
+                .iter()
+                .any(|w| (w.span(keys).iter()).any(|(space, key)| w.covers(*space, key))),
         }
     }
 }
@@ -166,11 +173,12 @@ mod tests {
         assert_eq!(Dependencies::exact(&reads).bytes(), 4_002 * KEY_BYTES);
         let coarse = Dependencies::coarse(&reads);
         assert_eq!(coarse.ranges.len(), COARSE_RANGES);
-        assert!(reads.records().all(|(s, key)| coarse.has_in_range(s, key)));
-        assert!(coarse.has_in_range(Space::Data, &row("a", 8_001)));
+        let has = |space, key: &[u8]| coarse.has_in_range(&[(space, Bytes::copy_from_slice(key))]);
+        assert!(reads.records().all(|(s, key)| has(s, key)));
+        assert!(has(Space::Data, &row("a", 8_001)));
         for key in [row("b", 6_000), row("a", 4_999), row("a", 9_000)] {
-            assert!(!coarse.has_in_range(Space::Data, &key));
+            assert!(!has(Space::Data, &key));
         }
-        assert!(!coarse.has_in_range(Space::Meta, b"revision"));
+        assert!(!has(Space::Meta, b"revision"));
     }
 }

@@ -127,6 +127,8 @@ struct Distinct {
     at: u64,
     /// The index from which the outcome may differ.
     touched: u64,
+    /// Whether it is known to be due in all its watches, so that a further write need not visit them.
+    is_due_for_all: bool,
     /// The earliest retry time.
     retry_at: u64,
     /// Consecutive transient failures.
@@ -340,6 +342,7 @@ impl Hub {
             is_refused: false,
             at: 0,
             touched: self.marked,
+            is_due_for_all: false,
             retry_at: 0,
             failures: 0,
         };
@@ -394,6 +397,17 @@ impl Hub {
             query.key.clone()
         });
         (keys.collect(), from)
+    }
+
+    /// Whether a watch's client waits for the first result of some query.
+    pub(crate) fn lacks_result(&self, number: Number) -> bool {
+        self.watches.get(&number).is_some_and(|watch| {
+            let mut due = watch
+                .due
+                .iter()
+                .filter_map(|id| watch.subscriptions.get(id));
+            due.any(|subscription| subscription.as_of.is_none())
+        })
     }
 
     /// The revision that a watch has reached; `None` before its first update.

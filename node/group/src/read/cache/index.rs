@@ -1,10 +1,12 @@
 //! An inverted index from written keys to the read sets that they may touch.
 //!
 //! A key is filed under its fingerprint, and a range under that of the longest prefix that all its
-//! keys share. A written key is looked up once whole, and once for each prefix length in use.
+//! keys share. A written key is looked up once whole. For each prefix length in use, the keys of a
+//! write that share a prefix are looked up together, so the cost is not that of keys times read sets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use flower_engine::{Space, Window};
 
 use super::dependencies::{Dependencies, Fingerprint, common_length, fingerprint};
@@ -14,13 +16,13 @@ pub(super) type SetId = u32;
 
 type Entries = BTreeSet<(Fingerprint, SetId)>;
 
-/// How a written key relates to a read set.
+/// How a write relates to a read set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Match {
+pub(super) enum Match<'a> {
     /// It has the fingerprint of one of its keys.
     Key,
-    /// It has the prefix of one of its ranges, but may lie outside that.
-    Prefix,
+    /// These of its keys have the prefix of one of its ranges, but may lie outside that.
+    Prefix(&'a [(Space, Bytes)]),
 }
 
 #[derive(Debug, Default)]
@@ -50,17 +52,29 @@ impl Index {
         }
     }
 
-    /// Calls `visit` for each read set that a write to `key` may touch, possibly more than once.
-    pub fn find(&self, space: Space, key: &[u8], mut visit: impl FnMut(SetId, Match)) {
-        let mut visit_all = |entries: &Entries, key: &[u8], found: Match| {
-            let print = fingerprint(space, key);
+    /// Calls `visit` for each read set that a write of these sorted keys may touch, possibly more
+    /// than once.
+    pub fn find<'k>(&self, keys: &'k [(Space, Bytes)], mut visit: impl FnMut(SetId, Match<'k>)) {
+        let mut visit_all = |entries: &Entries, print: Fingerprint, found: Match<'k>| {
             for (_, id) in entries.range((print, 0)..=(print, SetId::MAX)) {
                 visit(*id, found);
             }
         };
-        visit_all(&self.keys, key, Match::Key);
-        for ((_, length), _) in self.lengths.range((space, 0)..=(space, key.len())) {
-            visit_all(&self.prefixes, &key[..*length], Match::Prefix);
+        for (space, key) in keys {
+            visit_all(&self.keys, fingerprint(*space, key), Match::Key);
+        }
+        for keys in keys.chunk_by(|left, right| left.0 == right.0) {
+            let space = keys[0].0;
+            for (&(_, length), _) in self.lengths.range((space, 0)..=(space, usize::MAX)) {
+                for run in
+                    keys.chunk_by(|left, right| left.1.get(..length) == right.1.get(..length))
+                {
+                    if let Some(prefix) = run[0].1.get(..length) {
+                        let print = fingerprint(space, prefix);
+                        visit_all(&self.prefixes, print, Match::Prefix(run));
+                    }
+                }
+            }
         }
     }
 
@@ -104,7 +118,6 @@ fn shared_prefix(window: &Window) -> &[u8] {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use flower_engine::{ReadSet, ReadSetBuilder};
     use proptest::prelude::*;
 
@@ -129,6 +142,22 @@ mod tests {
             };
             assert_eq!(shared_prefix(&window), expected, "{window:?}");
         }
+    }
+
+    #[test]
+    fn a_bulk_write_visits_each_read_set_once() {
+        let mut reads = ReadSetBuilder::default();
+        reads.window(Window {
+            space: Space::Index,
+            from: Bytes::from_static(b"news"),
+            to: Some(Bytes::from_static(b"newt")),
+        });
+        let (reads, mut index) = (Dependencies::exact(&reads.finish()), Index::default());
+        (0..2_000).for_each(|id| index.replace(id, &Dependencies::default(), &reads));
+        let keys = (0..4_000).map(|row| (Space::Index, format!("news{row:04}").into()));
+        let mut visits = 0;
+        index.find(&Vec::from_iter(keys), |_, _| visits += 1);
+        assert_eq!(visits, 2_000);
     }
 
     fn bytes() -> impl Strategy<Value = Vec<u8>> {
@@ -175,18 +204,19 @@ mod tests {
                 index.replace(id, &Dependencies::default(), &earlier);
                 index.replace(id, &earlier, &kept[id as usize]);
             }
-            for key in &written {
-                for space in [Space::Meta, Space::Index] {
-                    let mut found = BTreeSet::new();
-                    index.find(space, key, |id, how| {
-                        if how == Match::Key || kept[id as usize].has_in_range(space, key) {
-                            found.insert(id);
-                        }
-                    });
-                    for (id, (_, reads, is_coarse)) in (0..).zip(&sets) {
-                        let is_touched = reads.touched_by_key(space, key);
-                        prop_assert!(found.contains(&id) == is_touched || *is_coarse && !is_touched);
-                    }
+            let mut all = Vec::from_iter(written.iter().flat_map(|key| {
+                [Space::Meta, Space::Index].map(|space| (space, Bytes::from(key.clone())))
+            }));
+            all.sort();
+            for keys in all.chunks(1).chain(all.chunks(3)).chain([&all[..]]) {
+                let mut found = BTreeSet::new();
+                index.find(keys, |id, how| match how {
+                    Match::Prefix(run) if !kept[id as usize].has_in_range(run) => {}
+                    _ => drop(found.insert(id)),
+                });
+                for (id, (_, reads, is_coarse)) in (0..).zip(&sets) {
+                    let is_touched = keys.iter().any(|(space, key)| reads.touched_by_key(*space, key));
+                    prop_assert!(found.contains(&id) == is_touched || *is_coarse && !is_touched);
                 }
             }
             for (id, dependencies) in (0..).zip(&kept) {

@@ -1,6 +1,6 @@
 //! Query cache keys and ETags.
 
-use std::{fmt, str::FromStr, sync::Arc, time::Duration};
+use std::{fmt, str::FromStr, sync::Arc};
 
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
@@ -139,8 +139,6 @@ pub struct Validity {
     pub until_ms: u64,
     /// The time of the evaluation.
     pub from_ms: u64,
-    /// How long that took.
-    pub cost: Duration,
 }
 
 impl Validity {
@@ -168,13 +166,9 @@ impl QueryOutcome {
         }
     }
 
-    /// Adds the time of its evaluation, that at which it may change, and how long it took.
-    pub(crate) fn valid(self, from_ms: u64, until_ms: Option<u64>, cost: Duration) -> Arc<Self> {
-        let validity = until_ms.map(|until_ms| Validity {
-            until_ms,
-            from_ms,
-            cost,
-        });
+    /// Adds the time of its evaluation, and that at which it may change.
+    pub(crate) fn valid(self, from_ms: u64, until_ms: Option<u64>) -> Arc<Self> {
+        let validity = until_ms.map(|until_ms| Validity { until_ms, from_ms });
         Arc::new(Self { validity, ..self })
     }
 

@@ -8,6 +8,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
+use bytes::Bytes;
 use flower_api::limits::KIB;
 use flower_engine::{ReadSet, Space};
 use flower_runtime::memory::{Account, Owner, Reservation};
@@ -259,17 +260,17 @@ impl ReadSets {
         readers.map(|(_, query)| *query)
     }
 
-    /// The queries that a write of these keys may affect.
-    pub fn touched<'a>(&self, keys: impl Iterator<Item = (Space, &'a [u8])>) -> Vec<Id> {
+    /// The queries that a write of these sorted keys may affect.
+    pub fn touched(&self, keys: &[(Space, Bytes)]) -> Vec<Id> {
         let mut touched = BTreeSet::new();
-        for (space, key) in keys {
-            self.index.find(space, key, |id, found| {
-                let has_it = |set: &Set| set.form.dependencies.has_in_range(space, key);
-                if found == Match::Key || self.sets.get(&id).is_some_and(has_it) {
-                    touched.insert(id);
-                }
-            });
-        }
+        self.index.find(keys, |id, found| {
+            let has =
+                |run| (self.sets.get(&id)).is_some_and(|it| it.form.dependencies.has_in_range(run));
+            match found {
+                Match::Prefix(run) if touched.contains(&id) || !has(run) => {}
+                _ => drop(touched.insert(id)),
+            }
+        });
         Vec::from_iter(touched.into_iter().flat_map(|id| self.readers_of(id)))
     }
 

@@ -355,10 +355,10 @@ impl QueryRegistry {
         self.wake(&invalidated);
     }
 
-    pub(crate) fn tick(&mut self, (now_ms, wall_ms): (u64, u64), workers: u32) {
+    pub(crate) fn tick(&mut self, (now_ms, wall_ms): (u64, u64)) {
         self.cache.expire(now_ms);
         let mut invalidated = self.hub.tick(now_ms);
-        invalidated.extend(self.hub.outdate(wall_ms, workers));
+        invalidated.extend(self.hub.outdate(wall_ms));
         self.wake(&invalidated);
     }
 

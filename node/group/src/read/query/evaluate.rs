@@ -119,7 +119,10 @@ impl Queries {
                 let now = queries.0.env.clock.mono();
                 start.get_or_init(|| (now, registry.start_evaluation(key, at)));
             }
-            job(isolates, deadline)
+            let begun = queries.0.env.clock.mono();
+            let evaluated = job(isolates, deadline);
+            (queries.rests()).charge(&queued.key, isolates.run_time(begun));
+            evaluated
         };
         let (queries, finished) = (self.clone(), query.clone());
         let done = move |result| {
@@ -230,7 +233,7 @@ impl Queries {
             let until_ms = reads.as_ref().and_then(|reads| reads.changes_at_ms);
             let reads = reads.map(|reads| partition.reads(reads));
             let outcome = QueryOutcome::new(&query.key, result, reads);
-            Some(Ok(outcome.valid(stamp.now_ms, until_ms, ended - started)))
+            Some(Ok(outcome.valid(stamp.now_ms, until_ms)))
         }
     }
 }

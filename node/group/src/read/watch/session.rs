@@ -135,10 +135,11 @@ impl Session {
         };
         // Unlike `select!`, the set polls its future only after that has been woken.
         let mut interrupted = FuturesUnordered::from_iter([interrupted]);
+        let watches = self.watches.clone();
         let end = tokio::select! {
             biased;
             end = interrupted.select_next_some() => end,
-            end = self.serve() => end,
+            end = watches.0.turns.run(self.serve()) => end,
         };
         let retry_ms = self.watches.retry_ms();
         self.watches.close(self.id.number);
@@ -283,10 +284,11 @@ impl Session {
 
     /// Builds one update once the client is ready. Returns whether anything was sent.
     async fn step(&mut self) -> Result<bool, End> {
-        let mut permit = None;
+        self.outbox.has_capacity().await;
+        let (mut permit, mut view) = (None, self.rest().await?);
         loop {
             self.outbox.has_capacity().await;
-            match self.attempt(permit.take()).await? {
+            match self.attempt(permit.take(), view.take()).await? {
                 Attempt::Step(frame, held) => {
                     // Check authorization here too, because a busy watch never sends keepalives.
                     (self.allowed)().map_err(End::Failed)?;
@@ -304,12 +306,39 @@ impl Session {
         }
     }
 
-    async fn attempt(&mut self, held: Option<OwnedSemaphorePermit>) -> Result<Attempt, End> {
+    /// Waits until the invalidated queries may run again, unless the client lacks a first result.
+    /// Returns the view in which the other watches that have waited go on.
+    async fn rest(&self) -> Result<Option<Arc<StateView>>, End> {
+        let (inner, number) = (&self.watches.0, self.id.number);
+        let lacks_result = || inner.queries.registry().hub.lacks_result(number);
+        let (due, from) = inner.queries.registry().hub.due(number);
+        let rests = inner.queries.rests_of(due);
+        for rest in &rests {
+            while !lacks_result() {
+                tokio::select! {
+                    biased;
+                    () = rest.end() => break,
+                    () = self.invalidated.notified() => (self.allowed)().map_err(End::Failed)?,
+                }
+            }
+        }
+        let last = rests.last().filter(|_| !lacks_result());
+        Ok(last.and_then(|rest| rest.view(inner.consensus.view(), from)))
+    }
+
+    async fn attempt(
+        &mut self,
+        held: Option<OwnedSemaphorePermit>,
+        mut view: Option<Arc<StateView>>,
+    ) -> Result<Attempt, End> {
         let (watches, number) = (self.watches.clone(), self.id.number);
         let queries = &watches.0.queries;
         let deadline = watches.now() + STEP_LIMIT;
-        let (_, from) = queries.registry().hub.due(number);
-        let Some(view) = queries.shared_view(from, deadline).await else {
+        if view.is_none() {
+            let (_, from) = queries.registry().hub.due(number);
+            view = queries.shared_view(from, deadline).await;
+        }
+        let Some(view) = view else {
             return Ok(Attempt::Later(PAUSE));
         };
         queries.catch_up();

@@ -20,6 +20,7 @@ fn follower() -> Signs {
         unreachable: 0,
         withdrawal: None,
         best_peer: peer(0, 0),
+        best_faster_peer: peer(0, 0),
         others_can_elect: true,
     }
 }
@@ -120,10 +121,13 @@ fn nobody_gives_way_or_exits_unless_another_is_clearly_healthier() {
     check(
         &leader,
         &[
-            (|s| s.best_peer = None, "DiskStalled"),
-            (|s| s.best_peer = peer(89, 89), "DiskStalled"),
-            (|s| s.best_peer = peer(45, 45), "DiskStalled"),
-            (|s| s.best_peer = peer(u64::MAX, u64::MAX), "DiskStalled"),
+            (|s| s.best_faster_peer = None, "DiskStalled"),
+            (|s| s.best_faster_peer = peer(89, 89), "DiskStalled"),
+            (|s| s.best_faster_peer = peer(45, 45), "DiskStalled"),
+            (
+                |s| s.best_faster_peer = peer(u64::MAX, u64::MAX),
+                "DiskStalled",
+            ),
             (
                 |s| s.others_can_elect = false,
                 "DiskStalled unready releases moves",
@@ -134,11 +138,11 @@ fn nobody_gives_way_or_exits_unless_another_is_clearly_healthier() {
             ),
             // The others cannot serve because of this leader.
             (
-                |s| s.best_peer = peer(90, 0),
+                |s| s.best_faster_peer = peer(90, 0),
                 "DiskStalled hands-over exits",
             ),
             (
-                |s| s.best_peer = peer(44, 44),
+                |s| s.best_faster_peer = peer(44, 44),
                 "DiskStalled unready releases moves hands-over exits",
             ),
         ],
@@ -211,4 +215,11 @@ fn a_follower_is_ready_once_it_is_current() {
             ),
         ],
     );
+}
+
+#[test]
+fn a_peer_is_no_alternative_if_its_flushes_take_about_as_long() {
+    let is = |(peer, own)| is_as_slow(Duration::from_millis(peer), Duration::from_millis(own));
+    let cases = [(850, 2_550), (2_550, 0), (850, 5_000), (5, 10)];
+    assert_eq!(cases.map(is), [true, true, false, false]);
 }

@@ -166,12 +166,11 @@ async fn complete(ctx: &Ctx, state: &mut ClusterState) -> Result<(), Error> {
     let cordoned = cordons::read(ctx, groups).await;
     let tls = state.tls.as_ref();
     let tls_problem = tls.filter(|hold| hold.reason == Reason::TlsSecretInvalid);
-    for index in 0..groups.len() {
-        let group = &groups[index];
+    for group in groups.iter_mut() {
         let growing = plan::resize::growing_pods(group.facts());
-        groups[index].checks = Some(Checks {
+        group.checks = Some(Checks {
             hosts: Box::pin(hosts::read(ctx, group, growing)).await?,
-            unschedulable: Box::pin(hosts::unschedulable(ctx, groups, group, &cordoned)).await?,
+            unschedulable: Box::pin(hosts::unschedulable(ctx, group, &cordoned)).await?,
             unresolved: unresolved.clone(),
             tls_problem: tls_problem.map(|hold| hold.message.clone()),
             survey: survey.clone(),
@@ -225,7 +224,8 @@ async fn find_rejected_pods(
 ) -> Result<bool, Error> {
     let mut found = false;
     for (Group { observed, .. }, planned) in state.groups.iter_mut().zip(&plan.groups) {
-        if observed.pod_rejected.is_none() && !planned.limits.defers_template {
+        let has_other_template = planned.limits.defers_template || planned.reverted().is_some();
+        if observed.pod_rejected.is_none() && !has_other_template {
             observed.pod_rejected = admission::missing_pod(ctx, &planned.spec, observed).await?;
             found |= observed.pod_rejected.is_some();
         }

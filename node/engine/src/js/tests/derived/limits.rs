@@ -317,14 +317,14 @@ fn keys_are_checked_where_they_are_read() {
             "invalid key: /y: unknown field; expected one of owner",
         ),
         (json!("x"), "the key must be an object"),
-        (
-            json!({"owner": "x".repeat(5000)}),
-            "invalid key: it has 5005 bytes; the limit is 4096",
-        ),
     ] {
         let reported = db.query("wrong", json!({ "key": key }));
         assert_eq!(reported, format!("TypeError: d: {expected}"));
     }
+    assert_eq!(
+        db.query("wrong", json!({ "key": {"owner": "x".repeat(5000)} })),
+        "TooLargeError: d: the key has 5005 bytes; the limit is 4096"
+    );
     let error = db.query_fails("odd", json!({}));
     let expected = "the first argument must be a value returned by derived(…)";
     assert!(error.detail.contains(expected), "{}", error.detail);

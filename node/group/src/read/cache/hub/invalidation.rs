@@ -43,8 +43,7 @@ impl Hub {
                 let mut latest = None;
                 for one in written.iter().filter(|w| w.index > marked && !skips(w)) {
                     latest = Some(one.index);
-                    let keys = one.keys.iter().map(|(space, key)| (*space, &key[..]));
-                    for query in self.read_sets.touched(keys) {
+                    for query in self.read_sets.touched(&one.keys) {
                         self.touch(query, one.index, now_ms, &mut invalidated);
                     }
                 }
@@ -86,9 +85,9 @@ impl Hub {
     }
 
     /// Returns the watches whose results the passage of time may have changed.
-    pub fn outdate(&mut self, wall_ms: u64, workers: u32) -> BTreeSet<Number> {
+    pub fn outdate(&mut self, wall_ms: u64) -> BTreeSet<Number> {
         let mut invalidated = BTreeSet::new();
-        for query in self.reruns.take_due(wall_ms, workers) {
+        for query in self.reruns.take_due(wall_ms) {
             let distinct = self.queries.get(&query).into_iter();
             for number in distinct.flat_map(|distinct| &distinct.watchers) {
                 if let Some(watch) = self.watches.get_mut(number) {
@@ -111,9 +110,10 @@ impl Hub {
             return;
         };
         distinct.touched = distinct.touched.max(index);
-        if distinct.retry_at > now_ms {
+        if distinct.retry_at > now_ms || distinct.is_due_for_all {
             return;
         }
+        distinct.is_due_for_all = true;
         for number in &distinct.watchers {
             let Some(watch) = self.watches.get_mut(number) else {
                 continue;
@@ -123,6 +123,8 @@ impl Hub {
             {
                 watch.due.insert(query);
                 invalidated.insert(*number);
+            } else {
+                distinct.is_due_for_all = false;
             }
         }
     }

@@ -102,10 +102,11 @@ impl Hub {
         for sent in subscription.sent.values_mut() {
             *sent = Some(etag);
         }
-        let distinct = self.queries.get(query);
-        let later = distinct.is_some_and(|d| d.touched > at && d.retry_at == 0);
+        let distinct = self.queries.get_mut(query);
+        let later = (distinct.as_ref()).is_some_and(|d| d.touched > at && d.retry_at == 0);
         if !later && !watch.outdated.contains(query) {
             watch.due.remove(query);
+            distinct.into_iter().for_each(|d| d.is_due_for_all = false);
         }
     }
 }

@@ -21,7 +21,7 @@ fn rows(ids: Range<u32>) -> Arc<ReadSet> {
 }
 
 fn touched(sets: &ReadSets, id: u32) -> Vec<Id> {
-    sets.touched([(Space::Data, &row(id)[..])].into_iter())
+    sets.touched(&[(Space::Data, Bytes::copy_from_slice(&row(id)[..]))])
 }
 
 /// Gives the account a budget of 8 MiB, of which other memory takes this much.
