@@ -49,6 +49,7 @@ export async function newNode(t, env = {}) {
       running = launch(t, "flower", [...serve, "--data=data", "--stop-grace-ms=100"], { cwd, env: { FLOWER_MEMORY_LIMIT_BYTES: "512Mi", ...env, ...more } });
     },
     pid: () => running.child.pid,
+    exited: () => running.closed,
     kill: () => running.child.kill("SIGKILL") && running.closed,
     /** The request that makes it the only member of a cluster. */
     bootstrap: async (cluster) => ({ fence: {}, cluster, group: 0, member: (await node.admin("identity")).member, address, size: 1 }),
