@@ -59,7 +59,7 @@ pub const APPLIED_HASH: &str = "flowerdb.dev/applied-hash";
 /// On a StatefulSet: the additions to its template that are not undone, as a JSON list of paths.
 pub(crate) const KEPT_EDITS: &str = "flowerdb.dev/kept-edits";
 /// On a StatefulSet whose template has changed: the last one that ran, as JSON.
-pub(crate) const FALLBACK: &str = "flowerdb.dev/fallback";
+pub const FALLBACK: &str = "flowerdb.dev/fallback";
 /// Written by `kubectl rollout restart`. The operator restarts the pods in its own order.
 pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 /// The label by which a StatefulSet counts its updated pods.

@@ -3941,10 +3941,51 @@ spec:
                       type: integer
                       minimum: -2147483648
                       maximum: 2147483647
+                    lastRebuild:
+                      description: The last rebuild of a member.
+                      nullable: true
+                      properties:
+                        at:
+                          description: When it became a voter.
+                          format: date-time
+                          type: string
+                        seconds:
+                          description: The time from the loss of its predecessor until then.
+                          format: int64
+                          type: integer
+                        storedBytes:
+                          description: The group's keys and values at that time.
+                          format: int64
+                          type: integer
+                      required:
+                      - at
+                      - seconds
+                      - storedBytes
+                      type: object
                     leader:
                       description: Name of the leader's pod.
                       nullable: true
                       type: string
+                    lostMember:
+                      description: A voter that is down, until it returns or has been rebuilt.
+                      nullable: true
+                      properties:
+                        member:
+                          description: Its member ID.
+                          pattern: ^[0-9a-f]{16}$
+                          type: string
+                        pod:
+                          description: Its pod.
+                          type: string
+                        since:
+                          description: When the operator first missed it.
+                          format: date-time
+                          type: string
+                      required:
+                      - member
+                      - pod
+                      - since
+                      type: object
                     members:
                       description: Pods and members.
                       items:

@@ -129,5 +129,5 @@ impl From<HostResult> for HostResponse {
 
 /// The exception for a problem.
 pub(crate) fn exception(problem: &Problem) -> Value {
-    json!({ "message": problem.detail, "code": problem.code, "status": problem.status, "data": problem.data })
+    json!({ "message": problem.detail, "code": problem.code, "status": problem.status, "outcome": problem.outcome, "data": problem.data })
 }

@@ -135,7 +135,7 @@ impl Archive {
 
     /// Fails if this node would add plaintext to an archive that `is_encrypted`.
     pub fn refuse_plaintext(&self, is_encrypted: bool) -> Result<()> {
-        let why = "the archive, or the one that this cluster was restored from, is encrypted, but \
+        let why = "the archive is encrypted, but \
                    FLOWER_BACKUP_KEYS_FILE (spec.backup.encryption) is not set on this node; set \
                    it. To back up without encryption, change the backup URL to a new prefix";
         ensure!(self.encrypts() || !is_encrypted, KeyError(why.into()));

@@ -231,6 +231,14 @@ fn warnings(report: &Report) -> impl Iterator<Item = String> {
     })
 }
 
+/// Says that a standby has taken the place of this node's cluster, if one has.
+pub(crate) fn superseded(report: &Report) -> Option<String> {
+    let standby = report.backup.as_ref()?.superseded_by.as_ref()?;
+    Some(format!(
+        "the standby cluster {standby} was promoted in place of this one, which serves no calls and runs no jobs"
+    ))
+}
+
 async fn gather(client: &AdminClient, queried: Report, at: &Endpoint) -> Status {
     let responses = fetch_reports(client, &queried, at).await;
     let members = rows(&queried, &responses);
@@ -239,7 +247,8 @@ async fn gather(client: &AdminClient, queried: Report, at: &Endpoint) -> Status 
     let hold = queried.backup.as_ref().and_then(|backup| backup.jobs_held);
     let notes = integrity::divergence(&reports)
         .into_iter()
-        .chain(hold.map(|hold| hold.to_string()));
+        .chain(hold.map(|hold| hold.to_string()))
+        .chain(superseded(&queried));
     let warnings = errors.chain(notes).collect();
     Status {
         cluster: queried.identity.cluster.as_ref().map(ToString::to_string),

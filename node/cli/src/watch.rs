@@ -139,7 +139,7 @@ fn refused(response: &BufferedResponse, pause: Duration) -> Result<Duration, Fai
         // Retrying until something is deployed would look like a hang.
         Ok(problem) if problem.code == code::NO_APPLICATION => Err(problem.into()),
         Ok(problem) if !problem.retryable => Err(problem.into()),
-        Ok(problem) if [CALL_QUOTA, WATCH_QUOTA].contains(&&*problem.code) => {
+        Ok(problem) if [CALL_QUOTA, WATCH_QUOTA, code::SUPERSEDED].contains(&&*problem.code) => {
             print::error_line(format_args!("{problem}; retrying"));
             Ok(pause)
         }

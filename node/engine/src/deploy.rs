@@ -269,7 +269,19 @@ pub fn plan_deployment(
 /// # Errors
 /// When the state cannot be read.
 pub fn sweep(view: &dyn View, most: usize) -> Result<Option<Patch>, ViewError> {
-    sweep::sweep(view, most)
+    sweep::sweep(view, most, None)
+}
+
+/// Like [`sweep()`]. `loaded` is the active deployment, which then need not be decoded.
+///
+/// # Errors
+/// When the state cannot be read.
+pub fn sweep_with(
+    view: &dyn View,
+    most: usize,
+    loaded: Option<Arc<Deployment>>,
+) -> Result<Option<Patch>, ViewError> {
+    sweep::sweep(view, most, loaded)
 }
 
 mod active;

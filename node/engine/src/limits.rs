@@ -234,3 +234,9 @@ pub struct Cost {
     /// Interrupts, each about 10,000 operations.
     pub gas: u64,
 }
+
+/// Names the limit, if that is why JSON could not be parsed.
+pub fn too_deep(error: &impl std::fmt::Display) -> Option<&'static str> {
+    let is_too_deep = error.to_string().contains("recursion limit");
+    is_too_deep.then_some("nested too deeply; the limit is 126 levels")
+}

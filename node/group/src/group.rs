@@ -101,6 +101,8 @@ impl Group {
         tokens: Arc<Tokens>,
     ) -> Self {
         let workers = Workers::new(env, settings.limits, settings.workers, settings.queue);
+        // The first job may come from Raft's thread, which every later one would then wake.
+        workers.start_supervisor();
         workers.set_error_details(settings.error_details);
         workers.set_cursor_secrets(&tokens.peer_secrets());
         let tracer = Tracer::start(env, &settings.traces, name);

@@ -444,8 +444,8 @@ impl Workers {
         Ok(id)
     }
 
-    /// The first call must come from the async runtime, not from a worker's thread.
-    fn start_supervisor(&self) {
+    /// The supervisor runs on the async runtime of the first call, which no worker's thread may make.
+    pub(crate) fn start_supervisor(&self) {
         let start = || (self.0.env.tasks).spawn("workers", self.clone().supervise());
         self.0.supervisor.call_once(start);
     }

@@ -12,6 +12,7 @@ pub mod prepare;
 mod proposer;
 mod quota;
 pub(crate) mod relay;
+pub mod retry;
 pub mod route;
 pub mod scheduler;
 mod startup;

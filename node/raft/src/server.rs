@@ -333,7 +333,7 @@ impl Server {
             PeerRequest::ReadIndex => return Ok(self.read_index().await),
             PeerRequest::Clock => return Ok(PeerResponse::Clock(self.clock.own_ms())),
             PeerRequest::Trouble => Ok(PeerResponse::Trouble(*self.links.health.trouble.lock())),
-            PeerRequest::FlushTime => Ok(PeerResponse::FlushTime(self.log.flush_time())),
+            PeerRequest::FlushTime => Ok(PeerResponse::FlushTime(self.log.slowest_flush())),
             PeerRequest::Applied => Ok(PeerResponse::Applied(
                 self.state.view().applied().map(|at| at.index),
             )),

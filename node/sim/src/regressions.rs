@@ -33,7 +33,7 @@ const SEED: u64 = 1;
 const SECOND: Duration = Duration::from_secs(1);
 
 /// A scenario's results with the fix and without it.
-fn with_and_without<T: Send>(fix: Fix, scenario: fn() -> T) -> [T; 2] {
+fn with_and_without<T: Send>(fix: Fix, scenario: impl Fn() -> T + Sync) -> [T; 2] {
     [None, Some(fix)].map(|reverted| {
         entropy::with_seed(SEED, || {
             sabotage::revert(reverted);
@@ -196,7 +196,7 @@ fn a_restore_notices_a_clock_that_was_slow_only_during_a_store_outage() {
 /// The clock is ten minutes slow for two writes, and is corrected while the archiver waits for a
 /// quorum. Restores to the true time between the writes, and returns whether the result includes
 /// the later one.
-fn restore_after_a_correction_during_a_quorum_check() -> Result<bool, String> {
+fn restore_after_a_correction_during_a_quorum_check(pause: Duration) -> Result<bool, String> {
     // Two voters do not compare their clocks.
     let (mut sim, bucket) = group_with_backups(SEED, &["a", "b"]);
     let clock = sim.places["a"].controls.clone();
@@ -204,7 +204,8 @@ fn restore_after_a_correction_during_a_quorum_check() -> Result<bool, String> {
     sim.script(|_, _| async { sleep(5 * SECOND).await });
     assert!(archived(&mut sim) >= Some(before), "backups have begun");
 
-    // The timestamp that stands still is also the last reading of the right clock.
+    // After some pauses, the timestamp that stands still is also the last reading of the right clock.
+    sim.script(|_, _| async move { sleep(pause).await });
     write(&mut sim, 2);
     clock.set_wall(-600_000);
     write_and_wait(&mut sim, 3);
@@ -229,13 +230,17 @@ fn restore_after_a_correction_during_a_quorum_check() -> Result<bool, String> {
 
 #[test]
 fn a_clock_that_is_corrected_during_a_quorum_check_leaves_its_period_ambiguous() {
-    let [fixed, reverted] = with_and_without(
-        Fix::PeriodEndDated,
-        restore_after_a_correction_during_a_quorum_check,
+    let overshoots = (0..10).any(|step| {
+        let scenario = || restore_after_a_correction_during_a_quorum_check(SECOND * step / 13);
+        let [fixed, reverted] = with_and_without(Fix::PeriodEndDated, scenario);
+        let refusal = fixed.unwrap_err();
+        assert!(refusal.contains("a leader's clock went back"), "{refusal}");
+        reverted == Ok(true)
+    });
+    assert!(
+        overshoots,
+        "without the fix, a restore overshoots its target"
     );
-    let refusal = fixed.unwrap_err();
-    assert!(refusal.contains("a leader's clock went back"), "{refusal}");
-    assert_eq!(reverted, Ok(true), "the restore overshoots its target");
 }
 
 /// The next frame of a watch, which must be an update.

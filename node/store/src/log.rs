@@ -106,7 +106,7 @@ impl Log {
         let (mut tail, epoch) = tail::load(&found.open)?;
         if let Some(epoch @ 1..) = epoch {
             tail.replay(journal::read(disk, epoch)?)?;
-            let written = commit::write(&found.open, &tail.take_changes(), Some(0));
+            let written = commit::write(&found.open, &tail.take_changes(), Some(0), false);
             tail.written(
                 written.map_err(|e| OpenError::from_redb(FILE, e))?,
                 tail_bytes,
@@ -152,7 +152,7 @@ impl Log {
     /// As [`Log::flush`].
     pub fn close_journal(&self) -> Result<(), Fatal> {
         self.write(|file| match file.journal.take() {
-            Some(_) => self.commit(Some(0)).map(drop),
+            Some(_) => self.commit(Some(0), false).map(drop),
             None => Ok(()),
         })
     }
@@ -312,7 +312,7 @@ impl Log {
     pub fn flush(&self) -> Result<Flushed, Fatal> {
         self.write(|file| {
             let Some(journal) = &mut file.journal else {
-                return self.commit(None);
+                return self.commit(None, false);
             };
             let tail = self.shared.tail.read();
             let (frame, last) = (tail.appended_from(journal.next_index), tail.bounds.last);
@@ -322,7 +322,7 @@ impl Log {
             {
                 return Ok(Flushed(last));
             }
-            let flushed = self.commit(Some(journal.next_epoch()))?;
+            let flushed = self.commit(Some(journal.next_epoch()), journal.is_new())?;
             journal.restart();
             Ok(flushed)
         })
@@ -358,10 +358,10 @@ impl Log {
         written.inspect_err(|fatal| file.failed = Some(fatal.clone()))
     }
 
-    fn commit(&self, epoch: Option<u64>) -> Result<Flushed, redb::Error> {
+    fn commit(&self, epoch: Option<u64>, is_first: bool) -> Result<Flushed, redb::Error> {
         let changes = self.shared.tail.write().take_changes();
         if changes.pending.is_due() || epoch.is_some() {
-            let bytes = commit::write(&self.shared.open.read(), &changes, epoch)?;
+            let bytes = commit::write(&self.shared.open.read(), &changes, epoch, is_first)?;
             self.shared.tail.write().written(bytes, self.tail_bytes);
         }
         Ok(Flushed(changes.bounds.last))

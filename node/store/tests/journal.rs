@@ -107,3 +107,22 @@ fn damage_before_the_last_frame_is_an_error() {
         assert!(Log::open(&*disk, 1 << 20, TAIL).is_err(), "byte {at}");
     }
 }
+
+#[test]
+fn a_damaged_commit_slot_never_passes_for_a_shorter_log() {
+    // The two slots of redb's header, in the journal's first epoch and in a later one.
+    for (count, at) in [10, 503]
+        .into_iter()
+        .flat_map(|count| (64..320).step_by(9).map(move |at| (count, at)))
+    {
+        let (sim, disk, log) = journaled(count);
+        sim.cut_power();
+        drop(log);
+        let mut bytes = sim.contents(FileName::Log).unwrap();
+        bytes[at] ^= 0xff;
+        sim.overwrite(FileName::Log, bytes);
+        if let Ok(log) = Log::open(&*disk, 1 << 20, TAIL) {
+            assert!(stored(&log) == records(count), "byte {at} of {count}");
+        }
+    }
+}

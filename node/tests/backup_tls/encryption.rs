@@ -339,7 +339,8 @@ fn without_a_key_the_database_serves_and_the_archive_stays_as_it_is() {
     site.restart(node, true, &[]);
     let live = archived(node);
     let last = live.backup.unwrap();
-    assert_eq!((last.gaps, last.last_drill), (Some(0), None));
+    let failed_drill = last.last_drill.and_then(|drill| drill.error);
+    assert_eq!((last.gaps, failed_drill), (Some(0), None));
     assert_eq!(
         (last.last_snapshot, last.warnings),
         (first.last_snapshot, vec![])

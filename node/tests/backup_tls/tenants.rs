@@ -136,12 +136,11 @@ fn a_partition_is_restored_to_before_a_timer_deleted_its_rows() {
     assert_eq!(count(&held, "acme"), 3);
     held.stop();
     held.restart(&["--group=1"]);
-    leads(&held);
-    common::json(&["jobs", "release", "--admin-url", &held.admin().0]);
-    eventually("the timer fires", || {
-        (count(&held, "acme") == 0).then_some(())
-    });
-    assert_eq!(call_in(&held, "acme/m/take", &none, None), 1);
+    // The hold outlasts the setting, and only a whole cluster can end it.
+    assert!(leads(&held).backup.unwrap().jobs_held.is_some());
+    let release = ["jobs", "release", "--admin-url", &held.admin().0];
+    super::fails(&release, "group 0 is unavailable");
+    assert_eq!(count(&held, "acme"), 3);
 }
 
 #[test]

@@ -8,6 +8,7 @@ import { action, derived, migration, mutation, query, t, table } from "@flower/s
 const [prefs] = ["prefs", "fromCsv", "fromJson"].map((name) => table(name, { value: t.json(), seen: t.bool().optional() }));
 export const save = mutation({ args: { json: t.text() } }, (tx, { json }) => tx.prefs.insert({ value: JSON.parse(json) }));
 export const all = query({ returns: t.json() }, (db) => ({ page: db.prefs.range().page({ size: 10 }) }));
+export const store = action({ args: { json: t.text() } }, (ctx, args) => ctx.mutation(save, args));
 export const relay = action((ctx) => ctx.query(all, {}));
 derived("first", { row: t.id(prefs) }, t.json(), (db, { row }) => db.prefs.get(row).value, { materialize: { each: prefs } });
 `;
@@ -20,7 +21,9 @@ const assertAll = ({ rows }) => assert.deepEqual(rows.map((row) => JSON.stringif
 test("the deepest values, and a reserved field name", async (t) => {
   const dev = await startDev(t, APP);
   for (const json of TEXTS) await dev.client.mutate("save", { json });
-  await assert.rejects(dev.client.mutate("save", { json: arrays(127) }), /cannot be stored/);
+  const tooDeep = { code: "too-large", message: /126 levels/ };
+  await assert.rejects(dev.client.mutate("save", { json: arrays(127) }), tooDeep);
+  await assert.rejects(dev.client.action("store", { json: arrays(127) }), tooDeep);
   await dev.flower("data prefs");
   const page = await dev.json("data prefs");
   assertAll(page);

@@ -12,7 +12,7 @@ const EGRESS = { FLOWER_EGRESS_ALLOW: "127.0.0.1" };
 const app = (bank, more = "") => `
 import { action, migration, mutation, query, t, table, timer } from "@flower/sdk";
 table("notes", { text: t.text().optional() });
-table("sessions", { until: t.number() }, { expires: "until" });
+table("sessions", { until: t.time() }, { expires: "until" });
 export const charge = action({ args: {}, internal: true }, async () => { await fetch("${bank.url}/charge", { method: "POST" }); });
 const note = timer("note", { args: {} }, (tx) => { tx.notes.insert({}); });
 export const plan = mutation({ args: {} }, (tx) => {
@@ -21,7 +21,7 @@ export const plan = mutation({ args: {} }, (tx) => {
   tx.sessions.insert({ until: 1 });
 });
 export const put = mutation({ args: {} }, (tx) => tx.notes.insert({}));
-export const texts = query({ args: {} }, (db) => db.notes.take(10).map((row) => row.text ?? null));
+export const texts = query({ args: {} }, (db) => db.notes.all().map((row) => row.text ?? null));
 export const counts = query({ args: {} }, (db) => [db.notes.count(), db.sessions.count()]);
 ${more}
 `;
@@ -53,7 +53,7 @@ await test("a restored cluster", { concurrency: true }, async (t) => {
     copy.start();
     await copy.ready();
     await copy.client.mutate("put");
-    await copy.deploy(app(bank, 'migration("fill", { table: "notes" }, (tx, row) => { tx.notes.patch(row.id, { text: "filled" }); });'));
+    await copy.deploy(app(bank, 'migration("fill", "notes", () => ({ text: "filled" }));'));
     await eventually(async () => assert.deepEqual(await copy.client.query("texts"), ["filled"]));
     assert.deepEqual([charges(), await copy.client.query("counts")], [0, [1, 1]]);
     assert.match(await copy.flower("status"), /its source kept running.*flower jobs release/);
@@ -96,11 +96,12 @@ await test("a restored cluster", { concurrency: true }, async (t) => {
     const own = newArchive();
     const copy = await newNode(t, own);
     await copy.restore(archive, `--keys-file ${keys}`);
-    for (const _ of ["first start", "restart"]) {
-      await copy.report(({ backup }) => /restored from, is encrypted/.test(backup.error));
-      assert.deepEqual(objects(own, "**/*.zst"), []);
+    const corrected = newArchive();
+    for (const next of [own, corrected, own]) {
+      await copy.report(({ backup }) => /restored from is encrypted/.test(backup.error));
+      assert.deepEqual([own, corrected].flatMap((archive) => objects(archive, "**/*.zst")), []);
       await copy.kill();
-      copy.start();
+      copy.start(next);
     }
     await copy.ready();
     await copy.kill();

@@ -59,7 +59,7 @@ export async function newNode(t, env = {}) {
     },
     /** Starts it from a backup, and returns what the restore has printed. */
     async restore(archive, flags) {
-      const text = await node.flower(`restore --from ${archive.FLOWER_BACKUP_URL} --data data --advertise ${address} ${flags}`);
+      const text = await node.flower(`restore --from ${archive.FLOWER_BACKUP_URL} --data data --advertise ${address} ${flags}`.trim());
       node.start();
       await node.ready();
       return text;

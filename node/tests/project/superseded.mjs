@@ -68,7 +68,9 @@ await test("a source", { concurrency: true }, async (t) => {
     for (const kind of ["local", "session; min=1", "fresh"]) {
       await eventually(async () => assert.equal(await refusal(read(`${shop.url}/v1`, kind)), "503 superseded"));
     }
-    await watched;
+    assert.match(await watched, /was promoted in place of this one/);
+    assert.match(await shop.flower("status"), /was promoted in place of this one/);
+    await assert.rejects(shop.flower("jobs"), /runs no jobs/);
     assert.equal(await refusal(watch()), "503 superseded");
     assert.equal(await (await read(`${shop.adminUrl}/v1/admin/call/v1`, "local")).json(), 0);
     await shop.flower("export rest.ndjson");

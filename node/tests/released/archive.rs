@@ -1,6 +1,6 @@
 //! A released backup archive restores, and only its own cluster continues it.
 
-use std::{path::Path, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use flower_api::{
     ClusterId, GroupId,
@@ -138,7 +138,8 @@ async fn a_released_archive_is_continued_only_by_the_cluster_that_wrote_it() {
 async fn a_stranger_refuses(archive: &Archive, store: &Path) {
     let origin = || std::fs::read(store.join(ORIGIN)).ok();
     let before = origin();
-    let stranger = TestNode::fresh(backing_up_to(archive.sample, store)).await;
+    // With its store, it would refuse to form a cluster of that id.
+    let stranger = TestNode::fresh(quick()).await;
     let consensus = &stranger.running.service().unwrap().group.consensus;
     let call = Bootstrap {
         fence: no_preconditions(),
@@ -149,6 +150,14 @@ async fn a_stranger_refuses(archive: &Archive, store: &Path) {
         size: 1,
     };
     stranger.http.admin_post(path::BOOTSTRAP, &call).await.ok();
+    stranger.running.stop().await.unwrap();
+    // This process still holds the lock of the first directory.
+    let dir = Arc::new(tempfile::tempdir().unwrap());
+    for file in std::fs::read_dir(stranger.dir.path()).unwrap().flatten() {
+        std::fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
+    }
+    let settings = backing_up_to(archive.sample, store);
+    let stranger = TestNode::start(dir, settings, Tokens::off()).await;
     backup_status(&stranger, "the stranger refuses", |status| {
         (status.error.iter()).any(|why| why.contains("another cluster"))
     })

@@ -13,6 +13,7 @@ use flower_api::{
 use flower_operator::{
     conditions::Reason,
     controller::{
+        build::statefulset,
         observe::{
             observed::{AppView, AuthView},
             raft_view::RaftView,
@@ -469,7 +470,7 @@ fn a_cancelled_scale_down_ends_the_withdrawal() {
         let facts = Facts {
             cluster: &case.cluster,
             observed: &case.observed,
-            template_hash: "",
+            template_hash: &statefulset::template_hash(&case.cluster),
         };
         let view = RaftView::of(&case.cluster.name, case.cluster.group, &case.observed).unwrap();
         let due = withdrawal::due(facts, &view);

@@ -15,6 +15,7 @@ use flower_api::{
     wire::{Outcome, Problem, code, header},
 };
 use flower_engine::{LogScope, fair::Account, js::action::Failed, partition::Partition};
+use flower_group::write::retry::Retry;
 use flower_runtime::net::{otlp, problem::malformed};
 use http::Method;
 use rand::RngExt;
@@ -35,8 +36,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_FAULTS: usize = 100;
 /// The calls in progress from all of a node's actions to one partition. Further ones take turns.
 pub(crate) const CONCURRENT_CALLS: usize = 256;
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const MAX_PAUSE: Duration = Duration::from_secs(1);
+const RECEIPT_PAUSE: Duration = Duration::from_millis(20);
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
@@ -153,7 +153,7 @@ async fn run_once(
                 let result = match sender.outcome(partition, &key).await {
                     Ok(Some(result)) => result,
                     Ok(None) if group.now() < deadline => {
-                        group.env.sleep(FIRST_PAUSE).await;
+                        group.env.sleep(RECEIPT_PAUSE).await;
                         continue;
                     }
                     Ok(None) => return Ok(Err(lost())),
@@ -317,9 +317,11 @@ impl<'a> Sender<'a> {
             }
             None => None,
         };
-        let (deadline, mut pause) = (group.now() + RETRY_TIMEOUT, FIRST_PAUSE);
+        let writes = (headers.iter()).any(|(name, _)| *name == header::IDEMPOTENCY_KEY);
+        let mut retry = Retry::until(group.now() + RETRY_TIMEOUT, writes);
         loop {
-            self.context.map_or(Ok(()), Context::check_partition)?;
+            let is_same = self.context.map_or(Ok(()), Context::check_partition);
+            is_same.map_err(|problem| retry.end(problem))?;
             let method = if body.is_some() {
                 Method::POST
             } else {
@@ -344,19 +346,19 @@ impl<'a> Sender<'a> {
                 request = request.extension(caller);
             }
             let request = request.body(Body::from(body.clone().unwrap_or_default()));
-            match self
-                .attempt(request.map_err(|why| malformed(why.to_string()))?)
-                .await
-            {
-                Err(problem) if is_transient(&problem) && group.now() + pause < deadline => {}
-                result => return result,
-            }
+            let request = request.map_err(|why| malformed(why.to_string()))?;
+            let problem = match self.attempt(request).await {
+                Ok(result) => return result.ok_or_else(result_not_kept),
+                Err(problem) => problem,
+            };
+            let may_pass = is_transient(&problem);
+            let pause = retry.after(problem, may_pass, group.now())?;
             group.env.sleep(pause).await;
-            pause = MAX_PAUSE.min(2 * pause);
         }
     }
 
-    async fn attempt(&self, request: http::Request<Body>) -> Result<String> {
+    /// `None` stands for a result that its receipt has not kept.
+    async fn attempt(&self, request: http::Request<Body>) -> Result<Option<String>> {
         let (head, body) = self.actions.gateway.call(request).await.into_parts();
         let replayed = head.headers.get(header::REPLAYED);
         self.replayed.store(
@@ -367,8 +369,8 @@ impl<'a> Sender<'a> {
             .await
             .map_err(|_| lost())?;
         match head.status.is_success() {
-            true if head.headers.contains_key(header::RESULT) => Err(result_not_kept()),
-            true => String::from_utf8(body.into()).map_err(|_| lost()),
+            true if head.headers.contains_key(header::RESULT) => Ok(None),
+            true => String::from_utf8(body.into()).map(Some).map_err(|_| lost()),
             false => Err(serde_json::from_slice(&body).unwrap_or_else(|_| lost())),
         }
     }

@@ -22,7 +22,7 @@ use super::{
     store::Folder,
     term::Term,
 };
-use crate::archive::{Archive, format::MARKER};
+use crate::archive::{Archive, encryption::KeyError, format::MARKER};
 
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -129,7 +129,7 @@ impl Ownership {
         }
         let inherits = Pending::Encryption.is_in(&*self.archive.consensus.view())?;
         let is_encrypted = match &stored {
-            Some(stored) => stored.encrypted,
+            Some(stored) => stored.encrypted || inherits,
             None => {
                 self.archive
                     .refuse_plaintext(self.joins_encrypted_archive().await?)?;
@@ -144,8 +144,12 @@ impl Ownership {
             let encoded = format::encode(&Origin { encrypted, ..own })?;
             self.archive.upload(&group, ORIGIN, encoded).await?;
         }
-        // From here on the origin demands the keys, also of groups that are added later.
+        // From here on the origin demands the keys, also of groups that are added later. Until the
+        // group has had keys, so does every other archive, as after the correction of a URL.
         if inherits {
+            let why = "the archive that this cluster was restored from is encrypted, but \
+                       FLOWER_BACKUP_KEYS_FILE (spec.backup.encryption) is not set on this node; set it";
+            ensure!(self.archive.encrypts(), KeyError(why.into()));
             let settle = Command::Settle(Pending::Encryption);
             self.commit(settle, "record that the archive is encrypted")
                 .await?;

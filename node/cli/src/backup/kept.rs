@@ -43,7 +43,11 @@ pub(super) async fn pin(args: PinArgs, output: Output) -> Result<(), Failure> {
         time_ms: args.time,
         keep_ms: args.period.ms,
     };
-    let is_named = |kept: &KeptSnapshot| kept.pins.iter().any(|pin| pin.name == call.name);
+    let is_named = |kept: &KeptSnapshot| {
+        kept.pins
+            .iter()
+            .any(|pin| pin.name == call.name && !pin.released)
+    };
     if call.time_ms.is_none()
         && let Some(earlier) = read(&client, &at).await?.into_iter().find(is_named)
     {

@@ -30,6 +30,9 @@ pub(crate) async fn run(args: HoldArgs, output: Output) -> Result<(), Failure> {
             .map(|_| None)?,
         None => {
             let report = requests::GetReport.send(&client, &at, &()).await?;
+            if let Some(why) = crate::status::superseded(&report) {
+                return Err(Failure::here(why));
+            }
             report.backup.and_then(|backup| backup.jobs_held)
         }
     };

@@ -11,7 +11,7 @@ use flower_api::{
     wire::{Outcome, Problem, code, header},
 };
 use flower_engine::partition::Partition;
-use flower_group::write::{route::mark_uncertain, unknown};
+use flower_group::write::{retry::Retry, unknown};
 use flower_runtime::{
     env::{Env, Fut},
     net::problem::malformed,
@@ -26,8 +26,6 @@ use super::Result;
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for a write. It is longer, because giving up wastes a whole upload.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(45);
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const MAX_PAUSE: Duration = Duration::from_secs(1);
 const TRANSIENT: [&str; 4] = [
     partitions::code::MOVING,
     code::NO_QUORUM,
@@ -137,8 +135,8 @@ impl Rows {
         args: Option<&Value>,
         max_wait: Duration,
     ) -> Result<Reply> {
-        let (deadline, mut pause) = (self.env.clock.mono() + max_wait, FIRST_PAUSE);
-        let (writes, mut is_uncertain) = (path.starts_with("m/"), false);
+        let (clock, writes) = (&self.env.clock, path.starts_with("m/"));
+        let mut retry = Retry::until(clock.mono() + max_wait, writes);
         loop {
             let mut request = http::Request::builder()
                 .method(args.map_or(Method::GET, |_| Method::POST))
@@ -156,16 +154,10 @@ impl Rows {
                 Ok(reply) => return Ok(reply),
                 Err(problem) => problem,
             };
-            let is_unknown = writes && problem.outcome == Outcome::Unknown;
-            is_uncertain |= is_unknown;
-            let may_pass = is_unknown
-                || TRANSIENT.contains(&&*problem.code)
-                || writes && problem.status == 429;
-            if !may_pass || self.env.clock.mono() + pause >= deadline {
-                return Err(mark_uncertain(problem, is_uncertain));
-            }
+            let may_pass = TRANSIENT.contains(&&*problem.code)
+                || writes && (problem.outcome == Outcome::Unknown || problem.status == 429);
+            let pause = retry.after(problem, may_pass, clock.mono())?;
             self.env.sleep(pause).await;
-            pause = MAX_PAUSE.min(2 * pause);
         }
     }
 

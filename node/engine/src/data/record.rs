@@ -222,9 +222,8 @@ fn same_value(one: &Value, other: &Value) -> bool {
 /// If it is not an object or contains an unpaired surrogate.
 pub(crate) fn parse(name: &str, json: &str) -> Result<Row, Misfit> {
     plain::object(json).map_err(|error| {
-        if error.to_string().starts_with("recursion limit") {
-            let why = format!("a row of {name} is nested too deeply; the limit is 126 levels");
-            return Misfit::TooLarge(why);
+        if let Some(why) = crate::limits::too_deep(&error) {
+            return Misfit::TooLarge(format!("a row of {name} is {why}"));
         }
         let why = match unpaired_surrogate_field(json) {
             Some(field) => format!(

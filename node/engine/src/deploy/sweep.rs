@@ -180,13 +180,18 @@ fn beside_rows(
 }
 
 /// See [`super::sweep`].
-pub(super) fn sweep(view: &dyn View, most: usize) -> Result<Option<Patch>, ViewError> {
+pub(super) fn sweep(
+    view: &dyn View,
+    most: usize,
+    loaded: Option<Arc<Deployment>>,
+) -> Result<Option<Patch>, ViewError> {
     let Some((hash, _, _)) = stored::read_active(view)? else {
         return Ok(None);
     };
     let pending = backfill::pending(view)?.map(|backfill| backfill.hash);
-    let mut deployments = Vec::new();
-    for hash in [Some(hash), pending].into_iter().flatten() {
+    let unloaded = loaded.is_none().then_some(hash);
+    let mut deployments = Vec::from_iter(loaded);
+    for hash in [unloaded, pending].into_iter().flatten() {
         deployments.extend(stored::read_bundle(view, &hash)?);
     }
     let used = Used::of(&deployments);

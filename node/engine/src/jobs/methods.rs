@@ -43,7 +43,14 @@ impl Transaction {
             if !self.writable && !matches!(method, "get" | "next") {
                 return invalid("a query cannot write; declare a mutation");
             }
-            let parse = |json| plain::value(json).map_err(|why| format!("invalid argument: {why}"));
+            let parse = |json| {
+                plain::value(json).map_err(|why| match crate::limits::too_deep(&why) {
+                    Some(_) => DbError::TooLarge(
+                        "an argument is nested too deeply; the limit is 64 levels".into(),
+                    ),
+                    None => DbError::Wrong(format!("invalid argument: {why}")),
+                })
+            };
             Store::open(self, name)?.call(method, parse(value)?, parse(options)?)
         };
         match call() {

@@ -115,9 +115,10 @@ pub(super) fn parse_args<'a>(
     }
     let refused = |detail: String| CallError::Refused(problem::invalid_args(detail));
     let mut value = wrapped::arguments(name, args).map_err(|e| {
-        refused(format!(
-            "could not parse the arguments of {name} as JSON: {e}"
-        ))
+        refused(match crate::limits::too_deep(&e) {
+            Some(why) => format!("the arguments of {name} are {why}"),
+            None => format!("could not parse the arguments of {name} as JSON: {e}"),
+        })
     })?;
     if !value.is_object() {
         return Err(refused(format!(

@@ -58,7 +58,7 @@ pub(super) fn prepare(
     Promises::observe(ctx, meter)?;
     locale::install(ctx, meter)?;
     // Before the prelude, so that it captures the native `JSON.stringify`.
-    let encode: Function = script(ctx, "json.js", JSON)?.call((plain::encoder(ctx)?,))?;
+    let encode: Function = script(ctx, "json.js", JSON)?.call((plain::encoder(ctx, meter)?,))?;
     let format: Object = script(ctx, "format.js", FORMAT)?.call(())?;
     let charge = host::charge(ctx, meter)?;
     let log = console::function(ctx, meter)?;

@@ -9,7 +9,7 @@ use super::{
     callee,
     calls::{MISSING_ERROR, RESTRICT_ERROR, TOO_LARGE_ERROR, UNIQUE_ERROR},
     meter::Meter,
-    row::Row,
+    row::{Row, decoder},
 };
 use crate::{
     error::CallError,
@@ -117,6 +117,7 @@ pub(super) fn functions<'js>(
     rows(ctx, slot, &host)?;
     ranges(ctx, slot, &host)?;
     pages(ctx, slot, &host)?;
+    host.set("decode", decoder(ctx, meter)?)?;
     acts!(
         host,
         ctx,

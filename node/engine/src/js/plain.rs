@@ -1,19 +1,24 @@
-//! A fast JSON encoder for small, plain data, which is nearly everything that leaves a handler.
+//! A fast JSON encoder for plain data, which is nearly everything that leaves a handler.
 //! It runs no JavaScript, and leaves all other values to the checks in `json.js`.
 
-use std::{ffi::c_char, mem::MaybeUninit, ptr};
+use std::{ffi::c_char, mem::MaybeUninit, ptr, rc::Rc};
 
-use rquickjs::{Ctx, Error, Function, IntoJs, Object, Value, atom::PredefinedAtom, qjs};
+use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, Value, atom::PredefinedAtom, qjs};
 
-/// The limits of the encoder: values, nesting depth and output size.
-const MAX_VALUES: usize = 128;
-const MAX_DEPTH: usize = 8;
-const MAX_BYTES: usize = 8 << 10;
+use super::meter::Meter;
+
+/// Each value beyond these costs a step of gas.
+const FREE_VALUES: u64 = 128;
+/// Deeper values are encoded in JavaScript, which checks the stack.
+const MAX_DEPTH: usize = 16;
+/// Longer texts are encoded in JavaScript, where they count toward the heap limit as they grow.
+const MAX_BYTES: usize = 1 << 20;
 /// Up to this magnitude, JavaScript prints a whole number as its exact digits.
 const MAX_INTEGER: f64 = (1u64 << 53) as f64;
 
 /// `encodePlain(value)`: the result of `JSON.stringify`, or `undefined` if this path does not apply.
-pub(super) fn encoder<'js>(ctx: &Ctx<'js>) -> Result<Function<'js>, Error> {
+pub(super) fn encoder<'js>(ctx: &Ctx<'js>, meter: &Rc<Meter>) -> Result<Function<'js>, Error> {
+    let meter = Rc::clone(meter);
     let sample = Object::new(ctx.clone())?;
     // SAFETY: the context and the object are live, and the object is no proxy.
     let plain = unsafe { kind(ctx.as_raw().as_ptr(), sample.as_raw()) };
@@ -30,6 +35,9 @@ pub(super) fn encoder<'js>(ctx: &Ctx<'js>) -> Result<Function<'js>, Error> {
             // A failed allocation has already stopped the call through the meter.
             ctx.catch();
             return Ok(Value::new_undefined(ctx.clone()));
+        }
+        if encoder.values > FREE_VALUES && meter.spend(encoder.values - FREE_VALUES) {
+            return Err(Exception::throw_internal(ctx, "interrupted"));
         }
         // An unpaired surrogate is not valid UTF-8.
         str::from_utf8(&encoder.out).ok().into_js(ctx)
@@ -56,14 +64,14 @@ unsafe fn kind(ctx: *mut qjs::JSContext, object: qjs::JSValue) -> Kind {
 struct Encoder {
     ctx: *mut qjs::JSContext,
     plain: Kind,
-    values: usize,
+    values: u64,
     out: Vec<u8>,
 }
 
 impl Encoder {
     unsafe fn value(&mut self, value: qjs::JSValue, depth: usize) -> Option<()> {
         self.values += 1;
-        if self.values > MAX_VALUES || depth > MAX_DEPTH {
+        if self.out.len() > MAX_BYTES || depth > MAX_DEPTH {
             return None;
         }
         // SAFETY: the value is live, and each accessor matches the type that was just checked.
@@ -72,12 +80,20 @@ impl Encoder {
                 serde_json::to_writer(&mut self.out, &qjs::JS_VALUE_GET_INT(value)).ok()
             } else if qjs::JS_IsNumber(value) {
                 let number = qjs::JS_VALUE_GET_FLOAT64(value);
-                (number.fract() == 0.0 && number.abs() <= MAX_INTEGER).then_some(())?;
-                serde_json::to_writer(&mut self.out, &(number as i64)).ok()
+                if number.fract() == 0.0 && number.abs() <= MAX_INTEGER {
+                    return serde_json::to_writer(&mut self.out, &(number as i64)).ok();
+                }
+                number.is_finite().then_some(())?;
+                let mut length = 0;
+                let text = qjs::JS_ToCStringLen2(self.ctx, &mut length, value, false);
+                self.text(text, length as usize, |it, digits| {
+                    it.out.extend_from_slice(digits);
+                    Some(())
+                })
             } else if qjs::JS_IsString(value) {
                 let mut length = 0;
                 let text = qjs::JS_ToCStringLen2(self.ctx, &mut length, value, false);
-                self.string(text, length as usize)
+                self.text(text, length as usize, Self::quote)
             } else if qjs::JS_IsNull(value) || qjs::JS_IsBool(value) {
                 let known = qjs::JS_IsBool(value).then(|| qjs::JS_VALUE_GET_BOOL(value));
                 serde_json::to_writer(&mut self.out, &known).ok()
@@ -95,11 +111,16 @@ impl Encoder {
     }
 
     /// Writes and frees a C string of QuickJS, which is null if memory ran out.
-    unsafe fn string(&mut self, text: *const c_char, length: usize) -> Option<()> {
+    unsafe fn text(
+        &mut self,
+        text: *const c_char,
+        length: usize,
+        write: impl FnOnce(&mut Self, &[u8]) -> Option<()>,
+    ) -> Option<()> {
         (!text.is_null()).then_some(())?;
         // SAFETY: the string has this many bytes, and is freed after their last use.
         unsafe {
-            let written = self.quote(std::slice::from_raw_parts(text.cast(), length));
+            let written = write(self, std::slice::from_raw_parts(text.cast(), length));
             qjs::JS_FreeCString(self.ctx, text);
             written
         }
@@ -124,7 +145,7 @@ impl Encoder {
         // SAFETY: the array is live, and the atom of a small integer needs no freeing.
         unsafe {
             let short =
-                qjs::JS_GetLength(ctx, array, &mut length) == 0 && length < MAX_VALUES as i64;
+                qjs::JS_GetLength(ctx, array, &mut length) == 0 && length < MAX_BYTES as i64;
             let to_json = PredefinedAtom::ToJSON as qjs::JSAtom;
             (short && qjs::JS_HasProperty(ctx, array, to_json) == 0).then_some(())?;
             self.out.push(b'[');
@@ -147,7 +168,7 @@ impl Encoder {
             let written = (0..count as usize).try_for_each(|at| {
                 let (atom, mut length) = ((*names.add(at)).atom, 0);
                 let name = qjs::JS_AtomToCStringLen(ctx, &mut length, atom);
-                self.string(name, length as usize)?;
+                self.text(name, length as usize, Self::quote)?;
                 self.out.push(b':');
                 self.property(object, atom, depth)
             });
@@ -189,12 +210,15 @@ impl Encoder {
 mod tests {
     use rquickjs::{Context, Runtime};
 
+    use super::{Meter, Rc};
+
     fn check(values: &str, condition: &str) {
+        let meter = Rc::new(Meter::new(&crate::Limits::default()));
         Context::full(&Runtime::new().unwrap())
             .unwrap()
             .with(|ctx| {
                 ctx.globals()
-                    .set("encode", super::encoder(&ctx).unwrap())
+                    .set("encode", super::encoder(&ctx, &meter).unwrap())
                     .unwrap();
                 let script = format!("let calls = 0; [{values}].findIndex((v) => !({condition}))");
                 assert_eq!(ctx.eval::<i32, _>(script).unwrap(), -1);
@@ -204,6 +228,7 @@ mod tests {
     #[test]
     fn plain_data_encodes_exactly_like_stringify() {
         let values = r#"0, -0, 2 ** 53, -7, true, null, "", "é😀\u2028,", [], {}, 0.5 + 0.5,
+            0.1, -1.5e-7, 1e21, 2 ** 53 + 2, 5e-324, "x".repeat(90000), Array.from({ length: 5000 }, (_, n) => ({ n: n / 7 })),
             "a".repeat(600) + "é".repeat(600), { é: 1, "😀": 2 }, [[], {}, ","],
             String.fromCharCode(...Array(256).keys()), { b: 1, 2: [null], a: { '"': false }, 1: 0, toJSON: 1 }"#;
         check(values, "encode(v) === JSON.stringify(v)");
@@ -211,11 +236,12 @@ mod tests {
 
     #[test]
     fn everything_else_is_declined_without_side_effects() {
-        let values = r#"0.5, NaN, Infinity, 1e21, 1n, "\ud800", "\n\udc00", { "\ud800": 1 }, Symbol(), [, 1], { a: undefined }, new Date(0), new Map(),
+        let values = r#"NaN, Infinity, 1n, "\ud800", "\n\udc00", { "\ud800": 1 }, Symbol(), [, 1], { a: undefined }, new Date(0), new Map(),
             new (class {})(), () => {}, { get a() { return calls++; } }, Object.assign([], { toJSON: () => calls++ }),
             Object.defineProperty({}, "a", { value: 1 }), Object.setPrototypeOf(new Number(1), Object.prototype),
             new Proxy({}, { getPrototypeOf: () => (calls++, null) }), new Proxy([], {}),
-            ((a) => (a.a = a))({}), Object.assign([], { length: 2 ** 32 - 1 }), "x".repeat(9000)"#;
+            ((a) => (a.a = a))({}), Object.assign([], { length: 2 ** 32 - 1 }), "x".repeat(2 ** 20 + 1),
+            Array(900).fill(Array(900).fill(Array(900).fill(0)))"#;
         check(values, "encode(v) === undefined && calls === 0");
     }
 }

@@ -1,15 +1,19 @@
-//! A fast decoder for small JSON values. It creates them frozen, which is several times cheaper
+//! A fast decoder for JSON values. It creates them frozen, which is several times cheaper
 //! than `JSON.parse` followed by `Object.freeze`.
 
-use std::fmt;
+use std::{fmt, rc::Rc};
 
-use rquickjs::{Array, Ctx, Error, IntoJs, Object, Value, object::Property, qjs};
+use rquickjs::{
+    Array, Ctx, Error, Exception, Function, IntoJs, Object, Value, object::Property, qjs,
+};
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
-/// Longer texts are parsed in JavaScript, which charges gas for them.
-const MAX_BYTES: usize = 1_000;
+use super::meter::Meter;
+
+/// Longer texts cost gas, so they go through [`decoder`].
+const FREE_BYTES: usize = 1_000;
 /// Deeper values are parsed in JavaScript, which checks the stack.
-const MAX_DEPTH: usize = 8;
+const MAX_DEPTH: usize = 16;
 
 /// A row's JSON, or an empty string for no row. JavaScript receives a frozen object, `null`, or
 /// the text if this decoder does not apply.
@@ -27,7 +31,24 @@ impl<'js> IntoJs<'js> for Row {
 /// The deeply frozen value of `json`, unless this decoder does not apply. It never returns a
 /// string, so that callers can use strings for their fallback.
 pub(super) fn frozen<'js>(ctx: &Ctx<'js>, json: &str) -> Option<Value<'js>> {
-    if json.len() > MAX_BYTES || json.trim_ascii_start().starts_with('"') {
+    (json.len() <= FREE_BYTES).then(|| decode(ctx, json))?
+}
+
+/// `decode(text)`: like [`frozen`] for any length, at a step of gas for each character of a long text.
+pub(super) fn decoder<'js>(ctx: &Ctx<'js>, meter: &Rc<Meter>) -> Result<Function<'js>, Error> {
+    let meter = Rc::clone(meter);
+    Function::new(ctx.clone(), move |ctx: Ctx<'js>, json: String| {
+        let value = decode(&ctx, &json);
+        let is_charged = value.is_some() && json.len() > FREE_BYTES;
+        if is_charged && meter.spend(json.chars().count() as u64) {
+            return Err(Exception::throw_internal(&ctx, "interrupted"));
+        }
+        Ok(value)
+    })
+}
+
+fn decode<'js>(ctx: &Ctx<'js>, json: &str) -> Option<Value<'js>> {
+    if json.trim_ascii_start().starts_with('"') {
         return None;
     }
     let value = Decode { ctx, depth: 0 }.deserialize(&mut serde_json::Deserializer::from_str(json));
@@ -182,7 +203,7 @@ mod tests {
     #[test]
     fn other_values_stay_text() {
         let long = format!(r#"{{"a":"{}"}}"#, "x".repeat(1_000));
-        let deep = format!("{}{}", "[".repeat(9), "]".repeat(9));
+        let deep = format!("{}{}", "[".repeat(17), "]".repeat(17));
         let texts = [
             r#""a""#,
             r#"{"a":1,"a":2}"#,

@@ -19,7 +19,7 @@
     return value;
   }
 
-  const fromText = (text) => deepFreeze(parse(text));
+  const fromText = (text) => host.decode(text) ?? deepFreeze(parse(text));
   // Small values arrive decoded; see row.rs.
   const fromRow = (row) => (typeof row === "string" ? fromText(row) : row);
 

@@ -421,6 +421,21 @@ impl Isolates {
         Ok(js::inspect(source, &self.limits, deadline, js::Origin::Stored)?.manifest)
     }
 
+    /// The active deployment of `view`, if this worker has loaded its bundle.
+    pub(crate) fn loaded(&mut self, view: &dyn View) -> Result<Option<Arc<Deployment>>, ViewError> {
+        let Some((hash, _)) = self.active.get(view)? else {
+            return Ok(None);
+        };
+        let layout = self.layout(view, &hash)?;
+        let mut slots = [&self.kept, &self.spare].into_iter();
+        let Some(Some(isolate)) = slots.find(|slot| runs(slot, &hash)) else {
+            return Ok(None);
+        };
+        let mut deployment = isolate.deployment().clone();
+        layout.apply(&mut deployment)?;
+        Ok(Some(Arc::new(deployment)))
+    }
+
     fn isolate(&mut self, view: &dyn View, hash: &str) -> Result<&mut Isolate, CallError> {
         let layout = self.layout(view, hash)?;
         if !runs(&self.kept, hash) {

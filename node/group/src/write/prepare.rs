@@ -7,7 +7,7 @@ use std::{ops::Bound, sync::Arc};
 
 use flower_api::{Revision, errors, wire::Problem};
 use flower_engine::{
-    Deadline, PatchBuilder, ReadSet, Space, View, ViewError,
+    Deadline, Deployment, PatchBuilder, ReadSet, Space, View, ViewError,
     data::key::meta,
     deploy,
     partition::Successor,
@@ -132,7 +132,13 @@ fn evaluate(
         Command::Mark(wanted) => mark(&*view, wanted),
         Command::Import(step) => import::step(isolates, view.clone(), step, assigned, deadline),
         Command::Trim { cutoff_ms, limit } => {
-            trim(&*view, (*cutoff_ms, retention_ms), *limit, assigned.wall_ms)
+            let loaded = isolates.loaded(&*view)?;
+            trim(
+                (&*view, loaded),
+                (*cutoff_ms, retention_ms),
+                *limit,
+                assigned.wall_ms,
+            )
         }
     };
     Ok((features::gate(&*view, command, alone?)?, None))
@@ -140,13 +146,13 @@ fn evaluate(
 
 /// Deletes expired receipts and the leftovers of earlier deployments.
 fn trim(
-    view: &dyn View,
+    (view, loaded): (&dyn View, Option<Arc<Deployment>>),
     (cutoff_ms, retention_ms): (u64, u64),
     limit: usize,
     now_ms: u64,
 ) -> Result<Prepared, ViewError> {
     let mut trim = receipt::trim(view, cutoff_ms, limit, retention_ms)?;
-    if let Some(leftovers) = deploy::sweep(view, limit)? {
+    if let Some(leftovers) = deploy::sweep_with(view, limit, loaded)? {
         trim.patch.add(PatchBuilder::from(&leftovers));
         // More may remain, so run again soon.
         trim.next_due_ms = Some(now_ms);
@@ -288,7 +294,8 @@ mod tests {
         }
         view.apply(&leftovers.seal());
         for left in [1, 0] {
-            let Prepared::Commit { patch, reply } = trim(&view, (0, 0), 2, 77).unwrap() else {
+            let Prepared::Commit { patch, reply } = trim((&view, None), (0, 0), 2, 77).unwrap()
+            else {
                 panic!("a patch")
             };
             view.apply(&patch);
@@ -300,7 +307,7 @@ mod tests {
             let entries = view.entries().filter(|(s, ..)| *s == Space::Index);
             assert_eq!(entries.count(), left);
         }
-        let Prepared::Commit { reply, .. } = trim(&view, (0, 0), 2, 78).unwrap() else {
+        let Prepared::Commit { reply, .. } = trim((&view, None), (0, 0), 2, 78).unwrap() else {
             panic!("a patch")
         };
         assert!(matches!(

@@ -473,9 +473,13 @@ fn unanswered(leader: &LeaderInfo, at: &str) -> Problem {
 }
 
 /// Keeps the outcome unknown in an error that follows an attempt with an unknown outcome.
-pub fn mark_uncertain(problem: Box<Problem>, maybe: bool) -> Box<Problem> {
+pub fn mark_uncertain(mut problem: Box<Problem>, maybe: bool) -> Box<Problem> {
     let keyed = [code::KEY_REUSED, code::KEY_EXPIRED];
     if maybe && !keyed.contains(&&problem.code[..]) {
+        for claim in ["nothing was applied", "nothing was written"] {
+            problem.detail =
+                (problem.detail).replace(claim, "an earlier attempt may have been applied");
+        }
         Box::new(problem.unknown())
     } else {
         problem

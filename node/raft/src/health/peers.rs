@@ -66,7 +66,7 @@ pub(super) async fn probe_leader(local: &LocalRaft) {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Answer {
     pub trouble: Trouble,
-    /// Zero if it does not tell.
+    /// That of its slowest recent flush, or zero if it does not tell.
     pub flush_time: Duration,
 }
 

@@ -5,6 +5,7 @@
 //! `upkeep` decides what to purge.
 
 use std::{
+    collections::VecDeque,
     io,
     ops::{Bound, Range, RangeBounds},
     sync::Arc,
@@ -75,7 +76,13 @@ struct Queue {
     /// Since when the pending flush has been due, and how long the last one took.
     since: Mono,
     took: Duration,
+    /// The end and the duration of the last [`RECENT_FLUSHES`].
+    recent: VecDeque<(Mono, Duration)>,
 }
+
+const RECENT_FLUSHES: usize = 16;
+/// An older flush says nothing about the disk.
+const RECENT_TIME: Duration = Duration::from_secs(30);
 
 enum Waiter {
     Append(IOFlushed<Types>, Vec<Arc<Stages>>),
@@ -161,6 +168,14 @@ impl FlushedLog {
         }
     }
 
+    /// The same for the slowest recent flush, since one can take no sync or several.
+    pub(crate) fn slowest_flush(&self) -> Duration {
+        let (last, now) = (self.flush_time(), self.0.env.clock.mono());
+        let queue = self.0.queue.lock();
+        let recent = (queue.recent.iter()).filter(|(at, _)| now < *at + RECENT_TIME);
+        recent.map(|(_, took)| *took).fold(last, Duration::max)
+    }
+
     /// The elections that this member has saved votes in.
     pub(crate) fn elections(&self) -> &Elections {
         &self.0.elections
@@ -226,7 +241,10 @@ impl Shared {
         let begun = self.env.clock.mono();
         let flushed = self.log.flush();
         let (now, mut queue) = (self.env.clock.mono(), self.queue.lock());
-        (queue.ended, queue.took, queue.since) = (queue.ended + 1, now - queue.since, now);
+        let took = now - queue.since;
+        (queue.ended, queue.took, queue.since) = (queue.ended + 1, took, now);
+        queue.recent.truncate(RECENT_FLUSHES - 1);
+        queue.recent.push_front((now, took));
         drop(queue);
         match flushed {
             Ok(flushed) => {

@@ -19,11 +19,13 @@ const QUICK_REPAIR_BYTES: u64 = 256 << 20;
 const CURSOR_BYTES: u64 = 64 << 10;
 
 /// Writes `changes` in one durable commit, and returns the new size of the records in the file.
-/// `epoch` is the journal's new epoch, if it changes.
+/// `epoch` is the journal's new epoch, if it changes. `is_first` says that it has had none, so that
+/// its frames could not show the loss of this commit. A second sync then lets redb notice that.
 pub(super) fn write(
     open: &OpenFile,
     changes: &Changes,
     epoch: Option<u64>,
+    is_first: bool,
 ) -> Result<u64, redb::Error> {
     let mut bytes = changes.disk_bytes;
     let mut txn = open.db.begin_write()?;
@@ -31,6 +33,7 @@ pub(super) fn write(
         false => Durability::Immediate,
         true => Durability::None,
     })?;
+    txn.set_two_phase_commit(is_first);
     txn.set_quick_repair(bytes >= QUICK_REPAIR_BYTES);
     write_records(&txn, changes, &mut bytes)?;
     write_own(&txn, changes, bytes)?;

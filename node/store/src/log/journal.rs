@@ -3,8 +3,8 @@
 //! starts a new epoch at offset 0.
 //!
 //! A frame is its epoch (u64), a length (u32), a checksum (u64) and a postcard body: the commit position
-//! and encoded records. Epochs are random, so neither an earlier epoch's frames nor the values
-//! stored in them can pass for current frames.
+//! and encoded records. Epochs count up from a random number, so neither an earlier epoch's frames
+//! nor the values stored in them can pass for current frames.
 
 use std::io;
 
@@ -65,7 +65,15 @@ impl Journal {
     }
 
     pub fn next_epoch(&self) -> u64 {
-        xxh3_64_with_seed(&self.epoch.to_be_bytes(), self.salt).max(1)
+        match self.epoch {
+            0 => (xxh3_64_with_seed(&[], self.salt) >> 1).max(1),
+            epoch => epoch + 1,
+        }
+    }
+
+    /// Whether a commit has yet to record the first epoch.
+    pub fn is_new(&self) -> bool {
+        self.epoch == 0
     }
 
     /// Starts the next epoch, which a commit has just recorded.
@@ -122,6 +130,10 @@ pub(super) fn read(disk: &dyn Disk, epoch: u64) -> Result<Vec<Frame>, OpenError>
     disk.open(FILE)
         .and_then(|file| Ok(file.read(0, &mut bytes)?))
         .map_err(failed)?;
+    // redb takes a damaged last commit for a torn one, and goes back to the one before.
+    if frame_at(&bytes, 0, epoch.wrapping_add(1)).is_some() {
+        return Err(OpenError::damaged(FileName::Log, "its last commit is lost"));
+    }
     let (mut offset, mut frames) = (0, Vec::new());
     while let Some(body) = frame_at(&bytes, offset, epoch) {
         let (committed, records): Body =

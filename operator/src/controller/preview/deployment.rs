@@ -30,8 +30,9 @@ use crate::{
     names::Ordinal,
 };
 
-/// The planner saves a prediction, and may then grow the volumes for the spec and for the bundle.
-const ROUNDS: usize = 4;
+/// The planner saves a prediction, and may then grow the volumes for the spec, and one at a time for
+/// the bundle.
+const ROUNDS: usize = 32;
 
 /// What the nodes say about a new bundle.
 pub struct Prediction<'a> {

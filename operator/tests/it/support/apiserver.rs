@@ -457,6 +457,13 @@ impl State {
         if apply && key.contains("/statefulsets/") {
             // Server-side apply removes the fields that their only manager no longer sends.
             object["spec"]["replicas"] = sent["spec"]["replicas"].clone();
+            let (name, kept) = (
+                flower_operator::labels::FALLBACK,
+                &mut object["metadata"]["annotations"],
+            );
+            if sent["metadata"]["annotations"][name].is_null() {
+                kept.as_object_mut().and_then(|kept| kept.remove(name));
+            }
             let restarted = object["spec"]["template"]["metadata"]["annotations"]
                 .get("kubectl.kubernetes.io/restartedAt")
                 .cloned();

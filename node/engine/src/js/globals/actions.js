@@ -44,11 +44,12 @@
   /** A query, mutation or partition request that failed with anything but a declared fault. */
   class CallError extends Error {
     /** @param {import("./tools").WireError} error */
-    constructor({ message, code, status }) {
+    constructor({ message, code, status, outcome }) {
       super(message);
       this.name = "CallError";
       this.code = code;
       this.status = status;
+      this.outcome = outcome;
     }
   }
 
@@ -220,6 +221,7 @@
 
   /** @param {unknown} error */
   function fail(error) {
+    if (error instanceof CallError && error.code === "too-large") error.name = "TooLargeError";
     const isDenial = error instanceof CallError && (error.code === "forbidden" || error.code === "unauthenticated");
     outcome ??= isDenial ? `${error.status === 401 ? "u" : "p"}${bundle.thrown(error)}` : bundle.thrown(error);
   }

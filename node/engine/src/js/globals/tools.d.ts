@@ -183,6 +183,7 @@ export interface WireError {
   message: string;
   code?: string;
   status?: number;
+  outcome?: string;
   data?: unknown;
 }
 

@@ -155,7 +155,9 @@ impl Session {
             }
             End::Moved(why) => outbox.put(Frame::moved(why, retry_ms), None),
             End::Evicted => {
-                let why = self.watches.why_released();
+                let Watches(inner) = &self.watches;
+                let superseded = || inner.queries.check_successor(&inner.consensus.view()).err();
+                let why = (self.watches.why_released()).or_else(|| Some(superseded()?.detail));
                 let why = why
                     .as_deref()
                     .unwrap_or("this node's memory limit was lowered");

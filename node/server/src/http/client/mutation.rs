@@ -158,7 +158,10 @@ fn fingerprint(call: &Call, name: &str, args: &str) -> Result<Fingerprint, Box<P
     } else {
         Fingerprint::of(name, args)
     };
-    fingerprint.map_err(|e| malformed(format!("the arguments are not valid JSON: {e}")))
+    fingerprint.map_err(|e| match flower_engine::limits::too_deep(&e) {
+        Some(why) => malformed(format!("the arguments are {why}")),
+        None => malformed(format!("the arguments are not valid JSON: {e}")),
+    })
 }
 
 /// The leader's error, if any. A declared fault is not one: it is an outcome with its own headers.
