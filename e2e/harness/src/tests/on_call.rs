@@ -85,7 +85,7 @@ async fn rolling_update(screens: Screens<'_>) -> Result<()> {
     healthy(screens).await?;
     // With slower pods, a pending FlowerQuorumAtRisk would have fired.
     for alerts in [
-        r#"alertstate="firing",alertname!="FlowerVotersColocated""#,
+        r#"alertstate="firing""#,
         r#"alertname="FlowerQuorumAtRisk""#,
     ] {
         screens.never(alerts, began.elapsed()).await?;

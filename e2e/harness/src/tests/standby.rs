@@ -201,9 +201,7 @@ async fn monitored(standby: &Flower) -> Result<()> {
             };
             let lags = query(format!("flower_standby_lag_seconds{{{labels}}} < 70")).await?;
             ensure!(lags.len() == 2, "{lags:?}");
-            // All pods share the only node.
-            let others = r#"alertname!="FlowerVotersColocated""#;
-            let alerts = query(format!("ALERTS{{{labels},{others}}}")).await?;
+            let alerts = query(format!("ALERTS{{{labels}}}")).await?;
             ensure!(alerts.is_empty(), "{alerts:?}");
             Ok(())
         },
