@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use flower_api::{
+    admin::{AdminError, code},
     growth::{Growth, PredictGrowth},
     report::Report,
     request::Request,
@@ -81,6 +82,13 @@ pub async fn effects(
         }
     };
     let predicted = predict(&kubectl, name(object), source.clone()).await;
+    if let Some(AdminError::Refused(problem)) =
+        predicted.as_ref().err().and_then(|it| it.downcast_ref())
+        && problem.code == code::BAD_BUNDLE
+    {
+        let (kind, message) = (EffectKind::Refused, problem.to_string());
+        return Ok(vec![Effect { kind, message }]);
+    }
     let (growth, reports) = predicted.unwrap_or_else(|error| {
         let unpredicted = vec![format!("the growth of the stored data, because {error:#}")];
         let groups = Vec::new();

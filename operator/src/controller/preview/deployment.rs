@@ -71,7 +71,8 @@ pub fn growth(
     let mut effects = Effects::default();
     effects.add(Info, "deploys a new bundle");
     for line in prediction.growth.lines() {
-        effects.add(Info, line);
+        // Whether it fits is for the planner to say, which knows the spec.
+        effects.add(Info, line.split(". That ").next().unwrap_or_default());
     }
     let Ok((mut state, whole)) = planned(Some(live), wanted, children, now) else {
         return effects.sorted();

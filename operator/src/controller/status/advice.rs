@@ -11,7 +11,7 @@ const PROVISIONING: [&str; 4] = [
 ];
 
 /// Other phrases of the scheduler, and their remedies. The first match counts.
-const REMEDIES: [(&[&str], &str); 5] = [
+const REMEDIES: [(&[&str], &str); 6] = [
     (
         &["persistentvolumeclaim \""],
         "create that claim or correct its name in the spec",
@@ -19,6 +19,10 @@ const REMEDIES: [(&[&str], &str); 5] = [
     (
         &["Insufficient", "Too many pods"],
         "add capacity, or lower spec.resources.requests",
+    ),
+    (
+        &["pod affinity rules"],
+        "correct podAffinity in spec.pod, or start the pods that it selects",
     ),
     (
         &[

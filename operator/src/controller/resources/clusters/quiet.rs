@@ -116,16 +116,19 @@ impl Quiet {
     }
 }
 
-/// Whether the cluster is hibernated or none of its pods has started, so that only a watched
-/// object can change its state. A missing reference rules that out, because Secrets and
-/// StorageClasses are not watched.
+/// Whether the cluster is hibernated or none of its pods has ever started, so that only a watched
+/// object can change its state. One that has run also acts as time passes, as when it goes back to
+/// its last template. A missing reference rules it out, because Secrets and StorageClasses are not
+/// watched.
 fn is_dormant(status: &FlowerClusterStatus) -> bool {
     let hold = status.plan.as_ref().and_then(|plan| plan.hold.as_deref());
     let mut members = status.groups.iter().flat_map(|group| &group.members);
     let stopped = match hold.and_then(Reason::parse) {
         Some(Reason::Hibernated) => true,
         Some(Reason::WaitingForPods | Reason::WaitingForVolumes | Reason::NoLeader) => {
-            status.replicas > 0 && members.all(|member| member.state == MemberState::Pending)
+            status.cluster_id.is_none()
+                && status.replicas > 0
+                && members.all(|member| member.state == MemberState::Pending)
         }
         _ => false,
     };
