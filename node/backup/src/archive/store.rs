@@ -172,7 +172,9 @@ impl Folder {
 
     /// When an object was written, by the store's clock. `None` is an unconfirmed 404.
     pub(crate) async fn modified_ms(&self, name: &str) -> Result<Option<u64>> {
-        let found = self.client.probe(&self.path(name)).await?;
+        let path = self.path(name);
+        let probe = || async { Ok(self.client.probe(&path).await?) };
+        let found = self.send(probe).await?;
         Ok(found.as_ref().map(modified_ms))
     }
 

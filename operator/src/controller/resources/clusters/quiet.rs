@@ -152,3 +152,37 @@ fn action(ctx: &Ctx, end: End, quiet_for: Duration) -> Action {
 fn jitter(pause: Duration) -> Duration {
     pause.mul_f64(rand::rng().random_range(0.8..1.2))
 }
+
+#[cfg(test)]
+mod tests {
+    use flower_api::ClusterId;
+    use serde_json::{from_value, json};
+
+    use super::*;
+    use crate::crd::status::{GroupStatus, PlanStatus};
+
+    #[test]
+    fn a_cluster_that_has_run_is_not_dormant_while_its_pods_are_pending() {
+        let member = json!({ "pod": "db-g0-0", "role": "", "state": MemberState::Pending, "caughtUp": false });
+        let resolved = json!({
+            "type": "ReferencesResolved", "status": "True", "reason": "", "message": "",
+            "lastTransitionTime": "2026-01-02T03:04:05Z",
+        });
+        let mut status = FlowerClusterStatus {
+            replicas: 1,
+            groups: vec![GroupStatus {
+                members: vec![from_value(member).unwrap()],
+                ..GroupStatus::default()
+            }],
+            plan: Some(PlanStatus {
+                hold: Some("WaitingForPods".into()),
+                ..PlanStatus::default()
+            }),
+            conditions: vec![from_value(resolved).unwrap()],
+            ..FlowerClusterStatus::default()
+        };
+        assert!(is_dormant(&status));
+        status.cluster_id = Some(ClusterId("c-1".into()));
+        assert!(!is_dormant(&status));
+    }
+}
