@@ -135,7 +135,10 @@ const CI: Part = Part {
             Box::pin(checks::as_root(run, "e2e/suites/guest/cgroup2 limits"))
         }),
         Check::function("paused-device", |run| {
-            Box::pin(checks::as_root(run, "e2e/suites/disks/run"))
+            Box::pin(checks::as_root(
+                run,
+                "e2e/suites/disks/run tests/paused.mjs",
+            ))
         }),
         // Last, so that no build takes the CPU that its load needs.
         Check::function("memory-limits", |run| {

@@ -231,7 +231,7 @@ test("logins", async (t) => {
   });
 
   await t.test("a write that has failed is never reported as done", async () => {
-    assert.equal((await visitor().request("/sign-up/email", { email: "ann@example.com", password: PASSWORD, name: "Ann" })).status, 500);
+    assert.equal((await visitor().request("/sign-up/email", { email: "ann@example.com", password: PASSWORD, name: "Ann" })).status, 413);
   });
 
   await t.test("with functions of the application", async (t) => {

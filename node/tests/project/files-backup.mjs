@@ -19,7 +19,11 @@ const folder = (archive) => fileURLToPath(archive.FLOWER_BACKUP_URL);
 const parts = (archive) => globSync(`${folder(archive)}/*/files/*/*/*.[0-9]`).sort();
 const path = (node, id, partition = "_") => `${node.url}/v1/p/${partition}/files/papers${id ? `/${id}` : "?name=a"}`;
 const upload = async (node, body, partition) => (await (await fetch(path(node, "", partition), { method: "POST", body })).json()).id;
-const hasFile = async (node, id, bytes, partition) => assert.equal(sha256(await bytesOf(fetch(path(node, id, partition)))), sha256(bytes));
+async function hasFile(node, id, bytes, partition) {
+  const response = await fetch(path(node, id, partition));
+  if (!response.ok) assert.fail(await response.text());
+  assert.equal(sha256(await bytesOf(response)), sha256(bytes));
+}
 const lose = (store) => store.objects().map((key) => rmSync(join(store.root, key)));
 
 await test("backups of files", { concurrency: true }, async (t) => {

@@ -132,12 +132,16 @@ impl Files {
         for archive in &stores {
             for (cluster, partition) in &places {
                 let attempt = async {
+                    // A second store also keeps the copies under keys that have been retired.
+                    let mut result = Result::Ok(false);
                     for file in archive.find(cluster, partition, name).await? {
-                        if self.write_object_from(store, own, &file, wanted).await? {
-                            return Ok(true);
+                        match self.write_object_from(store, own, &file, wanted).await {
+                            Ok(true) => return Ok(true),
+                            Ok(false) => {}
+                            failed => result = failed,
                         }
                     }
-                    Result::Ok(false)
+                    result
                 };
                 match attempt.await {
                     Ok(true) => return Ok(true),
