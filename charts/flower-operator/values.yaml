@@ -80,7 +80,7 @@ monitoring:
   rules:
     enabled: true
     labels: {}
-    # The URL where you host docs/runbooks. Each alert's runbook_url is then ALERT.md under it.
+    # The URL where you host docs/runbooks. Each alert's runbook_url is then a section of a page under it.
     # If empty, the annotation `runbook` has the path in the repository instead.
     runbookBase: ""
     thresholds:

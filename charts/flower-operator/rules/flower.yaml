@@ -82,7 +82,7 @@ groups:
         annotations:
           summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no leader
           description: No leader has a quorum. Mutations and fresh reads are refused.
-          runbook_url: RUNBOOKS/FlowerNoLeader.md
+          runbook_url: RUNBOOKS/availability.md#flowernoleader
       - alert: FlowerQuorumAtRisk
         # A rolling update keeps one pod down from its first restart to its last.
         expr: |
@@ -97,7 +97,7 @@ groups:
         annotations:
           summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
           description: Only a bare majority of the voters is healthy. One more failure stops mutations.
-          runbook_url: RUNBOOKS/FlowerQuorumAtRisk.md
+          runbook_url: RUNBOOKS/availability.md#flowerquorumatrisk
       - alert: FlowerVotersColocated
         expr: max by (cluster, namespace, flower_cluster) (flower:cluster_condition{condition="QuorumAtRisk", reason="VotersColocated"}) == 1
         for: 15m
@@ -106,7 +106,7 @@ groups:
         annotations:
           summary: A quorum of {{ $labels.namespace }}/{{ $labels.flower_cluster }} runs on one Kubernetes node
           description: Losing that node stops mutations. With local volumes, it can lose acknowledged writes.
-          runbook_url: RUNBOOKS/FlowerVotersColocated.md
+          runbook_url: RUNBOOKS/availability.md#flowervoterscolocated
       - alert: FlowerMemberUnhealthy
         # FlowerNoLeader covers a group in which no member has a quorum.
         expr: |
@@ -119,7 +119,7 @@ groups:
         annotations:
           summary: '{{ $labels.namespace }}/{{ $labels.pod }} cannot serve: {{ $labels.reason }}'
           description: It leaves its clients and its leadership to a healthier member, if there is one.
-          runbook_url: RUNBOOKS/FlowerMemberUnhealthy.md
+          runbook_url: RUNBOOKS/availability.md#flowermemberunhealthy
       - alert: FlowerMemberUnhealthy
         expr: flower_health_fault{reason="lagging"} == 1
         for: 30m
@@ -128,7 +128,7 @@ groups:
         annotations:
           summary: '{{ $labels.namespace }}/{{ $labels.pod }} cannot serve: {{ $labels.reason }}'
           description: It has been behind in applying commits for 30 minutes.
-          runbook_url: RUNBOOKS/FlowerMemberUnhealthy.md
+          runbook_url: RUNBOOKS/availability.md#flowermemberunhealthy
       - alert: FlowerDiskFillingUp
         expr: flower_disk_until_full_seconds < 4 * 86400
         for: 1h
@@ -137,7 +137,7 @@ groups:
         annotations:
           summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is filling up
           description: At the current growth, it will be full in {{ $value | humanizeDuration }}.
-          runbook_url: RUNBOOKS/FlowerDiskFillingUp.md
+          runbook_url: RUNBOOKS/storage.md#flowerdiskfillingup
       - alert: FlowerDiskFull
         expr: flower_disk_free_bytes < 2 * flower_disk_reserve_bytes
         for: 5m
@@ -146,7 +146,7 @@ groups:
         annotations:
           summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is nearly full
           description: '{{ $value | humanize1024 }}B are free. Below the reserve, mutations are refused as storage-full.'
-          runbook_url: RUNBOOKS/FlowerDiskFull.md
+          runbook_url: RUNBOOKS/storage.md#flowerdiskfull
       - alert: FlowerDiskFull
         expr: flower_disk_free_bytes < flower_disk_reserve_bytes
         for: 1m
@@ -155,7 +155,7 @@ groups:
         annotations:
           summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is full
           description: '{{ $value | humanize1024 }}B are free, below the reserve. Mutations are refused if the leader or a majority is out of space.'
-          runbook_url: RUNBOOKS/FlowerDiskFull.md
+          runbook_url: RUNBOOKS/storage.md#flowerdiskfull
       # It outlasts the member, which the operator can replace within a minute.
       - alert: FlowerStorageDamaged
         expr: |
@@ -169,7 +169,7 @@ groups:
         annotations:
           summary: A state file of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is damaged
           description: A member has found damage in its data. The operator replaces it if a majority has a sound copy.
-          runbook_url: RUNBOOKS/FlowerStorageDamaged.md
+          runbook_url: RUNBOOKS/storage.md#flowerstoragedamaged
       # Busy members can be compared only now and then.
       - alert: FlowerStatesDiffer
         expr: max by (cluster, namespace, flower_cluster) (max_over_time(flower_operator_cluster_condition{condition="Degraded", reason="StatesDiffer"}[30m])) == 1
@@ -178,7 +178,7 @@ groups:
         annotations:
           summary: Members of {{ $labels.namespace }}/{{ $labels.flower_cluster }} hold different data
           description: Two members have different state checksums after the same log entry. Neither is replaced.
-          runbook_url: RUNBOOKS/FlowerStatesDiffer.md
+          runbook_url: RUNBOOKS/storage.md#flowerstatesdiffer
       - alert: FlowerRssNearLimit
         expr: flower_resident_bytes / flower_cgroup_limit_bytes > 0.9
         for: 5m
@@ -187,7 +187,7 @@ groups:
         annotations:
           summary: '{{ $labels.namespace }}/{{ $labels.pod }} uses {{ $value | humanizePercentage }} of its memory limit'
           description: Resident memory is close to the container limit, at which the process is OOM-killed.
-          runbook_url: RUNBOOKS/FlowerRssNearLimit.md
+          runbook_url: RUNBOOKS/load.md#flowerrssnearlimit
       - alert: FlowerOOMKilled
         # The operator's count persists across failovers, so it is compared across its replicas. The
         # node counts only kills that its container survives. kube-state-metrics is optional.
@@ -207,7 +207,7 @@ groups:
         annotations:
           summary: '{{ $labels.namespace }}/{{ or $labels.pod $labels.flower_cluster }} had an OOM kill'
           description: The kernel killed a process in a database container that ran out of memory.
-          runbook_url: RUNBOOKS/FlowerOOMKilled.md
+          runbook_url: RUNBOOKS/load.md#floweroomkilled
       - alert: FlowerOperatorDown
         # In a shared store, another Kubernetes cluster's operator makes absent() false.
         expr: |
@@ -222,7 +222,7 @@ groups:
         annotations:
           summary: The Flower operator is down
           description: No operator replica holds the Lease. Clusters keep serving, but are not repaired, scaled or updated.
-          runbook_url: RUNBOOKS/FlowerOperatorDown.md
+          runbook_url: RUNBOOKS/operator.md#floweroperatordown
       - alert: FlowerOperatorStalled
         # Clusters without a running pod are reconciled only every few hours.
         expr: |
@@ -243,7 +243,7 @@ groups:
         annotations:
           summary: The Flower operator is stalled
           description: It holds the Lease, but its reconciliations or watches keep failing, or have stopped. Statuses may be stale.
-          runbook_url: RUNBOOKS/FlowerOperatorStalled.md
+          runbook_url: RUNBOOKS/operator.md#floweroperatorstalled
       - alert: FlowerMetricsMissing
         expr: |
           count by (cluster, namespace, flower_cluster) (
@@ -257,7 +257,7 @@ groups:
         annotations:
           summary: Prometheus does not scrape all pods of {{ $labels.namespace }}/{{ $labels.flower_cluster }}
           description: The pods respond to the operator. Alerts on their calls, disks and memory cannot fire.
-          runbook_url: RUNBOOKS/FlowerMetricsMissing.md
+          runbook_url: RUNBOOKS/operator.md#flowermetricsmissing
       - alert: FlowerCallsFailing
         # Callers' mistakes count as refused. They can neither raise the share nor dilute it.
         expr: |
@@ -274,7 +274,7 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of the {{ $labels.kind }} calls of {{ $labels.namespace }}/{{ $labels.flower_cluster }} fail'
           description: They end with status 5xx, or with an unknown outcome.
-          runbook_url: RUNBOOKS/FlowerCallsFailing.md
+          runbook_url: RUNBOOKS/load.md#flowercallsfailing
       - alert: FlowerOverloaded
         expr: |
           sum by (cluster, namespace, flower_cluster) (rate(flower_overloaded_requests_total[3m]))
@@ -288,7 +288,7 @@ groups:
         annotations:
           summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} refuses work for lack of capacity'
           description: '{{ $value | printf "%.1f" }} requests a second get the error overloaded.'
-          runbook_url: RUNBOOKS/FlowerOverloaded.md
+          runbook_url: RUNBOOKS/load.md#floweroverloaded
       - alert: FlowerCallsSlow
         expr: |
           histogram_quantile(0.99, sum by (cluster, namespace, flower_cluster, kind, le) (rate(flower_client_call_duration_seconds_bucket[3m])))
@@ -299,7 +299,7 @@ groups:
         annotations:
           summary: The {{ $labels.kind }} calls of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are slow
           description: One in a hundred takes {{ $value | humanizeDuration }} or longer.
-          runbook_url: RUNBOOKS/FlowerCallsSlow.md
+          runbook_url: RUNBOOKS/load.md#flowercallsslow
       - alert: FlowerAuditLinesLost
         expr: |
           sum by (cluster, namespace, flower_cluster, pod) (increase(flower_log_lines_dropped_total{stream="audit"}[1h])) > 0
@@ -308,7 +308,7 @@ groups:
         annotations:
           summary: '{{ $labels.namespace }}/{{ $labels.pod }} has dropped lines of its audit log'
           description: Whatever reads its log stalled within the last hour. The requests were served, but left no record.
-          runbook_url: RUNBOOKS/FlowerAuditLinesLost.md
+          runbook_url: RUNBOOKS/operator.md#flowerauditlineslost
       - alert: FlowerNoRoomForSnapshot
         expr: |
           max by (cluster, namespace, flower_cluster) (
@@ -320,7 +320,7 @@ groups:
         annotations:
           summary: A volume of {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no room for a snapshot
           description: A member that falls far behind must grow or be replaced before it can catch up.
-          runbook_url: RUNBOOKS/FlowerNoRoomForSnapshot.md
+          runbook_url: RUNBOOKS/storage.md#flowernoroomforsnapshot
       - alert: FlowerJobsHeld
         expr: max by (cluster, namespace, flower_cluster) (flower:cluster_condition{condition="JobsHeld"}) == 1
         for: 5m
@@ -329,7 +329,7 @@ groups:
         annotations:
           summary: The jobs of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are held
           description: Timers, cron schedules, scheduled actions, queue deliveries and expiry wait until they are released.
-          runbook_url: RUNBOOKS/FlowerJobsHeld.md
+          runbook_url: RUNBOOKS/applications.md#flowerjobsheld
       # Every member reports on timers and queues. The minimum ignores a member that lags. Held jobs
       # are late on purpose.
       - alert: FlowerTimersLate
@@ -342,7 +342,7 @@ groups:
         annotations:
           summary: Timer {{ $labels.timer }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is late
           description: A due timer has not run for more than a minute.
-          runbook_url: RUNBOOKS/FlowerTimersLate.md
+          runbook_url: RUNBOOKS/applications.md#flowertimerslate
       - alert: FlowerQueueStalled
         expr: |
           min by (cluster, namespace, flower_cluster, flower_group, queue) (flower_queue_oldest_age_seconds) > 600
@@ -353,7 +353,7 @@ groups:
         annotations:
           summary: Queue {{ $labels.queue }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is stalled
           description: An available message has waited more than ten minutes for a worker.
-          runbook_url: RUNBOOKS/FlowerQueueStalled.md
+          runbook_url: RUNBOOKS/applications.md#flowerqueuestalled
       - alert: FlowerQueueBacklog
         expr: |
           min by (cluster, namespace, flower_cluster, flower_group, queue) (flower_queue_messages{state="pending"}) > 100000
@@ -366,7 +366,7 @@ groups:
         annotations:
           summary: Queue {{ $labels.queue }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} keeps growing
           description: The queue holds more than 100,000 pending messages.
-          runbook_url: RUNBOOKS/FlowerQueueBacklog.md
+          runbook_url: RUNBOOKS/applications.md#flowerqueuebacklog
       - alert: FlowerJobsFailed
         expr: |
           min by (cluster, namespace, flower_cluster, flower_group, timer) (flower_timers{state="failed"}) > 0
@@ -378,7 +378,7 @@ groups:
         annotations:
           summary: Jobs of {{ or $labels.timer $labels.queue }} in {{ $labels.namespace }}/{{ $labels.flower_cluster }} have failed
           description: They have used all their attempts and will not run again until they are retried.
-          runbook_url: RUNBOOKS/FlowerJobsFailed.md
+          runbook_url: RUNBOOKS/applications.md#flowerjobsfailed
       - alert: FlowerRetryMismatch
         expr: sum by (cluster, namespace, flower_cluster) (increase(flower_retry_mismatches_total[1h])) > 0
         labels:
@@ -386,7 +386,7 @@ groups:
         annotations:
           summary: An action in {{ $labels.namespace }}/{{ $labels.flower_cluster }} repeated a mutation with different arguments
           description: The repeated call was not applied, so the data may not show what the action did.
-          runbook_url: RUNBOOKS/FlowerRetryMismatch.md
+          runbook_url: RUNBOOKS/applications.md#flowerretrymismatch
       - alert: FlowerPartitionsFailed
         expr: min by (cluster, namespace, flower_cluster, flower_group) (flower_partitions_failed) > 0
         for: 5m
@@ -395,7 +395,7 @@ groups:
         annotations:
           summary: Partitions of {{ $labels.namespace }}/{{ $labels.flower_cluster }} rejected the application
           description: They keep serving their previous version.
-          runbook_url: RUNBOOKS/FlowerPartitionsFailed.md
+          runbook_url: RUNBOOKS/applications.md#flowerpartitionsfailed
       # The alerts on backups fall back on the conditions of a running cluster whose leader is not scraped.
       - alert: FlowerBackupFailing
         expr: |
@@ -411,7 +411,7 @@ groups:
         annotations:
           summary: Backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are failing
           description: Recent writes may not be recoverable from the backup store.
-          runbook_url: RUNBOOKS/FlowerBackupFailing.md
+          runbook_url: RUNBOOKS/backups.md#flowerbackupfailing
       - alert: FlowerBackupGap
         expr: max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_gaps > 0 and time() - flower_backup_window_start_timestamp_seconds < 3600)
         labels:
@@ -419,7 +419,7 @@ groups:
         annotations:
           summary: The backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} have a gap
           description: A period that ended within the last hour cannot be restored.
-          runbook_url: RUNBOOKS/FlowerBackupGap.md
+          runbook_url: RUNBOOKS/backups.md#flowerbackupgap
       - alert: FlowerBackupKeyMissing
         expr: |
           max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_keys_missing) > 0
@@ -434,7 +434,7 @@ groups:
         annotations:
           summary: The backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} lack an encryption key
           description: Uploads have stopped, or a part of the archive cannot be restored.
-          runbook_url: RUNBOOKS/FlowerBackupKeyMissing.md
+          runbook_url: RUNBOOKS/backups.md#flowerbackupkeymissing
       - alert: FlowerBackupUnverified
         expr: |
           max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_drill_failed) == 1
@@ -449,7 +449,7 @@ groups:
         annotations:
           summary: A restore drill of {{ $labels.namespace }}/{{ $labels.flower_cluster }} failed
           description: The backup may not be restorable.
-          runbook_url: RUNBOOKS/FlowerBackupUnverified.md
+          runbook_url: RUNBOOKS/backups.md#flowerbackupunverified
       - alert: FlowerBackupKeepFailing
         expr: |
           max by (cluster, namespace, flower_cluster) (flower_backup_keep_failing) == 1
@@ -464,7 +464,7 @@ groups:
         annotations:
           summary: A kept snapshot of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is missing or damaged
           description: A state beyond the recovery window may not be restorable.
-          runbook_url: RUNBOOKS/FlowerBackupKeepFailing.md
+          runbook_url: RUNBOOKS/backups.md#flowerbackupkeepfailing
       - alert: FlowerBackupCopyFailing
         expr: |
           max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_copy_failing == 1 or flower_backup_copy_lag_seconds > 300)
@@ -479,7 +479,7 @@ groups:
         annotations:
           summary: The second backup store of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is behind
           description: Recent writes can be restored only from the first store.
-          runbook_url: RUNBOOKS/FlowerBackupCopyFailing.md
+          runbook_url: RUNBOOKS/backups.md#flowerbackupcopyfailing
       - alert: FlowerFilesMissing
         expr: sum by (cluster, namespace, flower_cluster) (increase(flower_files_missing_total[6h])) > 0
         labels:
@@ -487,7 +487,7 @@ groups:
         annotations:
           summary: Files of {{ $labels.namespace }}/{{ $labels.flower_cluster }} have lost their bytes
           description: A download, a sweep or a check found an object missing or changed, and the backups have no copy of it.
-          runbook_url: RUNBOOKS/FlowerFilesMissing.md
+          runbook_url: RUNBOOKS/storage.md#flowerfilesmissing
       - alert: FlowerFileStoreFailing
         expr: |
           max by (cluster, namespace, flower_cluster) (
@@ -499,7 +499,7 @@ groups:
         annotations:
           summary: The file store of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is failing
           description: Uploads or downloads fail, or deleted files stay in the store.
-          runbook_url: RUNBOOKS/FlowerFileStoreFailing.md
+          runbook_url: RUNBOOKS/storage.md#flowerfilestorefailing
       - alert: FlowerUnavailable
         # The other reasons are intended, or have an alert of their own.
         expr: |
@@ -512,7 +512,7 @@ groups:
         annotations:
           summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} should accept writes, but does not'
           description: The condition Available says why.
-          runbook_url: RUNBOOKS/FlowerUnavailable.md
+          runbook_url: RUNBOOKS/availability.md#flowerunavailable
       - alert: FlowerStandbyBehind
         expr: |
           max by (cluster, namespace, flower_cluster) (flower_standby_lag_seconds) > 180
@@ -524,7 +524,7 @@ groups:
         annotations:
           summary: The standby {{ $labels.namespace }}/{{ $labels.flower_cluster }} is not keeping up
           description: A promotion would lose recent writes, or cannot proceed. The condition Following says why.
-          runbook_url: RUNBOOKS/FlowerStandbyBehind.md
+          runbook_url: RUNBOOKS/backups.md#flowerstandbybehind
       - alert: FlowerClockSkewed
         expr: max by (cluster, namespace, flower_cluster, flower_group, pod) (flower_clock_skew_seconds) > 5
         for: 5m
@@ -533,7 +533,7 @@ groups:
         annotations:
           summary: The clock of {{ $labels.namespace }}/{{ $labels.pod }} is wrong
           description: It is {{ $value | humanizeDuration }} from those of a majority of its group.
-          runbook_url: RUNBOOKS/FlowerClockSkewed.md
+          runbook_url: RUNBOOKS/availability.md#flowerclockskewed
       - alert: FlowerTimestampsAhead
         # The minimum ignores a member whose own clock is slow.
         expr: min by (cluster, namespace, flower_cluster, flower_group) (flower_clock_commit_lead_seconds) > 60
@@ -543,7 +543,7 @@ groups:
         annotations:
           summary: Commit timestamps of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are in the future
           description: tx.now stands still, and restores to recent times are refused.
-          runbook_url: RUNBOOKS/FlowerTimestampsAhead.md
+          runbook_url: RUNBOOKS/availability.md#flowertimestampsahead
       - alert: FlowerCertificateExpiring
         # A certificate is renewed with a third of its lifetime left, which may be less than a week.
         expr: |
@@ -561,7 +561,7 @@ groups:
         annotations:
           summary: A TLS certificate of {{ $labels.namespace }}/{{ $labels.flower_cluster }} expires soon
           description: After it expires, peers, clients and the operator cannot connect.
-          runbook_url: RUNBOOKS/FlowerCertificateExpiring.md
+          runbook_url: RUNBOOKS/availability.md#flowercertificateexpiring
       - alert: FlowerMisconfigured
         expr: |
           max by (cluster, namespace, flower_cluster, condition, reason) (
@@ -581,7 +581,7 @@ groups:
         annotations:
           summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} reports {{ $labels.reason }}'
           description: The message of the condition {{ $labels.condition }} names the object to correct.
-          runbook_url: RUNBOOKS/FlowerMisconfigured.md
+          runbook_url: RUNBOOKS/operator.md#flowermisconfigured
       - alert: FlowerNotReady
         expr: max by (cluster, namespace, flower_cluster) (flower:cluster_condition{condition="Ready", reason!="Hibernated"}) == 0
         for: 30m
@@ -590,7 +590,7 @@ groups:
         annotations:
           summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} has not been Ready for 30 minutes'
           description: A change or a repair is slow or stuck. status.plan says what the operator is waiting for.
-          runbook_url: RUNBOOKS/FlowerNotReady.md
+          runbook_url: RUNBOOKS/availability.md#flowernotready
       - alert: FlowerRolledBack
         expr: |
           max by (cluster, namespace, flower_cluster, condition, reason) (
@@ -604,7 +604,7 @@ groups:
         annotations:
           summary: A new bundle or image of {{ $labels.namespace }}/{{ $labels.flower_cluster }} failed its checks
           description: The spec is not in effect. The message of the condition {{ $labels.condition }} says what failed.
-          runbook_url: RUNBOOKS/FlowerRolledBack.md
+          runbook_url: RUNBOOKS/applications.md#flowerrolledback
       - alert: FlowerTenantStalled
         expr: max by (cluster, namespace, flower_cluster, name, reason) (flower:object_unready_timestamp_seconds{kind="FlowerPartition", state="Stalled"})
         for: 5m
@@ -613,7 +613,7 @@ groups:
         annotations:
           summary: FlowerPartition {{ $labels.namespace }}/{{ $labels.name }} is stalled with {{ $labels.reason }}
           description: Nothing in its spec is applied until someone corrects it.
-          runbook_url: RUNBOOKS/FlowerTenantStalled.md
+          runbook_url: RUNBOOKS/operator.md#flowertenantstalled
       - alert: FlowerRestoreFailed
         expr: time() - max by (cluster, namespace, flower_cluster, name) (flower:object_unready_timestamp_seconds{kind="FlowerRestore", state="Stalled"}) < 86400
         labels:
@@ -621,7 +621,7 @@ groups:
         annotations:
           summary: FlowerRestore {{ $labels.namespace }}/{{ $labels.name }} has failed
           description: status.message says why.
-          runbook_url: RUNBOOKS/FlowerRestoreFailed.md
+          runbook_url: RUNBOOKS/backups.md#flowerrestorefailed
       - alert: FlowerRestoreFailed
         expr: max by (cluster, namespace, flower_cluster, reason) (flower:cluster_condition{condition="Stalled", reason="RestoreFailed"}) == 1
         for: 1m
@@ -630,7 +630,7 @@ groups:
         annotations:
           summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot be restored from its backup'
           description: The cluster serves nothing until then. status.plan.message says why.
-          runbook_url: RUNBOOKS/FlowerRestoreFailed.md
+          runbook_url: RUNBOOKS/backups.md#flowerrestorefailed
       - alert: FlowerManualBackupFailed
         expr: time() - max by (cluster, namespace, flower_cluster, name) (flower:object_unready_timestamp_seconds{kind="FlowerBackup", state="Stalled"}) < 86400
         labels:
@@ -638,7 +638,7 @@ groups:
         annotations:
           summary: FlowerBackup {{ $labels.namespace }}/{{ $labels.name }} has failed
           description: It is not retried. status.message says why.
-          runbook_url: RUNBOOKS/FlowerManualBackupFailed.md
+          runbook_url: RUNBOOKS/backups.md#flowermanualbackupfailed
       - alert: FlowerObjectNotReady
         expr: |
           time() - min by (cluster, namespace, flower_cluster, kind, name, reason) (
@@ -654,7 +654,7 @@ groups:
         annotations:
           summary: '{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} has not been Ready for an hour'
           description: Its condition Reconciling says what it is waiting for.
-          runbook_url: RUNBOOKS/FlowerObjectNotReady.md
+          runbook_url: RUNBOOKS/operator.md#flowerobjectnotready
       - alert: FlowerQuotaFull
         expr: |
           max by (cluster, namespace, flower_cluster, partition, quota) (
@@ -668,7 +668,7 @@ groups:
         annotations:
           summary: Partition {{ $labels.partition }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is at its {{ $labels.quota }} quota
           description: Its requests are being refused, or soon will be.
-          runbook_url: RUNBOOKS/FlowerQuotaFull.md
+          runbook_url: RUNBOOKS/load.md#flowerquotafull
       - alert: FlowerDeletionUnprotected
         expr: |
           count by (cluster, namespace, flower_cluster) (
@@ -682,4 +682,4 @@ groups:
         annotations:
           summary: The deletion protection of {{ $labels.namespace }}/{{ $labels.flower_cluster }} or its tenants is not enforced
           description: spec.deletionProtection is set, but the API server would delete the object.
-          runbook_url: RUNBOOKS/FlowerDeletionUnprotected.md
+          runbook_url: RUNBOOKS/operator.md#flowerdeletionunprotected

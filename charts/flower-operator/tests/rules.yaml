@@ -19,7 +19,7 @@ tests:
             exp_annotations:
               summary: Group 0 of shop/orders has no leader
               description: No leader has a quorum. Mutations and fresh reads are refused.
-              runbook_url: RUNBOOKS/FlowerNoLeader.md
+              runbook_url: RUNBOOKS/availability.md#flowernoleader
       - { eval_time: 4m, alertname: FlowerNoLeader, exp_alerts: [] }
   - name: NoLeader, told by the operator when no member answers
     interval: 15s
@@ -34,7 +34,7 @@ tests:
             exp_annotations:
               summary: Group 0 of shop/orders has no leader
               description: No leader has a quorum. Mutations and fresh reads are refused.
-              runbook_url: RUNBOOKS/FlowerNoLeader.md
+              runbook_url: RUNBOOKS/availability.md#flowernoleader
   - name: QuorumAtRisk, and not for one replica
     interval: 15s
     input_series:
@@ -55,7 +55,7 @@ tests:
             exp_annotations:
               summary: Group 0 of shop/orders cannot tolerate another failure
               description: Only a bare majority of the voters is healthy. One more failure stops mutations.
-              runbook_url: RUNBOOKS/FlowerQuorumAtRisk.md
+              runbook_url: RUNBOOKS/availability.md#flowerquorumatrisk
   - name: VotersColocated, and not for another risk to the quorum
     interval: 1m
     input_series:
@@ -74,7 +74,7 @@ tests:
             exp_annotations:
               summary: A quorum of shop/orders runs on one Kubernetes node
               description: Losing that node stops mutations. With local volumes, it can lose acknowledged writes.
-              runbook_url: RUNBOOKS/FlowerVotersColocated.md
+              runbook_url: RUNBOOKS/availability.md#flowervoterscolocated
       - { eval_time: 22m, alertname: FlowerVotersColocated, exp_alerts: [] }
   - name: DiskFull warns first and is critical below the reserve
     interval: 1m
@@ -92,7 +92,7 @@ tests:
             exp_annotations:
               summary: The volume of shop/orders-g0-0 is nearly full
               description: 100MiB are free. Below the reserve, mutations are refused as storage-full.
-              runbook_url: RUNBOOKS/FlowerDiskFull.md
+              runbook_url: RUNBOOKS/storage.md#flowerdiskfull
       - eval_time: 20m
         alertname: FlowerDiskFull
         exp_alerts:
@@ -100,12 +100,12 @@ tests:
             exp_annotations:
               summary: The volume of shop/orders-g0-0 is nearly full
               description: 32MiB are free. Below the reserve, mutations are refused as storage-full.
-              runbook_url: RUNBOOKS/FlowerDiskFull.md
+              runbook_url: RUNBOOKS/storage.md#flowerdiskfull
           - exp_labels: { severity: critical, namespace: shop, pod: orders-g0-0 }
             exp_annotations:
               summary: The volume of shop/orders-g0-0 is full
               description: 32MiB are free, below the reserve. Mutations are refused if the leader or a majority is out of space.
-              runbook_url: RUNBOOKS/FlowerDiskFull.md
+              runbook_url: RUNBOOKS/storage.md#flowerdiskfull
   - name: RssNearLimit
     interval: 1m
     input_series:
@@ -122,7 +122,7 @@ tests:
             exp_annotations:
               summary: shop/orders-g0-0 uses 95% of its memory limit
               description: Resident memory is close to the container limit, at which the process is OOM-killed.
-              runbook_url: RUNBOOKS/FlowerRssNearLimit.md
+              runbook_url: RUNBOOKS/load.md#flowerrssnearlimit
   - name: StorageDamaged, also after the member is gone
     interval: 1m
     input_series:
@@ -139,7 +139,7 @@ tests:
             exp_annotations:
               summary: A state file of shop/orders is damaged
               description: A member has found damage in its data. The operator replaces it if a majority has a sound copy.
-              runbook_url: RUNBOOKS/FlowerStorageDamaged.md
+              runbook_url: RUNBOOKS/storage.md#flowerstoragedamaged
       - { eval_time: 40m, alertname: FlowerStorageDamaged, exp_alerts: [] }
   - name: StatesDiffer, and not for another cause of Degraded
     interval: 1m
@@ -157,7 +157,7 @@ tests:
             exp_annotations:
               summary: Members of shop/orders hold different data
               description: Two members have different state checksums after the same log entry. Neither is replaced.
-              runbook_url: RUNBOOKS/FlowerStatesDiffer.md
+              runbook_url: RUNBOOKS/storage.md#flowerstatesdiffer
   - name: OOMKilled, and not for a plain restart
     interval: 1m
     input_series:
@@ -178,7 +178,7 @@ tests:
             exp_annotations:
               summary: shop/orders-g0-0 had an OOM kill
               description: The kernel killed a process in a database container that ran out of memory.
-              runbook_url: RUNBOOKS/FlowerOOMKilled.md
+              runbook_url: RUNBOOKS/load.md#floweroomkilled
   - name: OOMKilled, counted by the node
     interval: 1m
     input_series:
@@ -193,7 +193,7 @@ tests:
             exp_annotations:
               summary: shop/orders-g0-0 had an OOM kill
               description: The kernel killed a process in a database container that ran out of memory.
-              runbook_url: RUNBOOKS/FlowerOOMKilled.md
+              runbook_url: RUNBOOKS/load.md#floweroomkilled
   - name: OOMKilled, counted by the operator, and not for a failover
     interval: 1m
     input_series:
@@ -210,7 +210,7 @@ tests:
             exp_annotations:
               summary: shop/orders had an OOM kill
               description: The kernel killed a process in a database container that ran out of memory.
-              runbook_url: RUNBOOKS/FlowerOOMKilled.md
+              runbook_url: RUNBOOKS/load.md#floweroomkilled
       - { eval_time: 20m, alertname: FlowerOOMKilled, exp_alerts: [] }
   - name: OperatorDown
     interval: 30s
@@ -228,7 +228,7 @@ tests:
             exp_annotations:
               summary: The Flower operator is down
               description: No operator replica holds the Lease. Clusters keep serving, but are not repaired, scaled or updated.
-              runbook_url: RUNBOOKS/FlowerOperatorDown.md
+              runbook_url: RUNBOOKS/operator.md#floweroperatordown
   - name: DiskFillingUp
     interval: 1m
     input_series:
@@ -245,7 +245,7 @@ tests:
             exp_annotations:
               summary: The volume of shop/orders-g0-0 is filling up
               description: At the current growth, it will be full in 2d 0h 0m 0s.
-              runbook_url: RUNBOOKS/FlowerDiskFillingUp.md
+              runbook_url: RUNBOOKS/storage.md#flowerdiskfillingup
       - { eval_time: 75m, alertname: FlowerDiskFillingUp, exp_alerts: [] }
   - name: JobsHeld, until the release
     interval: 1m
@@ -263,7 +263,7 @@ tests:
             exp_annotations:
               summary: The jobs of shop/orders are held
               description: Timers, cron schedules, scheduled actions, queue deliveries and expiry wait until they are released.
-              runbook_url: RUNBOOKS/FlowerJobsHeld.md
+              runbook_url: RUNBOOKS/applications.md#flowerjobsheld
       - { eval_time: 12m, alertname: FlowerJobsHeld, exp_alerts: [] }
   - name: Held jobs are not late, but those of other clusters are, and so are released ones
     interval: 1m
@@ -320,7 +320,7 @@ tests:
             exp_annotations:
               summary: Timer mail of shop/orders is late
               description: A due timer has not run for more than a minute.
-              runbook_url: RUNBOOKS/FlowerTimersLate.md
+              runbook_url: RUNBOOKS/applications.md#flowertimerslate
   - name: QueueStalled
     interval: 1m
     input_series:
@@ -339,7 +339,7 @@ tests:
             exp_annotations:
               summary: Queue mail of shop/orders is stalled
               description: An available message has waited more than ten minutes for a worker.
-              runbook_url: RUNBOOKS/FlowerQueueStalled.md
+              runbook_url: RUNBOOKS/applications.md#flowerqueuestalled
   - name: QueueBacklog
     interval: 1m
     input_series:
@@ -358,7 +358,7 @@ tests:
             exp_annotations:
               summary: Queue mail of shop/orders keeps growing
               description: The queue holds more than 100,000 pending messages.
-              runbook_url: RUNBOOKS/FlowerQueueBacklog.md
+              runbook_url: RUNBOOKS/applications.md#flowerqueuebacklog
   - name: JobsFailed
     interval: 1m
     input_series:
@@ -377,7 +377,7 @@ tests:
             exp_annotations:
               summary: Jobs of mail in shop/orders have failed
               description: They have used all their attempts and will not run again until they are retried.
-              runbook_url: RUNBOOKS/FlowerJobsFailed.md
+              runbook_url: RUNBOOKS/applications.md#flowerjobsfailed
   - name: RetryMismatch
     interval: 1m
     input_series:
@@ -392,7 +392,7 @@ tests:
             exp_annotations:
               summary: An action in shop/orders repeated a mutation with different arguments
               description: The repeated call was not applied, so the data may not show what the action did.
-              runbook_url: RUNBOOKS/FlowerRetryMismatch.md
+              runbook_url: RUNBOOKS/applications.md#flowerretrymismatch
       - { eval_time: 80m, alertname: FlowerRetryMismatch, exp_alerts: [] }
   - name: FilesMissing
     interval: 1m
@@ -408,7 +408,7 @@ tests:
             exp_annotations:
               summary: Files of shop/orders have lost their bytes
               description: A download, a sweep or a check found an object missing or changed, and the backups have no copy of it.
-              runbook_url: RUNBOOKS/FlowerFilesMissing.md
+              runbook_url: RUNBOOKS/storage.md#flowerfilesmissing
   - name: FileStoreFailing
     interval: 1m
     input_series:
@@ -427,7 +427,7 @@ tests:
             exp_annotations:
               summary: The file store of shop/orders is failing
               description: Uploads or downloads fail, or deleted files stay in the store.
-              runbook_url: RUNBOOKS/FlowerFileStoreFailing.md
+              runbook_url: RUNBOOKS/storage.md#flowerfilestorefailing
       - { eval_time: 55m, alertname: FlowerFileStoreFailing, exp_alerts: [] }
       - eval_time: 75m
         alertname: FlowerFileStoreFailing
@@ -436,7 +436,7 @@ tests:
             exp_annotations:
               summary: The file store of shop/orders is failing
               description: Uploads or downloads fail, or deleted files stay in the store.
-              runbook_url: RUNBOOKS/FlowerFileStoreFailing.md
+              runbook_url: RUNBOOKS/storage.md#flowerfilestorefailing
       - { eval_time: 95m, alertname: FlowerFileStoreFailing, exp_alerts: [] }
       - eval_time: 115m
         alertname: FlowerFileStoreFailing
@@ -445,7 +445,7 @@ tests:
             exp_annotations:
               summary: The file store of shop/orders is failing
               description: Uploads or downloads fail, or deleted files stay in the store.
-              runbook_url: RUNBOOKS/FlowerFileStoreFailing.md
+              runbook_url: RUNBOOKS/storage.md#flowerfilestorefailing
   - name: PartitionsFailed
     interval: 1m
     input_series:
@@ -462,7 +462,7 @@ tests:
             exp_annotations:
               summary: Partitions of shop/orders rejected the application
               description: They keep serving their previous version.
-              runbook_url: RUNBOOKS/FlowerPartitionsFailed.md
+              runbook_url: RUNBOOKS/applications.md#flowerpartitionsfailed
   - name: BackupFailing
     interval: 1m
     input_series:
@@ -479,7 +479,7 @@ tests:
             exp_annotations:
               summary: Backups of shop/orders are failing
               description: Recent writes may not be recoverable from the backup store.
-              runbook_url: RUNBOOKS/FlowerBackupFailing.md
+              runbook_url: RUNBOOKS/backups.md#flowerbackupfailing
   - name: BackupGap, for an hour, and not for a first window
     interval: 1m
     input_series:
@@ -500,7 +500,7 @@ tests:
             exp_annotations:
               summary: The backups of shop/orders have a gap
               description: A period that ended within the last hour cannot be restored.
-              runbook_url: RUNBOOKS/FlowerBackupGap.md
+              runbook_url: RUNBOOKS/backups.md#flowerbackupgap
       - { eval_time: 75m, alertname: FlowerBackupGap, exp_alerts: [] }
   - name: BackupKeyMissing
     interval: 1m
@@ -518,7 +518,7 @@ tests:
             exp_annotations:
               summary: The backups of shop/orders lack an encryption key
               description: Uploads have stopped, or a part of the archive cannot be restored.
-              runbook_url: RUNBOOKS/FlowerBackupKeyMissing.md
+              runbook_url: RUNBOOKS/backups.md#flowerbackupkeymissing
   - name: BackupKeepFailing and BackupCopyFailing
     interval: 1m
     input_series:
@@ -538,7 +538,7 @@ tests:
             exp_annotations:
               summary: A kept snapshot of shop/orders is missing or damaged
               description: A state beyond the recovery window may not be restorable.
-              runbook_url: RUNBOOKS/FlowerBackupKeepFailing.md
+              runbook_url: RUNBOOKS/backups.md#flowerbackupkeepfailing
       - eval_time: 18m
         alertname: FlowerBackupCopyFailing
         exp_alerts:
@@ -546,7 +546,7 @@ tests:
             exp_annotations:
               summary: The second backup store of shop/orders is behind
               description: Recent writes can be restored only from the first store.
-              runbook_url: RUNBOOKS/FlowerBackupCopyFailing.md
+              runbook_url: RUNBOOKS/backups.md#flowerbackupcopyfailing
   - name: Unavailable
     interval: 1m
     input_series:
@@ -570,7 +570,7 @@ tests:
             exp_annotations:
               summary: 'shop/west should accept writes, but does not'
               description: The condition Available says why.
-              runbook_url: RUNBOOKS/FlowerUnavailable.md
+              runbook_url: RUNBOOKS/availability.md#flowerunavailable
   - name: StandbyBehind
     interval: 1m
     input_series:
@@ -590,12 +590,12 @@ tests:
             exp_annotations:
               summary: The standby shop/west is not keeping up
               description: A promotion would lose recent writes, or cannot proceed. The condition Following says why.
-              runbook_url: RUNBOOKS/FlowerStandbyBehind.md
+              runbook_url: RUNBOOKS/backups.md#flowerstandbybehind
           - exp_labels: { severity: critical, namespace: shop, flower_cluster: north }
             exp_annotations:
               summary: The standby shop/north is not keeping up
               description: A promotion would lose recent writes, or cannot proceed. The condition Following says why.
-              runbook_url: RUNBOOKS/FlowerStandbyBehind.md
+              runbook_url: RUNBOOKS/backups.md#flowerstandbybehind
   - name: BackupUnverified
     interval: 1m
     input_series:
@@ -612,7 +612,7 @@ tests:
             exp_annotations:
               summary: A restore drill of shop/orders failed
               description: The backup may not be restorable.
-              runbook_url: RUNBOOKS/FlowerBackupUnverified.md
+              runbook_url: RUNBOOKS/backups.md#flowerbackupunverified
   - name: MemberUnhealthy, and not for a lost quorum or a short lag
     interval: 1m
     input_series:
@@ -636,7 +636,7 @@ tests:
             exp_annotations:
               summary: "shop/orders-g0-1 cannot serve: no-quorum"
               description: It leaves its clients and its leadership to a healthier member, if there is one.
-              runbook_url: RUNBOOKS/FlowerMemberUnhealthy.md
+              runbook_url: RUNBOOKS/availability.md#flowermemberunhealthy
       - eval_time: 35m
         alertname: FlowerMemberUnhealthy
         exp_alerts:
@@ -644,7 +644,7 @@ tests:
             exp_annotations:
               summary: "shop/orders-g0-2 cannot serve: lagging"
               description: It has been behind in applying commits for 30 minutes.
-              runbook_url: RUNBOOKS/FlowerMemberUnhealthy.md
+              runbook_url: RUNBOOKS/availability.md#flowermemberunhealthy
   - name: ClockSkewed
     interval: 1m
     input_series:
@@ -661,7 +661,7 @@ tests:
             exp_annotations:
               summary: The clock of shop/orders-g0-1 is wrong
               description: It is 30s from those of a majority of its group.
-              runbook_url: RUNBOOKS/FlowerClockSkewed.md
+              runbook_url: RUNBOOKS/availability.md#flowerclockskewed
   - name: TimestampsAhead, and not for one slow clock
     interval: 1m
     input_series:
@@ -679,7 +679,7 @@ tests:
             exp_annotations:
               summary: Commit timestamps of shop/orders are in the future
               description: tx.now stands still, and restores to recent times are refused.
-              runbook_url: RUNBOOKS/FlowerTimestampsAhead.md
+              runbook_url: RUNBOOKS/availability.md#flowertimestampsahead
   - name: CertificateExpiring
     interval: 1m
     input_series:
@@ -696,7 +696,7 @@ tests:
             exp_annotations:
               summary: A TLS certificate of shop/orders expires soon
               description: After it expires, peers, clients and the operator cannot connect.
-              runbook_url: RUNBOOKS/FlowerCertificateExpiring.md
+              runbook_url: RUNBOOKS/availability.md#flowercertificateexpiring
   - name: CertificateExpiring, for a one-hour certificate only when its renewal is overdue
     interval: 1m
     input_series:
@@ -717,7 +717,7 @@ tests:
             exp_annotations:
               summary: A TLS certificate of shop/overdue expires soon
               description: After it expires, peers, clients and the operator cannot connect.
-              runbook_url: RUNBOOKS/FlowerCertificateExpiring.md
+              runbook_url: RUNBOOKS/availability.md#flowercertificateexpiring
   - name: Misconfigured, and not for a backfill or a Secret that arrives a little late
     interval: 1m
     input_series:
@@ -750,32 +750,32 @@ tests:
             exp_annotations:
               summary: shop/orders reports MemoryTooSmall
               description: The message of the condition Accepted names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: ReferencesResolved, reason: SecretMissing }
             exp_annotations:
               summary: shop/orders reports SecretMissing
               description: The message of the condition ReferencesResolved names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: CertificateValid, reason: CertificateExpired }
             exp_annotations:
               summary: shop/orders reports CertificateExpired
               description: The message of the condition CertificateValid names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: VolumesExpandable, reason: ExpansionUnsupported }
             exp_annotations:
               summary: shop/orders reports ExpansionUnsupported
               description: The message of the condition VolumesExpandable names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: AppDeployed, reason: BundleRefused }
             exp_annotations:
               summary: shop/orders reports BundleRefused
               description: The message of the condition AppDeployed names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: MemoryAtRisk, reason: MemoryLimitTooLow }
             exp_annotations:
               summary: shop/orders reports MemoryLimitTooLow
               description: The message of the condition MemoryAtRisk names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
   - name: NotReady across changes of the reason, and not for hibernation
     interval: 1m
     input_series:
@@ -796,7 +796,7 @@ tests:
             exp_annotations:
               summary: shop/orders has not been Ready for 30 minutes
               description: A change or a repair is slow or stuck. status.plan says what the operator is waiting for.
-              runbook_url: RUNBOOKS/FlowerNotReady.md
+              runbook_url: RUNBOOKS/availability.md#flowernotready
   - name: the dashboard's quantiles of counts are whole numbers
     interval: 1m
     input_series:
@@ -829,22 +829,22 @@ tests:
             exp_annotations:
               summary: shop/orders reports VariableMissing
               description: The message of the condition ReferencesResolved names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: RouteAccepted, reason: RouteRejected }
             exp_annotations:
               summary: shop/orders reports RouteRejected
               description: The message of the condition RouteAccepted names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: SidecarsHealthy, reason: ContainerFailing }
             exp_annotations:
               summary: shop/orders reports ContainerFailing
               description: The message of the condition SidecarsHealthy names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: BackupsSuspended, reason: UpgradeRequired }
             exp_annotations:
               summary: shop/orders reports UpgradeRequired
               description: The message of the condition BackupsSuspended names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
   - name: Misconfigured by exposed plaintext or an ignored restore, and not by another wait for Ready
     interval: 1m
     input_series:
@@ -865,12 +865,12 @@ tests:
             exp_annotations:
               summary: shop/orders reports PlaintextExposed
               description: The message of the condition PlaintextExposed names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: Ready, reason: RestoreIgnored }
             exp_annotations:
               summary: shop/orders reports RestoreIgnored
               description: The message of the condition Ready names the object to correct.
-              runbook_url: RUNBOOKS/FlowerMisconfigured.md
+              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
   - name: RolledBack
     interval: 1m
     input_series:
@@ -892,12 +892,12 @@ tests:
             exp_annotations:
               summary: A new bundle or image of shop/orders failed its checks
               description: The spec is not in effect. The message of the condition AppDeployed says what failed.
-              runbook_url: RUNBOOKS/FlowerRolledBack.md
+              runbook_url: RUNBOOKS/applications.md#flowerrolledback
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: images, condition: Stalled, reason: RollbackUnsafe }
             exp_annotations:
               summary: A new bundle or image of shop/images failed its checks
               description: The spec is not in effect. The message of the condition Stalled says what failed.
-              runbook_url: RUNBOOKS/FlowerRolledBack.md
+              runbook_url: RUNBOOKS/applications.md#flowerrolledback
       - { eval_time: 7m, alertname: FlowerRolledBack, exp_alerts: [] }
   - name: TenantStalled
     interval: 1m
@@ -915,7 +915,7 @@ tests:
             exp_annotations:
               summary: FlowerPartition shop/acme is stalled with UnknownGroup
               description: Nothing in its spec is applied until someone corrects it.
-              runbook_url: RUNBOOKS/FlowerTenantStalled.md
+              runbook_url: RUNBOOKS/operator.md#flowertenantstalled
       - { eval_time: 10m, alertname: FlowerTenantStalled, exp_alerts: [] }
   - name: RestoreFailed and ManualBackupFailed last a day
     interval: 1m
@@ -934,12 +934,12 @@ tests:
             exp_annotations:
               summary: FlowerRestore shop/oops has failed
               description: status.message says why.
-              runbook_url: RUNBOOKS/FlowerRestoreFailed.md
+              runbook_url: RUNBOOKS/backups.md#flowerrestorefailed
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: copy, reason: RestoreFailed }
             exp_annotations:
               summary: shop/copy cannot be restored from its backup
               description: The cluster serves nothing until then. status.plan.message says why.
-              runbook_url: RUNBOOKS/FlowerRestoreFailed.md
+              runbook_url: RUNBOOKS/backups.md#flowerrestorefailed
       - eval_time: 2m
         alertname: FlowerManualBackupFailed
         exp_alerts:
@@ -947,7 +947,7 @@ tests:
             exp_annotations:
               summary: FlowerBackup shop/manual has failed
               description: It is not retried. status.message says why.
-              runbook_url: RUNBOOKS/FlowerManualBackupFailed.md
+              runbook_url: RUNBOOKS/backups.md#flowermanualbackupfailed
       - { eval_time: 11m, alertname: FlowerRestoreFailed, exp_alerts: [] }
       - { eval_time: 11m, alertname: FlowerManualBackupFailed, exp_alerts: [] }
   - name: ObjectNotReady
@@ -966,7 +966,7 @@ tests:
             exp_annotations:
               summary: FlowerRestore shop/oops has not been Ready for an hour
               description: Its condition Reconciling says what it is waiting for.
-              runbook_url: RUNBOOKS/FlowerObjectNotReady.md
+              runbook_url: RUNBOOKS/operator.md#flowerobjectnotready
   - name: QuotaFull
     interval: 1m
     input_series:
@@ -989,12 +989,12 @@ tests:
             exp_annotations:
               summary: Partition acme of shop/orders is at its storage quota
               description: Its requests are being refused, or soon will be.
-              runbook_url: RUNBOOKS/FlowerQuotaFull.md
+              runbook_url: RUNBOOKS/load.md#flowerquotafull
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, partition: bolt, quota: calls }
             exp_annotations:
               summary: Partition bolt of shop/orders is at its calls quota
               description: Its requests are being refused, or soon will be.
-              runbook_url: RUNBOOKS/FlowerQuotaFull.md
+              runbook_url: RUNBOOKS/load.md#flowerquotafull
   - name: DeletionUnprotected
     interval: 1m
     input_series:
@@ -1013,12 +1013,12 @@ tests:
             exp_annotations:
               summary: The deletion protection of shop/orders or its tenants is not enforced
               description: spec.deletionProtection is set, but the API server would delete the object.
-              runbook_url: RUNBOOKS/FlowerDeletionUnprotected.md
+              runbook_url: RUNBOOKS/operator.md#flowerdeletionunprotected
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: tenants }
             exp_annotations:
               summary: The deletion protection of shop/tenants or its tenants is not enforced
               description: spec.deletionProtection is set, but the API server would delete the object.
-              runbook_url: RUNBOOKS/FlowerDeletionUnprotected.md
+              runbook_url: RUNBOOKS/operator.md#flowerdeletionunprotected
   - name: Another region's standby and operator silence nothing
     interval: 1m
     input_series:

@@ -144,9 +144,9 @@ assert.deepEqual(await added("forbidden", { watchNamespaces: ["shop"], volumesRo
 assert.deepEqual(await added("forbidden", { monitoring: { podMonitor: mine, rules: mine } }), ["team: b", "team: b", "team=b"]);
 
 const linked = await render([], { monitoring: { rules: { runbookBase: "https://wiki.example/flower/" } } });
-assert.match(linked, /^ +runbook_url: https:\/\/wiki\.example\/flower\/FlowerNoLeader\.md$/m);
+assert.match(linked, /^ +runbook_url: https:\/\/wiki\.example\/flower\/availability\.md#flowernoleader$/m);
 assert.doesNotMatch(linked, /^ +runbook:/m);
-assert.match(plain, /^ +runbook: docs\/runbooks\/FlowerNoLeader\.md$/m);
+assert.match(plain, /^ +runbook: docs\/runbooks\/availability\.md#flowernoleader$/m);
 assert.doesNotMatch(plain, /^ +runbook_url:/m);
 
 server.close();

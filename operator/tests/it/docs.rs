@@ -72,12 +72,14 @@ fn every_alert_has_a_runbook_and_a_test() {
     let manual = file("docs/operator/monitoring.md");
     assert!(alerts.len() >= 6);
     for alert in alerts {
-        assert!(manual.contains(&format!("| [{alert}](")), "{alert}");
-        assert!(file(&format!("docs/runbooks/{alert}.md")).starts_with(&format!("# {alert}\n")));
-        assert!(
-            rules.contains(&format!("runbook_url: RUNBOOKS/{alert}.md")),
-            "{alert}"
-        );
+        let row = format!("| [{alert}](../runbooks/");
+        let (_, rest) = manual.split_once(&row).expect(alert);
+        let (link, _) = rest.split_once(')').expect(alert);
+        let (page, anchor) = link.split_once('#').expect(alert);
+        assert_eq!(anchor, alert.to_lowercase());
+        let runbook = file(&format!("docs/runbooks/{page}"));
+        assert!(runbook.contains(&format!("\n## {alert}\n")), "{alert}");
+        assert!(rules.contains(&format!("RUNBOOKS/{link}\n")), "{alert}");
         assert!(tests.contains(&format!("alertname: {alert}")), "{alert}");
     }
 }

@@ -617,7 +617,7 @@ spec:
           annotations:
             summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no leader
             description: No leader has a quorum. Mutations and fresh reads are refused.
-            runbook: docs/runbooks/FlowerNoLeader.md
+            runbook: docs/runbooks/availability.md#flowernoleader
         - alert: FlowerQuorumAtRisk
           # A rolling update keeps one pod down from its first restart to its last.
           expr: |
@@ -632,7 +632,7 @@ spec:
           annotations:
             summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
             description: Only a bare majority of the voters is healthy. One more failure stops mutations.
-            runbook: docs/runbooks/FlowerQuorumAtRisk.md
+            runbook: docs/runbooks/availability.md#flowerquorumatrisk
         - alert: FlowerVotersColocated
           expr: max by (cluster, namespace, flower_cluster) (flower:cluster_condition{condition="QuorumAtRisk", reason="VotersColocated"}) == 1
           for: 15m
@@ -641,7 +641,7 @@ spec:
           annotations:
             summary: A quorum of {{ $labels.namespace }}/{{ $labels.flower_cluster }} runs on one Kubernetes node
             description: Losing that node stops mutations. With local volumes, it can lose acknowledged writes.
-            runbook: docs/runbooks/FlowerVotersColocated.md
+            runbook: docs/runbooks/availability.md#flowervoterscolocated
         - alert: FlowerMemberUnhealthy
           # FlowerNoLeader covers a group in which no member has a quorum.
           expr: |
@@ -654,7 +654,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.pod }} cannot serve: {{ $labels.reason }}'
             description: It leaves its clients and its leadership to a healthier member, if there is one.
-            runbook: docs/runbooks/FlowerMemberUnhealthy.md
+            runbook: docs/runbooks/availability.md#flowermemberunhealthy
         - alert: FlowerMemberUnhealthy
           expr: flower_health_fault{reason="lagging"} == 1
           for: 30m
@@ -663,7 +663,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.pod }} cannot serve: {{ $labels.reason }}'
             description: It has been behind in applying commits for 30 minutes.
-            runbook: docs/runbooks/FlowerMemberUnhealthy.md
+            runbook: docs/runbooks/availability.md#flowermemberunhealthy
         - alert: FlowerDiskFillingUp
           expr: flower_disk_until_full_seconds < 4 * 86400
           for: 1h
@@ -672,7 +672,7 @@ spec:
           annotations:
             summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is filling up
             description: At the current growth, it will be full in {{ $value | humanizeDuration }}.
-            runbook: docs/runbooks/FlowerDiskFillingUp.md
+            runbook: docs/runbooks/storage.md#flowerdiskfillingup
         - alert: FlowerDiskFull
           expr: flower_disk_free_bytes < 2 * flower_disk_reserve_bytes
           for: 5m
@@ -681,7 +681,7 @@ spec:
           annotations:
             summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is nearly full
             description: '{{ $value | humanize1024 }}B are free. Below the reserve, mutations are refused as storage-full.'
-            runbook: docs/runbooks/FlowerDiskFull.md
+            runbook: docs/runbooks/storage.md#flowerdiskfull
         - alert: FlowerDiskFull
           expr: flower_disk_free_bytes < flower_disk_reserve_bytes
           for: 1m
@@ -690,7 +690,7 @@ spec:
           annotations:
             summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is full
             description: '{{ $value | humanize1024 }}B are free, below the reserve. Mutations are refused if the leader or a majority is out of space.'
-            runbook: docs/runbooks/FlowerDiskFull.md
+            runbook: docs/runbooks/storage.md#flowerdiskfull
         # It outlasts the member, which the operator can replace within a minute.
         - alert: FlowerStorageDamaged
           expr: |
@@ -704,7 +704,7 @@ spec:
           annotations:
             summary: A state file of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is damaged
             description: A member has found damage in its data. The operator replaces it if a majority has a sound copy.
-            runbook: docs/runbooks/FlowerStorageDamaged.md
+            runbook: docs/runbooks/storage.md#flowerstoragedamaged
         # Busy members can be compared only now and then.
         - alert: FlowerStatesDiffer
           expr: max by (cluster, namespace, flower_cluster) (max_over_time(flower_operator_cluster_condition{condition="Degraded", reason="StatesDiffer"}[30m])) == 1
@@ -713,7 +713,7 @@ spec:
           annotations:
             summary: Members of {{ $labels.namespace }}/{{ $labels.flower_cluster }} hold different data
             description: Two members have different state checksums after the same log entry. Neither is replaced.
-            runbook: docs/runbooks/FlowerStatesDiffer.md
+            runbook: docs/runbooks/storage.md#flowerstatesdiffer
         - alert: FlowerRssNearLimit
           expr: flower_resident_bytes / flower_cgroup_limit_bytes > 0.9
           for: 5m
@@ -722,7 +722,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.pod }} uses {{ $value | humanizePercentage }} of its memory limit'
             description: Resident memory is close to the container limit, at which the process is OOM-killed.
-            runbook: docs/runbooks/FlowerRssNearLimit.md
+            runbook: docs/runbooks/load.md#flowerrssnearlimit
         - alert: FlowerOOMKilled
           # The operator's count persists across failovers, so it is compared across its replicas. The
           # node counts only kills that its container survives. kube-state-metrics is optional.
@@ -742,7 +742,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ or $labels.pod $labels.flower_cluster }} had an OOM kill'
             description: The kernel killed a process in a database container that ran out of memory.
-            runbook: docs/runbooks/FlowerOOMKilled.md
+            runbook: docs/runbooks/load.md#floweroomkilled
         - alert: FlowerOperatorDown
           # In a shared store, another Kubernetes cluster's operator makes absent() false.
           expr: |
@@ -757,7 +757,7 @@ spec:
           annotations:
             summary: The Flower operator is down
             description: No operator replica holds the Lease. Clusters keep serving, but are not repaired, scaled or updated.
-            runbook: docs/runbooks/FlowerOperatorDown.md
+            runbook: docs/runbooks/operator.md#floweroperatordown
         - alert: FlowerOperatorStalled
           # Clusters without a running pod are reconciled only every few hours.
           expr: |
@@ -778,7 +778,7 @@ spec:
           annotations:
             summary: The Flower operator is stalled
             description: It holds the Lease, but its reconciliations or watches keep failing, or have stopped. Statuses may be stale.
-            runbook: docs/runbooks/FlowerOperatorStalled.md
+            runbook: docs/runbooks/operator.md#floweroperatorstalled
         - alert: FlowerMetricsMissing
           expr: |
             count by (cluster, namespace, flower_cluster) (
@@ -792,7 +792,7 @@ spec:
           annotations:
             summary: Prometheus does not scrape all pods of {{ $labels.namespace }}/{{ $labels.flower_cluster }}
             description: The pods respond to the operator. Alerts on their calls, disks and memory cannot fire.
-            runbook: docs/runbooks/FlowerMetricsMissing.md
+            runbook: docs/runbooks/operator.md#flowermetricsmissing
         - alert: FlowerCallsFailing
           # Callers' mistakes count as refused. They can neither raise the share nor dilute it.
           expr: |
@@ -809,7 +809,7 @@ spec:
           annotations:
             summary: '{{ $value | humanizePercentage }} of the {{ $labels.kind }} calls of {{ $labels.namespace }}/{{ $labels.flower_cluster }} fail'
             description: They end with status 5xx, or with an unknown outcome.
-            runbook: docs/runbooks/FlowerCallsFailing.md
+            runbook: docs/runbooks/load.md#flowercallsfailing
         - alert: FlowerOverloaded
           expr: |
             sum by (cluster, namespace, flower_cluster) (rate(flower_overloaded_requests_total[3m]))
@@ -823,7 +823,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} refuses work for lack of capacity'
             description: '{{ $value | printf "%.1f" }} requests a second get the error overloaded.'
-            runbook: docs/runbooks/FlowerOverloaded.md
+            runbook: docs/runbooks/load.md#floweroverloaded
         - alert: FlowerCallsSlow
           expr: |
             histogram_quantile(0.99, sum by (cluster, namespace, flower_cluster, kind, le) (rate(flower_client_call_duration_seconds_bucket[3m])))
@@ -834,7 +834,7 @@ spec:
           annotations:
             summary: The {{ $labels.kind }} calls of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are slow
             description: One in a hundred takes {{ $value | humanizeDuration }} or longer.
-            runbook: docs/runbooks/FlowerCallsSlow.md
+            runbook: docs/runbooks/load.md#flowercallsslow
         - alert: FlowerAuditLinesLost
           expr: |
             sum by (cluster, namespace, flower_cluster, pod) (increase(flower_log_lines_dropped_total{stream="audit"}[1h])) > 0
@@ -843,7 +843,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.pod }} has dropped lines of its audit log'
             description: Whatever reads its log stalled within the last hour. The requests were served, but left no record.
-            runbook: docs/runbooks/FlowerAuditLinesLost.md
+            runbook: docs/runbooks/operator.md#flowerauditlineslost
         - alert: FlowerNoRoomForSnapshot
           expr: |
             max by (cluster, namespace, flower_cluster) (
@@ -855,7 +855,7 @@ spec:
           annotations:
             summary: A volume of {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no room for a snapshot
             description: A member that falls far behind must grow or be replaced before it can catch up.
-            runbook: docs/runbooks/FlowerNoRoomForSnapshot.md
+            runbook: docs/runbooks/storage.md#flowernoroomforsnapshot
         - alert: FlowerJobsHeld
           expr: max by (cluster, namespace, flower_cluster) (flower:cluster_condition{condition="JobsHeld"}) == 1
           for: 5m
@@ -864,7 +864,7 @@ spec:
           annotations:
             summary: The jobs of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are held
             description: Timers, cron schedules, scheduled actions, queue deliveries and expiry wait until they are released.
-            runbook: docs/runbooks/FlowerJobsHeld.md
+            runbook: docs/runbooks/applications.md#flowerjobsheld
         # Every member reports on timers and queues. The minimum ignores a member that lags. Held jobs
         # are late on purpose.
         - alert: FlowerTimersLate
@@ -877,7 +877,7 @@ spec:
           annotations:
             summary: Timer {{ $labels.timer }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is late
             description: A due timer has not run for more than a minute.
-            runbook: docs/runbooks/FlowerTimersLate.md
+            runbook: docs/runbooks/applications.md#flowertimerslate
         - alert: FlowerQueueStalled
           expr: |
             min by (cluster, namespace, flower_cluster, flower_group, queue) (flower_queue_oldest_age_seconds) > 600
@@ -888,7 +888,7 @@ spec:
           annotations:
             summary: Queue {{ $labels.queue }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is stalled
             description: An available message has waited more than ten minutes for a worker.
-            runbook: docs/runbooks/FlowerQueueStalled.md
+            runbook: docs/runbooks/applications.md#flowerqueuestalled
         - alert: FlowerQueueBacklog
           expr: |
             min by (cluster, namespace, flower_cluster, flower_group, queue) (flower_queue_messages{state="pending"}) > 100000
@@ -901,7 +901,7 @@ spec:
           annotations:
             summary: Queue {{ $labels.queue }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} keeps growing
             description: The queue holds more than 100,000 pending messages.
-            runbook: docs/runbooks/FlowerQueueBacklog.md
+            runbook: docs/runbooks/applications.md#flowerqueuebacklog
         - alert: FlowerJobsFailed
           expr: |
             min by (cluster, namespace, flower_cluster, flower_group, timer) (flower_timers{state="failed"}) > 0
@@ -913,7 +913,7 @@ spec:
           annotations:
             summary: Jobs of {{ or $labels.timer $labels.queue }} in {{ $labels.namespace }}/{{ $labels.flower_cluster }} have failed
             description: They have used all their attempts and will not run again until they are retried.
-            runbook: docs/runbooks/FlowerJobsFailed.md
+            runbook: docs/runbooks/applications.md#flowerjobsfailed
         - alert: FlowerRetryMismatch
           expr: sum by (cluster, namespace, flower_cluster) (increase(flower_retry_mismatches_total[1h])) > 0
           labels:
@@ -921,7 +921,7 @@ spec:
           annotations:
             summary: An action in {{ $labels.namespace }}/{{ $labels.flower_cluster }} repeated a mutation with different arguments
             description: The repeated call was not applied, so the data may not show what the action did.
-            runbook: docs/runbooks/FlowerRetryMismatch.md
+            runbook: docs/runbooks/applications.md#flowerretrymismatch
         - alert: FlowerPartitionsFailed
           expr: min by (cluster, namespace, flower_cluster, flower_group) (flower_partitions_failed) > 0
           for: 5m
@@ -930,7 +930,7 @@ spec:
           annotations:
             summary: Partitions of {{ $labels.namespace }}/{{ $labels.flower_cluster }} rejected the application
             description: They keep serving their previous version.
-            runbook: docs/runbooks/FlowerPartitionsFailed.md
+            runbook: docs/runbooks/applications.md#flowerpartitionsfailed
         # The alerts on backups fall back on the conditions of a running cluster whose leader is not scraped.
         - alert: FlowerBackupFailing
           expr: |
@@ -946,7 +946,7 @@ spec:
           annotations:
             summary: Backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are failing
             description: Recent writes may not be recoverable from the backup store.
-            runbook: docs/runbooks/FlowerBackupFailing.md
+            runbook: docs/runbooks/backups.md#flowerbackupfailing
         - alert: FlowerBackupGap
           expr: max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_gaps > 0 and time() - flower_backup_window_start_timestamp_seconds < 3600)
           labels:
@@ -954,7 +954,7 @@ spec:
           annotations:
             summary: The backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} have a gap
             description: A period that ended within the last hour cannot be restored.
-            runbook: docs/runbooks/FlowerBackupGap.md
+            runbook: docs/runbooks/backups.md#flowerbackupgap
         - alert: FlowerBackupKeyMissing
           expr: |
             max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_keys_missing) > 0
@@ -969,7 +969,7 @@ spec:
           annotations:
             summary: The backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} lack an encryption key
             description: Uploads have stopped, or a part of the archive cannot be restored.
-            runbook: docs/runbooks/FlowerBackupKeyMissing.md
+            runbook: docs/runbooks/backups.md#flowerbackupkeymissing
         - alert: FlowerBackupUnverified
           expr: |
             max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_drill_failed) == 1
@@ -984,7 +984,7 @@ spec:
           annotations:
             summary: A restore drill of {{ $labels.namespace }}/{{ $labels.flower_cluster }} failed
             description: The backup may not be restorable.
-            runbook: docs/runbooks/FlowerBackupUnverified.md
+            runbook: docs/runbooks/backups.md#flowerbackupunverified
         - alert: FlowerBackupKeepFailing
           expr: |
             max by (cluster, namespace, flower_cluster) (flower_backup_keep_failing) == 1
@@ -999,7 +999,7 @@ spec:
           annotations:
             summary: A kept snapshot of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is missing or damaged
             description: A state beyond the recovery window may not be restorable.
-            runbook: docs/runbooks/FlowerBackupKeepFailing.md
+            runbook: docs/runbooks/backups.md#flowerbackupkeepfailing
         - alert: FlowerBackupCopyFailing
           expr: |
             max by (cluster, namespace, flower_cluster, flower_group) (flower_backup_copy_failing == 1 or flower_backup_copy_lag_seconds > 300)
@@ -1014,7 +1014,7 @@ spec:
           annotations:
             summary: The second backup store of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is behind
             description: Recent writes can be restored only from the first store.
-            runbook: docs/runbooks/FlowerBackupCopyFailing.md
+            runbook: docs/runbooks/backups.md#flowerbackupcopyfailing
         - alert: FlowerFilesMissing
           expr: sum by (cluster, namespace, flower_cluster) (increase(flower_files_missing_total[6h])) > 0
           labels:
@@ -1022,7 +1022,7 @@ spec:
           annotations:
             summary: Files of {{ $labels.namespace }}/{{ $labels.flower_cluster }} have lost their bytes
             description: A download, a sweep or a check found an object missing or changed, and the backups have no copy of it.
-            runbook: docs/runbooks/FlowerFilesMissing.md
+            runbook: docs/runbooks/storage.md#flowerfilesmissing
         - alert: FlowerFileStoreFailing
           expr: |
             max by (cluster, namespace, flower_cluster) (
@@ -1034,7 +1034,7 @@ spec:
           annotations:
             summary: The file store of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is failing
             description: Uploads or downloads fail, or deleted files stay in the store.
-            runbook: docs/runbooks/FlowerFileStoreFailing.md
+            runbook: docs/runbooks/storage.md#flowerfilestorefailing
         - alert: FlowerUnavailable
           # The other reasons are intended, or have an alert of their own.
           expr: |
@@ -1047,7 +1047,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} should accept writes, but does not'
             description: The condition Available says why.
-            runbook: docs/runbooks/FlowerUnavailable.md
+            runbook: docs/runbooks/availability.md#flowerunavailable
         - alert: FlowerStandbyBehind
           expr: |
             max by (cluster, namespace, flower_cluster) (flower_standby_lag_seconds) > 180
@@ -1059,7 +1059,7 @@ spec:
           annotations:
             summary: The standby {{ $labels.namespace }}/{{ $labels.flower_cluster }} is not keeping up
             description: A promotion would lose recent writes, or cannot proceed. The condition Following says why.
-            runbook: docs/runbooks/FlowerStandbyBehind.md
+            runbook: docs/runbooks/backups.md#flowerstandbybehind
         - alert: FlowerClockSkewed
           expr: max by (cluster, namespace, flower_cluster, flower_group, pod) (flower_clock_skew_seconds) > 5
           for: 5m
@@ -1068,7 +1068,7 @@ spec:
           annotations:
             summary: The clock of {{ $labels.namespace }}/{{ $labels.pod }} is wrong
             description: It is {{ $value | humanizeDuration }} from those of a majority of its group.
-            runbook: docs/runbooks/FlowerClockSkewed.md
+            runbook: docs/runbooks/availability.md#flowerclockskewed
         - alert: FlowerTimestampsAhead
           # The minimum ignores a member whose own clock is slow.
           expr: min by (cluster, namespace, flower_cluster, flower_group) (flower_clock_commit_lead_seconds) > 60
@@ -1078,7 +1078,7 @@ spec:
           annotations:
             summary: Commit timestamps of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are in the future
             description: tx.now stands still, and restores to recent times are refused.
-            runbook: docs/runbooks/FlowerTimestampsAhead.md
+            runbook: docs/runbooks/availability.md#flowertimestampsahead
         - alert: FlowerCertificateExpiring
           # A certificate is renewed with a third of its lifetime left, which may be less than a week.
           expr: |
@@ -1096,7 +1096,7 @@ spec:
           annotations:
             summary: A TLS certificate of {{ $labels.namespace }}/{{ $labels.flower_cluster }} expires soon
             description: After it expires, peers, clients and the operator cannot connect.
-            runbook: docs/runbooks/FlowerCertificateExpiring.md
+            runbook: docs/runbooks/availability.md#flowercertificateexpiring
         - alert: FlowerMisconfigured
           expr: |
             max by (cluster, namespace, flower_cluster, condition, reason) (
@@ -1116,7 +1116,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} reports {{ $labels.reason }}'
             description: The message of the condition {{ $labels.condition }} names the object to correct.
-            runbook: docs/runbooks/FlowerMisconfigured.md
+            runbook: docs/runbooks/operator.md#flowermisconfigured
         - alert: FlowerNotReady
           expr: max by (cluster, namespace, flower_cluster) (flower:cluster_condition{condition="Ready", reason!="Hibernated"}) == 0
           for: 30m
@@ -1125,7 +1125,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} has not been Ready for 30 minutes'
             description: A change or a repair is slow or stuck. status.plan says what the operator is waiting for.
-            runbook: docs/runbooks/FlowerNotReady.md
+            runbook: docs/runbooks/availability.md#flowernotready
         - alert: FlowerRolledBack
           expr: |
             max by (cluster, namespace, flower_cluster, condition, reason) (
@@ -1139,7 +1139,7 @@ spec:
           annotations:
             summary: A new bundle or image of {{ $labels.namespace }}/{{ $labels.flower_cluster }} failed its checks
             description: The spec is not in effect. The message of the condition {{ $labels.condition }} says what failed.
-            runbook: docs/runbooks/FlowerRolledBack.md
+            runbook: docs/runbooks/applications.md#flowerrolledback
         - alert: FlowerTenantStalled
           expr: max by (cluster, namespace, flower_cluster, name, reason) (flower:object_unready_timestamp_seconds{kind="FlowerPartition", state="Stalled"})
           for: 5m
@@ -1148,7 +1148,7 @@ spec:
           annotations:
             summary: FlowerPartition {{ $labels.namespace }}/{{ $labels.name }} is stalled with {{ $labels.reason }}
             description: Nothing in its spec is applied until someone corrects it.
-            runbook: docs/runbooks/FlowerTenantStalled.md
+            runbook: docs/runbooks/operator.md#flowertenantstalled
         - alert: FlowerRestoreFailed
           expr: time() - max by (cluster, namespace, flower_cluster, name) (flower:object_unready_timestamp_seconds{kind="FlowerRestore", state="Stalled"}) < 86400
           labels:
@@ -1156,7 +1156,7 @@ spec:
           annotations:
             summary: FlowerRestore {{ $labels.namespace }}/{{ $labels.name }} has failed
             description: status.message says why.
-            runbook: docs/runbooks/FlowerRestoreFailed.md
+            runbook: docs/runbooks/backups.md#flowerrestorefailed
         - alert: FlowerRestoreFailed
           expr: max by (cluster, namespace, flower_cluster, reason) (flower:cluster_condition{condition="Stalled", reason="RestoreFailed"}) == 1
           for: 1m
@@ -1165,7 +1165,7 @@ spec:
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot be restored from its backup'
             description: The cluster serves nothing until then. status.plan.message says why.
-            runbook: docs/runbooks/FlowerRestoreFailed.md
+            runbook: docs/runbooks/backups.md#flowerrestorefailed
         - alert: FlowerManualBackupFailed
           expr: time() - max by (cluster, namespace, flower_cluster, name) (flower:object_unready_timestamp_seconds{kind="FlowerBackup", state="Stalled"}) < 86400
           labels:
@@ -1173,7 +1173,7 @@ spec:
           annotations:
             summary: FlowerBackup {{ $labels.namespace }}/{{ $labels.name }} has failed
             description: It is not retried. status.message says why.
-            runbook: docs/runbooks/FlowerManualBackupFailed.md
+            runbook: docs/runbooks/backups.md#flowermanualbackupfailed
         - alert: FlowerObjectNotReady
           expr: |
             time() - min by (cluster, namespace, flower_cluster, kind, name, reason) (
@@ -1189,7 +1189,7 @@ spec:
           annotations:
             summary: '{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} has not been Ready for an hour'
             description: Its condition Reconciling says what it is waiting for.
-            runbook: docs/runbooks/FlowerObjectNotReady.md
+            runbook: docs/runbooks/operator.md#flowerobjectnotready
         - alert: FlowerQuotaFull
           expr: |
             max by (cluster, namespace, flower_cluster, partition, quota) (
@@ -1203,7 +1203,7 @@ spec:
           annotations:
             summary: Partition {{ $labels.partition }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is at its {{ $labels.quota }} quota
             description: Its requests are being refused, or soon will be.
-            runbook: docs/runbooks/FlowerQuotaFull.md
+            runbook: docs/runbooks/load.md#flowerquotafull
         - alert: FlowerDeletionUnprotected
           expr: |
             count by (cluster, namespace, flower_cluster) (
@@ -1217,7 +1217,7 @@ spec:
           annotations:
             summary: The deletion protection of {{ $labels.namespace }}/{{ $labels.flower_cluster }} or its tenants is not enforced
             description: spec.deletionProtection is set, but the API server would delete the object.
-            runbook: docs/runbooks/FlowerDeletionUnprotected.md
+            runbook: docs/runbooks/operator.md#flowerdeletionunprotected
 ---
 # Source: flower-operator/templates/tests/cluster.yaml
 # `helm test` brings up a cluster of one replica with a small application, calls it through its
