@@ -56,7 +56,7 @@ test("the navigation has the four sections and every page, and leads through the
 
 test("the search finds a guide and an export of the SDK", async () => {
   const { page, errors } = await openPage(browser);
-  for (const [words, path] of [["restore drills", "backup/drills.html"], ["usePaginatedQuery", "reference/client.html"]]) {
+  for (const [words, path] of [["bucket versions", "backup/stores.html"], ["usePaginatedQuery", "reference/client.html"]]) {
     await page.goto(site);
     await page.getByRole("button", { name: "Toggle Searchbar" }).click();
     await page.getByRole("searchbox").pressSequentially(words);
