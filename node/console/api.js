@@ -28,10 +28,11 @@ export const token = {
  * @param {string} path
  * @param {unknown} body Posted as JSON; `undefined` makes a GET request.
  * @param {AbortSignal} signal
- * @param {Claims} [user] The user to act as.
+ * @param {{ user?: Claims, key?: string }} options The user to act as, and an idempotency key.
  */
-async function send(path, body, signal, user) {
+async function send(path, body, signal, { user, key } = {}) {
   const headers = new Headers();
+  if (key) headers.set("idempotency-key", key);
   if (user) headers.set("flower-as-user", encodeURIComponent(JSON.stringify(user)));
   if (token.get()) headers.set("authorization", `Bearer ${token.get()}`);
   const init = body === undefined ? {} : { method: "POST", body: JSON.stringify(body) };
@@ -68,13 +69,37 @@ export const scoped = (partition, path) => `p/${encodeURIComponent(partition)}/$
  * @param {"q" | "m" | "a"} kind
  * @param {string} name
  * @param {unknown} args
- * @param {{ user?: Claims, runMs?: number }} options `runMs` is the time limit of an action.
+ * @param {{ user?: Claims, key?: string, runMs?: number }} options `runMs` is the time limit of an action.
  * @returns {Promise<{ value: unknown, revision: number }>}
  */
-export async function call(partition, kind, name, args, { user, runMs = 0 } = {}) {
+export async function call(partition, kind, name, args, { user, key, runMs = 0 } = {}) {
   const path = `call/v1/${scoped(partition, `${kind}/${encodeURIComponent(name)}`)}`;
-  const response = await send(path, args, AbortSignal.timeout(TIMEOUT_MS + runMs), user);
+  const response = await send(path, args, AbortSignal.timeout(TIMEOUT_MS + runMs), { user, key });
   return { value: await response.json(), revision: Number(response.headers.get("flower-revision")) };
+}
+
+/** `crypto.randomUUID` is missing from a page that is served over plain HTTP. */
+export const randomId = () => crypto.getRandomValues(new Uint32Array(4)).join("-");
+
+/**
+ * Returns a function that calls a mutation. Until a response tells what became of a call, the next
+ * one has the same idempotency key, so that the mutation cannot run twice.
+ * @param {string} partition
+ * @param {string} name
+ */
+export function mutator(partition, name) {
+  let key = randomId();
+  return async (/** @type {unknown} */ args, /** @type {Claims | undefined} */ user = undefined) => {
+    try {
+      const result = await call(partition, "m", name, args, { user, key });
+      key = randomId();
+      return result;
+    } catch (error) {
+      const code = error instanceof ApiError ? error.problem.code : "";
+      if (code.startsWith("fault:") || code === "key-reused") key = randomId();
+      throw error;
+    }
+  };
 }
 
 /**
@@ -110,7 +135,7 @@ export async function watch(partition, { user, ...query }, signal, watcher) {
     document.addEventListener("visibilitychange", stop, { signal: attempt.signal });
     let silence = setTimeout(stop, SILENCE_MS);
     try {
-      const response = await send(`call/v1/${scoped(partition, "watch")}`, { queries: [query] }, attempt.signal, user);
+      const response = await send(`call/v1/${scoped(partition, "watch")}`, { queries: [query] }, attempt.signal, { user });
       for await (const { event, data } of events(response)) {
         if (signal.aborted) return;
         clearTimeout(silence);

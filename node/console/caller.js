@@ -1,7 +1,7 @@
 // The inputs that choose the user as whom a function runs.
 /** @import { Claims } from "./types.js" */
 import { h } from "./dom.js";
-import { parseObject } from "./form.js";
+import { parseObject } from "./values.js";
 import { muted } from "./widgets.js";
 
 /** The inputs keep their text from one function to the next. */

@@ -1,6 +1,6 @@
 // Charts in SVG. Their labels are HTML, so that a chart can stretch without distorting text.
 import { h, svg } from "./dom.js";
-import { duration } from "./format.js";
+import { duration, time } from "./format.js";
 
 const COLOURS = 7;
 const MIN_SPAN_MS = 30_000;
@@ -14,11 +14,12 @@ const GAP_MS = 15_000;
  * @param {object} chart
  * @param {string} chart.label
  * @param {{ name: string, points: Point[] }[]} chart.series
- * @param {number} chart.now
+ * @param {number} chart.now The time of the latest sample.
+ * @param {boolean} chart.isStale Whether that time has long passed.
  * @param {number} [chart.limit] Drawn as a dashed line.
  * @param {(value: number) => string} chart.format
  */
-export function lineChart({ label, series, now, limit, format }) {
+export function lineChart({ label, series, now, isStale, limit, format }) {
   const points = series.flatMap((one) => one.points);
   const peak = Math.max(...points.map((point) => point.value), 1);
   const top = limit ? Math.max(limit, peak) : roundUp(peak);
@@ -61,7 +62,7 @@ export function lineChart({ label, series, now, limit, format }) {
       limit ? rule(limit, "limit") : rule(top, "grid"),
       lines,
     ),
-    h("div", { class: "x-axis" }, h("span", {}, `${duration(span)} ago`), h("span", {}, "now")),
+    h("div", { class: "x-axis" }, h("span", {}, `${duration(span)} ${isStale ? "earlier" : "ago"}`), h("span", {}, isStale ? time(now) : "now")),
     h("ul", { class: "legend" }, legend, limit ? h("li", { class: "limit" }, "Limit", h("b", {}, format(limit))) : null),
   );
 }

@@ -3,6 +3,8 @@
 import { admin, pause } from "./api.js";
 
 const POLL_MS = 2000;
+/** The node waits two seconds for the others' reports, so a response that takes this long is overdue. */
+const OVERDUE_MS = 4000;
 const HISTORY_MS = 5 * 60_000;
 
 const updates = new EventTarget();
@@ -11,6 +13,18 @@ const updates = new EventTarget();
 export const samples = [];
 
 export const latest = () => samples[samples.length - 1];
+
+/** @type {unknown} Why the last poll failed or is overdue, or else `null`. */
+let pollFailure = null;
+
+/** Why the latest sample may be out of date, if it may. */
+export const whyStale = () => pollFailure;
+
+/** @type {Map<string, string>} By address. A node that is unreachable keeps the name that it last reported. */
+const names = new Map();
+
+/** @param {Member} member */
+export const nameOf = ({ address }) => names.get(address) ?? address;
 
 /** Whether to offer changes. The node enforces the role regardless. */
 export const isAdmin = () => latest().token?.role !== "reader";
@@ -25,6 +39,8 @@ export async function poll() {
     nodes.push({ group: local.identity.group, address: location.host, report: local });
   }
   nodes.sort((a, b) => a.address.localeCompare(b.address, "en", { numeric: true }));
+  for (const { address, report } of nodes) if (report) names.set(address, report.identity.name);
+  pollFailure = null;
   samples.push({ at, local, nodes, token });
   while (samples[0].at < at - HISTORY_MS) samples.shift();
   updates.dispatchEvent(new Event("sample"));
@@ -33,18 +49,25 @@ export async function poll() {
 /**
  * Polls until `signal` aborts.
  * @param {AbortSignal} signal
- * @param {(error: unknown) => void} onOutcome Receives `null` after a success.
  */
-export async function keepPolling(signal, onOutcome) {
+export async function keepPolling(signal) {
+  /** @param {unknown} error */
+  function fail(error) {
+    if (signal.aborted) return;
+    pollFailure = error;
+    updates.dispatchEvent(new Event("sample"));
+  }
   while (true) {
     await pause(POLL_MS);
     if (signal.aborted) return;
-    await poll().then(() => onOutcome(null), onOutcome);
+    const overdue = setTimeout(fail, OVERDUE_MS, new Error("The node does not respond. Open the console on another node if this lasts."));
+    await poll().catch(fail);
+    clearTimeout(overdue);
   }
 }
 
 /**
- * Calls `listener` now and after every sample.
+ * Calls `listener` now, after every sample, and when one fails or is overdue.
  * @param {AbortSignal} signal
  * @param {() => void} listener
  */

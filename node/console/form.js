@@ -2,8 +2,9 @@
 /** @import { Context, Fields, FieldType, Row, Values } from "./types.js" */
 import { call } from "./api.js";
 import { h, show } from "./dom.js";
-import { clip, iso } from "./format.js";
+import { clip } from "./format.js";
 import { describe, example, isOmissible, unwrap } from "./schema.js";
+import { parse, parseObject, print } from "./values.js";
 import { muted } from "./widgets.js";
 
 let nextId = 0;
@@ -12,8 +13,23 @@ let nextId = 0;
  * @param {Context} context
  * @param {Fields | undefined} fields Without them, the value is edited only as JSON.
  * @param {Values} [initial]
+ * @param {{ isStored?: boolean }} options Whether `initial` is a stored row, whose unchanged fields are not sent.
  */
-export function editor(context, fields, initial) {
+export function editor(context, fields, initial, { isStored = false } = {}) {
+  const stored = new Map(Object.entries(isStored && initial ? initial : {}));
+  /**
+   * Why the inputs would hide or drop a part of what is sent, if they would.
+   * @param {Values} values
+   */
+  function obstacle(values) {
+    const types = new Map(fields);
+    for (const [name, value] of Object.entries(values)) {
+      const type = types.get(name);
+      if (!type) return `There is no field '${name}'.`;
+      if (stored.get(name) !== value && !isVisible(type, value)) return `Only JSON can show that ${name} is ${clip(JSON.stringify(value), 40)}.`;
+    }
+    return undefined;
+  }
   const element = h("div", { class: "editor" });
   element.addEventListener("keydown", (event) => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
@@ -33,7 +49,10 @@ export function editor(context, fields, initial) {
     const toggle = h("button", { type: "button", class: "link", onclick }, asJson ? "Edit as fields" : "Edit as JSON");
     function onclick() {
       try {
-        render(!asJson, read());
+        const current = read();
+        const why = asJson && obstacle(current);
+        if (why) show(problem, why);
+        else render(!asJson, current);
       } catch (error) {
         show(problem, /** @type {Error} */ (error).message);
       }
@@ -50,9 +69,26 @@ export function editor(context, fields, initial) {
       show(element, inputs.map((input) => input.element), footer);
     }
   }
-  render(false, initial);
+  render(obstacle(initial ?? {}) !== undefined, initial);
   /** `read` throws if an input cannot be parsed. The node checks everything else. */
   return { element, read: () => read() };
+}
+
+/** @param {FieldType} type */
+const choicesOf = (type) => (type.type === "bool" ? ["true", "false"] : type.type === "oneOf" && type.values);
+
+/**
+ * Whether an input can show the value. An empty one stands for an omitted field.
+ * @param {FieldType} declared
+ * @param {unknown} value
+ */
+function isVisible(declared, value) {
+  const type = unwrap(declared);
+  if (value === null) return type.type === "json" || type.type === "union";
+  const text = print(type, value);
+  if (text === "") return !isOmissible(declared);
+  const choices = choicesOf(type);
+  return !choices || choices.includes(text);
 }
 
 /**
@@ -68,7 +104,7 @@ function field(context, name, declared, values) {
   const initial = values ? new Map(Object.entries(values)).get(name) : blank;
   const input = control(type, isOmissible(declared) || initial === undefined);
   input.id = id;
-  input.value = initial === undefined || (initial === null && isOmissible(declared)) ? "" : print(type, initial);
+  input.value = initial === undefined ? "" : print(type, initial);
   const original = input.value;
   const suggestions = type.type === "id" && suggestRows(context, type.table, input);
   const hint = h("small", { title: describe(declared) }, describe(declared));
@@ -89,7 +125,7 @@ function field(context, name, declared, values) {
  * @param {boolean} blank Whether a list of choices includes "no value".
  */
 function control(type, blank) {
-  const choices = type.type === "bool" ? ["true", "false"] : type.type === "oneOf" && type.values;
+  const choices = choicesOf(type);
   if (choices) return h("select", {}, [...(blank ? [""] : []), ...choices].map((value) => h("option", { value }, value)));
   if (["id", "int", "number", "time"].includes(type.type)) return h("input", { autocomplete: "off", spellcheck: "false" });
   return h("textarea", { rows: 1, spellcheck: "false" });
@@ -113,67 +149,4 @@ function suggestRows({ partition }, table, input) {
     () => {},
   );
   return list;
-}
-
-/**
- * @param {FieldType} type
- * @param {unknown} value
- */
-function print(type, value) {
-  if (type.type === "time" && typeof value === "number") return iso(value);
-  if (["id", "text", "oneOf"].includes(type.type) && typeof value === "string") return value;
-  const line = JSON.stringify(value);
-  return line.length > 60 ? JSON.stringify(value, null, 2) : line;
-}
-
-/**
- * @param {string} name
- * @param {FieldType} type
- * @param {string} text
- */
-export function parse(name, type, text) {
-  switch (type.type) {
-    case "text":
-    case "oneOf":
-      return text;
-    case "id":
-      return text.trim();
-    case "int":
-      if (text.trim() && Number.isSafeInteger(Number(text))) return Number(text);
-      throw new Error(`${name} must be an integer within ±(2^53 − 1).`);
-    case "number":
-      if (text.trim() && Number.isFinite(Number(text))) return Number(text);
-      throw new Error(`${name} must be a number.`);
-    case "time": {
-      const zoned = /^\d{4}-\d\d-\d\d([T ][\d:.]+(Z|[+-]\d\d:\d\d))?$/.test(text.trim());
-      const ms = zoned ? Date.parse(text.trim().replace(" ", "T")) : Number(text.trim() || Number.NaN);
-      if (Number.isSafeInteger(ms)) return ms;
-      throw new Error(`${name} must be a time such as 2030-01-31T12:00:00Z, or milliseconds since 1970.`);
-    }
-    default:
-      return parseJson(name, text);
-  }
-}
-
-/**
- * @param {string} name
- * @param {string} text
- * @returns {unknown}
- */
-function parseJson(name, text) {
-  try {
-    return JSON.parse(text);
-  } catch (error) {
-    throw new Error(`${name} is not valid JSON: ${/** @type {Error} */ (error).message}`);
-  }
-}
-
-/**
- * @param {string} text
- * @param {string} name
- */
-export function parseObject(text, name = "The text") {
-  const value = parseJson(name, text);
-  if (typeof value !== "object" || value === null || Array.isArray(value)) throw new Error("The JSON must be an object.");
-  return /** @type {Values} */ (value);
 }

@@ -36,6 +36,12 @@ export const iso = (ms) => new Date(ms).toJSON() ?? String(ms);
 /** @param {number} ms */
 export const time = (ms) => iso(ms).replace("T", " ").replace(/\.\d+Z$/, " UTC");
 
+/**
+ * Like `time`, with the milliseconds if there are any.
+ * @param {number} ms
+ */
+export const exactTime = (ms) => iso(ms).replace("T", " ").replace(/(\.000)?Z$/, " UTC");
+
 /** @param {number} ms */
 export function relative(ms) {
   const ahead = ms - Date.now();

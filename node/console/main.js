@@ -1,8 +1,10 @@
 // The console's frame: sign-in, navigation, the partition selector and the current view.
-/** @import { Context, Deployment, Partitions } from "./types.js" */
+/** @import { Deployment, Partitions } from "./types.js" */
+import { address, linker } from "./address.js";
 import { ApiError, admin, scoped, token } from "./api.js";
-import { follow, groups, keepPolling, latest, onSample, poll } from "./cluster.js";
+import { follow, groups, keepPolling, latest, onSample, poll, whyStale } from "./cluster.js";
 import { h, patch, show, svg } from "./dom.js";
+import { time } from "./format.js";
 import { organizationNames } from "./organizations.js";
 import { backups } from "./views/backups.js";
 import { deployments } from "./views/deployments.js";
@@ -13,7 +15,7 @@ import { logs } from "./views/logs.js";
 import { overview } from "./views/overview.js";
 import { partitions } from "./views/partitions.js";
 import { tables } from "./views/tables.js";
-import { code, empty, failure, muted } from "./widgets.js";
+import { code, empty, failure, muted, notice } from "./widgets.js";
 
 /** A view with `application` shows one partition and needs its manifest. */
 const VIEWS = [
@@ -42,23 +44,17 @@ function takeToken() {
   return true;
 }
 
-/** Parses `#/VIEW/ITEM?partition=NAME`. */
+/** The address, with the view that it names. */
 function route() {
-  const [path, query] = location.hash.slice(1).split("?");
-  const [, id, item = ""] = path.split("/");
-  const params = new URLSearchParams(query);
-  const view = VIEWS.find((one) => one.id === id) ?? VIEWS[0];
-  return { view, item: new URLSearchParams(`item=${item}`).get("item") ?? "", params, partition: params.get("partition") ?? "_" };
+  const { view, ...rest } = address();
+  return { ...rest, view: VIEWS.find(({ id }) => id === view) ?? VIEWS[0] };
 }
 
 /**
- * @param {string} partition
- * @returns {Context["link"]}
+ * Scrolls a list of links, which is one long line on a phone, to the current one.
+ * @param {Element} scope
  */
-const linker = (partition) => (view, item, params) => {
-  const query = String(new URLSearchParams({ ...(partition === "_" ? {} : { partition }), ...params }));
-  return `#/${view}${item ? `/${encodeURIComponent(item)}` : ""}${query ? `?${query}` : ""}`;
-};
+const revealCurrent = (scope) => scope.querySelector("nav [aria-current]")?.scrollIntoView({ block: "nearest", inline: "nearest" });
 
 /**
  * Renders the view that the address names, and renders it again after a deployment.
@@ -66,8 +62,8 @@ const linker = (partition) => (view, item, params) => {
  * @param {AbortSignal} signal
  */
 function openView(main, signal) {
-  const { view, ...address } = route();
-  const context = { ...address, link: linker(address.partition), manifest: { tables: {}, functions: {} }, signal };
+  const { view, item, params, partition } = route();
+  const context = { item, params, partition, link: linker(partition), manifest: { tables: {}, functions: {} }, signal };
   document.title = `Flower · ${view.title}`;
   if (!view.application) return show(main, view.render(context));
 
@@ -77,13 +73,14 @@ function openView(main, signal) {
   let hash;
   async function load() {
     /** @type {Deployment | null} */
-    const deployment = await admin(scoped(address.partition, "deployment"));
+    const deployment = await admin(scoped(partition, "deployment"));
     if (signal.aborted || (deployment && deployment.hash === hash)) return;
     rendered.abort();
     rendered = new AbortController();
     hash = deployment?.hash;
-    if (deployment) show(main, view.render({ ...context, manifest: deployment.manifest, signal: rendered.signal }));
-    else show(main, empty("No application is deployed", "Deploy one with ", code("flower deploy app.js"), "."));
+    if (!deployment) return show(main, empty("No application is deployed", "Deploy one with ", code("flower deploy app.js"), "."));
+    show(main, view.render({ ...context, params: address().params, manifest: deployment.manifest, signal: rendered.signal }));
+    revealCurrent(main);
   }
   show(main);
   // An open view reports its own errors, and must not lose its input to a brief outage.
@@ -147,6 +144,7 @@ function openConsole() {
       return h("a", { href: linker(partition)(id), "aria-current": id === view.id && "page" }, picture, title);
     });
     patch(nav, links);
+    revealCurrent(nav);
     openView(main, page.signal);
   }
   const signOut = token.get() && h("button", { class: "link", onclick: () => leave() }, "Sign out");
@@ -157,11 +155,13 @@ function openConsole() {
     const own = token.get() && latest().token;
     patch(node, own && h("div", {}, "Signed in as ", h("b", {}, own.name), ` (${own.role})`), h("div", {}, "Connected to ", h("b", {}, name)), muted(`Flower ${version}`));
   });
-  keepPolling(signal, (error) => {
-    if (signal.aborted) return;
-    if (isRefused(error)) leave(error);
-    else patch(banner, error ? failure(error) : null);
+  onSample(signal, () => {
+    const error = whyStale();
+    if (isRefused(error)) return leave(error);
+    main.classList.toggle("stale", error !== null);
+    patch(banner, error !== null && [failure(error), notice("warn", `The figures below may be out of date. The last response came at ${time(latest().at)}.`)]);
   });
+  keepPolling(signal);
   addEventListener("hashchange", navigate, { signal });
   navigate();
 }

@@ -3,7 +3,7 @@
 import { admin, call, scoped } from "./api.js";
 import { isAdmin } from "./cluster.js";
 import { clip } from "./format.js";
-import { isLoginTable } from "./schema.js";
+import { needsAdmin } from "./schema.js";
 
 const PAGE_SIZE = 200;
 const MAX_PAGES = 50;
@@ -12,7 +12,7 @@ const MAX_PAGES = 50;
 let cached;
 
 /** @type {(name: string, table: Table) => boolean} */
-export const isOrganizationTable = (name, { fields }) => isLoginTable(name) && fields.some(([field]) => field === "partitionState");
+export const isOrganizationTable = (name, { fields }) => needsAdmin(name) && fields.some(([field]) => field === "partitionState");
 
 async function load() {
   /** @type {Deployment | null} */

@@ -9,19 +9,26 @@
 export const declared = (section = {}) => Object.entries(section).filter(([name]) => !name.startsWith("__"));
 
 /**
- * Whether a table is one of `@flower/auth`.
+ * Whether the node keeps a table from readers, which it decides by the name alone.
  * @param {string} name
  */
-export const isLoginTable = (name) => /^auth[^a-z]/.test(name);
+export const needsAdmin = (name) => /^auth[^a-z]/.test(name);
 
 /**
- * The entry that the address names, or the first if it names none that exists.
+ * Whether a table is one of `@flower/auth`.
+ * @param {Manifest} manifest
+ * @param {string} name
+ */
+export const isLoginTable = (manifest, name) => needsAdmin(name) && Object.hasOwn(manifest.functions, "authWrite");
+
+/**
+ * The entry that the address names, or the first if it has no name.
  * @template T
  * @param {[string, T][]} entries
  * @param {string} item
  * @returns {[string, T] | undefined}
  */
-export const choose = (entries, item) => entries.find(([name]) => name === item) ?? entries[0];
+export const choose = (entries, item) => (item ? entries.find(([name]) => name === item) : entries[0]);
 
 /**
  * Whether a field may be left out.

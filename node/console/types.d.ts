@@ -85,8 +85,21 @@ export interface Deployments {
   rejection: string | null;
 }
 
+export interface Deployed {
+  hash: string;
+  /** Descriptions of the changes to the manifest, and warnings. */
+  changes: string[];
+}
+
+export interface ExpiredRows {
+  tables: Record<string, number>;
+  /** The reasons why there may be more. */
+  uncounted: string[];
+}
+
 export interface Quota {
   storedBytes?: number;
+  fileBytes?: number;
   callsPerSecond?: number;
   watches?: number;
 }
@@ -98,7 +111,7 @@ export interface Tenant {
   deployment: string | null;
   failedBuild?: { why: string };
   quota?: Quota;
-  usage?: { storedBytes?: number; callsPerSecond: number; cpuCores: number; watches: number };
+  usage?: { storedBytes?: number; fileBytes?: number; callsPerSecond: number; cpuCores: number; watches: number };
 }
 
 export interface Partitions {
@@ -178,11 +191,17 @@ export interface CellName {
   key: Values;
 }
 
-export type Read =
-  | { row: { table: string; id: string } }
-  | { cell: CellName }
-  | { rows: { table: string } }
-  | { entries: { table: string; index: string; equal: Values; from?: unknown[]; after?: boolean; to?: unknown[]; through?: boolean } };
+export interface Entries {
+  table: string;
+  index: string;
+  equal: Values;
+  from?: unknown[];
+  after?: boolean;
+  to?: unknown[];
+  through?: boolean;
+}
+
+export type Read = { row: { table: string; id: string } } | { cell: CellName } | { rows: { table: string } } | { entries: Entries };
 
 export interface CellExplained extends CellName {
   why: string;
@@ -219,6 +238,11 @@ export interface Job {
   error: string | null;
 }
 
+export interface JobPage {
+  jobs: Job[];
+  next: string | null;
+}
+
 export interface LoggedCall {
   atMs: number;
   node: string;
@@ -253,5 +277,5 @@ export interface Context {
   /** Aborted when the view is replaced. */
   signal: AbortSignal;
   /** The address of a view in the same partition. */
-  link(view: string, item?: string, params?: Record<string, string>): string;
+  link(view: string, item?: string, params?: Record<string, string | string[]>): string;
 }

@@ -1,8 +1,8 @@
 // The components that the views share.
 /** @import { Child } from "./dom.js" */
 import { ApiError } from "./api.js";
-import { h, show } from "./dom.js";
-import { clip } from "./format.js";
+import { h, patch, show } from "./dom.js";
+import { clip, time } from "./format.js";
 
 /** Longer JSON is shown without colours, which would take one element per token. */
 const HIGHLIGHT_CHARS = 100_000;
@@ -42,6 +42,27 @@ export const code = (...text) => h("code", {}, ...text);
 export const empty = (title, ...advice) => h("div", { class: "empty" }, h("strong", {}, title), h("p", {}, ...advice));
 
 /**
+ * Stands in for something that the address names, but that does not exist.
+ * @param {string} kind
+ * @param {string} name
+ */
+export const missing = (kind, name) => empty(`There is no ${kind} '${name}'`, "A deployment may have removed it, or your token may not show it.");
+
+/**
+ * @param {"info" | "warn" | "bad"} tone
+ * @param {Child[]} text
+ */
+export const notice = (tone, ...text) => h("div", { class: `notice ${tone}`, role: "status" }, ...text);
+
+/**
+ * The result of something that the user did. It is dated, because it stays beside live figures.
+ * @param {"info" | "warn" | "bad"} tone
+ * @param {number} at
+ * @param {Child[]} text
+ */
+export const outcome = (tone, at, ...text) => notice(tone, h("small", {}, time(at)), ...text);
+
+/**
  * @param {string} label
  * @param {Child} value
  * @param {Child} detail
@@ -62,7 +83,7 @@ export function table(columns, rows) {
 /**
  * The list beside a view that chooses its table, function or derived value.
  * @param {[title: string, items: { name: string, href: string }[], options?: { isFolded: boolean }][]} sections
- * @param {string} current
+ * @param {string | undefined} current
  */
 export function picker(sections, current) {
   const shown = sections.filter(([, items]) => items.length > 0);
@@ -91,7 +112,7 @@ export function json(value) {
  * A value as one line of JSON.
  * @param {unknown} value
  */
-export const inline = (value) => code(clip(JSON.stringify(value) ?? "", 200));
+export const inline = (value, length = 200) => code(clip(JSON.stringify(value) ?? "", length));
 
 /**
  * @param {unknown} error
@@ -108,70 +129,46 @@ export function failure(error, changes = false) {
     box,
     h("p", {}, code(name), " ", detail),
     errors.map((one) => h("p", {}, code(one.pointer), " ", one.detail)),
-    data !== undefined && name !== "fault:invalid-row" && h("p", {}, inline(data)),
+    data !== undefined && name !== "fault:invalid-row" && h("details", { open: name.startsWith("fault:") }, h("summary", {}, "Data"), json(data)),
     changes && outcome === "unknown" && h("p", {}, "The change may have been applied. Check before you try again."),
   );
   return box;
 }
 
 /**
- * Opens a modal form. It closes when `submit` succeeds, and shows the error if it fails. Without `submit`, it only shows `body`.
- * @param {{ title: string, action: string, danger?: boolean, submit?: () => Promise<unknown> }} options
- * @param {Child[]} body
+ * Buttons for paging through a list.
+ * @template Page
+ * @param {() => void} onTurn
+ * @param {Page[]} all The pages from the first to the current one. The pager changes this array.
  */
-export function dialog({ title, action, danger, submit }, ...body) {
-  const outcome = h("div");
-  const confirm = h("button", { class: danger ? "danger" : "primary" }, action);
-  /** @param {Event} event */
-  async function onsubmit(event) {
-    event.preventDefault();
-    if (confirm.disabled) return;
-    confirm.disabled = true;
-    try {
-      await submit?.();
-      element.close();
-    } catch (error) {
-      show(outcome, failure(error, true));
-    }
-    confirm.disabled = false;
-  }
-  const cancel = h("button", { type: "button", onclick: () => element.close() }, "Cancel");
-  const form = h("form", { onsubmit }, h("h2", {}, title), h("div", { class: "body" }, ...body), outcome, h("footer", {}, submit && cancel, confirm));
-  const element = h("dialog", { "aria-label": title, onclose: () => element.remove() }, form);
-  document.body.append(element);
-  element.showModal();
-}
-
-/**
- * Buttons for paging through a list by cursor.
- * @param {() => void} onChange
- */
-export function pager(onChange) {
-  /** @type {string[]} */
-  const cursors = [];
-  /** @type {string | null} */
-  let next = null;
+export function pager(onTurn, all) {
+  /** @type {Page | undefined} */
+  let next;
   const label = muted();
-  const back = h("button", { onclick: () => turn(() => cursors.pop()) }, "Previous");
-  const forward = h("button", { onclick: () => turn(() => next && cursors.push(next)) }, "Next");
-  /** @param {string | null} cursor The cursor of the following page. */
-  function setNext(cursor) {
-    next = cursor;
-    back.disabled = cursors.length === 0;
+  const back = h("button", { onclick: () => turn(() => all.pop()) }, "Previous");
+  const forward = h("button", { onclick: () => turn(() => next && all.push(next)) }, "Next");
+  const element = h("div", { class: "actions" }, label, back, forward);
+  /** @param {Page | undefined} page The following page, if there is one. */
+  function setNext(page) {
+    next = page;
+    back.disabled = all.length === 1;
     forward.disabled = !next;
-    show(label, `Page ${cursors.length + 1}`);
+    patch(label, `Page ${all.length}`);
   }
   /** @param {() => unknown} move */
   function turn(move) {
     move();
-    setNext(null);
-    onChange();
+    setNext(undefined);
+    onTurn();
+    const list = element.closest("section");
+    if (list && list.getBoundingClientRect().top < 0) list.scrollIntoView();
   }
-  setNext(null);
+  setNext(undefined);
   return {
-    element: h("div", { class: "actions" }, label, back, forward),
-    cursor: () => cursors.at(-1),
-    reset: () => turn(() => cursors.splice(0)),
+    element,
+    all,
+    current: () => all[all.length - 1],
+    reset: (/** @type {Page} */ first) => turn(() => all.splice(0, all.length, first)),
     setNext,
   };
 }

@@ -7,7 +7,8 @@ import { editor } from "../form.js";
 import { number } from "../format.js";
 import { cellItem, describeKey, readItem } from "../reads.js";
 import { choose, declared, describe } from "../schema.js";
-import { badge, card, code, empty, failure, heading, json, muted, picker } from "../widgets.js";
+import { parseObject } from "../values.js";
+import { badge, card, code, empty, failure, heading, json, missing, muted, picker } from "../widgets.js";
 
 /** A sum can read thousands of rows. */
 const LISTED = 200;
@@ -16,10 +17,10 @@ const LISTED = 200;
 export function derived(context) {
   if (!isAdmin()) return empty("Only an administrator can inspect derived values");
   const all = declared(context.manifest.derived);
-  const chosen = choose(all, context.item);
-  if (!chosen) return empty("This application has no derived values", "Declare one with ", code("derived()"), ".");
+  if (all.length === 0) return empty("This application has no derived values", "Declare one with ", code("derived()"), ".");
   const items = all.map(([name]) => ({ name, href: context.link("derived", name) }));
-  return [picker([["Derived values", items]], chosen[0]), inspector(context, ...chosen)];
+  const chosen = choose(all, context.item);
+  return [picker([["Derived values", items]], chosen?.[0]), chosen ? inspector(context, ...chosen) : missing("derived value", context.item)];
 }
 
 /**
@@ -30,7 +31,7 @@ export function derived(context) {
  */
 async function initialKey({ params, partition }, fields) {
   const given = params.get("key");
-  if (given) return JSON.parse(given);
+  if (given) return parseObject(given, "The key in the address");
   const [name, type] = fields[0];
   if (fields.length > 1 || type.type !== "id") return undefined;
   const { value } = await call(partition, "q", "__tables.page", { table: type.table, size: 1, desc: true });
@@ -55,15 +56,16 @@ function inspector(context, name, { key: fields, value, materialize }) {
     function onsubmit(event) {
       event.preventDefault();
       try {
-        location.hash = context.link("derived", name, { key: JSON.stringify(form.read()) });
+        const target = context.link("derived", name, { key: JSON.stringify(form.read()) });
+        if (target === location.hash) reload?.();
+        else location.hash = target;
       } catch (error) {
         fail(error);
       }
     }
     show(input, h("form", { class: "padded stack", onsubmit }, form.element, h("div", {}, h("button", { class: "primary" }, "Inspect"))));
-    if (!key) return;
     const load = async () => patch(output, graph(context, await admin(scoped(context.partition, "explain/cell"), { name, key })));
-    follow(context.signal, load, fail);
+    const reload = key && follow(context.signal, load, fail);
   }
   initialKey(context, fields).then(open, (error) => {
     open();

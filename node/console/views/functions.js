@@ -1,6 +1,6 @@
 // The function runner. A query stays live and shows its cost; a mutation or an action runs once.
 /** @import { Callable, Claims, Context, QueryExplained, Values } from "../types.js" */
-import { admin, call, pause, scoped, watch } from "../api.js";
+import { admin, call, mutator, pause, scoped, watch } from "../api.js";
 import { callerInputs } from "../caller.js";
 import { meter } from "../chart.js";
 import { isAdmin } from "../cluster.js";
@@ -9,7 +9,7 @@ import { editor } from "../form.js";
 import { bytes, clip, duration, number } from "../format.js";
 import { readItem } from "../reads.js";
 import { choose, declared, describe, isOmissible } from "../schema.js";
-import { badge, card, code, empty, failure, heading, json, muted, picker } from "../widgets.js";
+import { badge, card, code, empty, failure, heading, json, missing, muted, picker } from "../widgets.js";
 
 const ACCESS = { anyone: "open to anyone", users: "open to signed-in users", rule: "open to users by rule" };
 /** Measuring runs the query again without the cache, so it is limited to one run in this time. */
@@ -27,12 +27,14 @@ export function functions(context) {
   const [queries, mutations] = ["query", "mutation"].map((kind) => all.filter(([, one]) => one.kind === kind));
   /** @type {[string, Callable][]} */
   const actions = declared(context.manifest.actions).flatMap(([name, one]) => (one.endpoint || !isAdmin() ? [] : [[name, { ...one, kind: "action" }]]));
-  const chosen = choose([...queries, ...mutations, ...actions], context.item);
-  if (!chosen && !isAdmin()) return empty("This application has no queries that a reader can run");
-  if (!chosen) return empty("This application has no functions", "Export a ", code("query()"), " or a ", code("mutation()"), ".");
+  const runnable = [...queries, ...mutations, ...actions];
+  if (runnable.length === 0 && !isAdmin()) return empty("This application has no queries that a reader can run");
+  if (runnable.length === 0) return empty("This application has no functions", "Export a ", code("query()"), " or a ", code("mutation()"), ".");
   /** @param {[string, Callable][]} entries */
   const items = (entries) => entries.map(([name]) => ({ name, href: context.link("functions", name) }));
-  return [picker([["Queries", items(queries)], ["Mutations", items(mutations)], ["Actions", items(actions)]], chosen[0]), runner(context, ...chosen)];
+  const chosen = choose(runnable, context.item);
+  const list = picker([["Queries", items(queries)], ["Mutations", items(mutations)], ["Actions", items(actions)]], chosen?.[0]);
+  return [list, chosen ? runner(context, ...chosen) : missing("function", context.item)];
 }
 
 /**
@@ -45,6 +47,7 @@ function runner(context, name, { kind, args, returns, errors = {}, allow, intern
   const fields = args?.type === "record" ? args.fields : undefined;
   const form = editor(context, fields, recent.get(key));
   const caller = callerInputs();
+  const mutate = mutator(context.partition, name);
   const button = h("button", { class: "primary" }, `Run ${kind}`);
   const status = h("div", { class: "actions" });
   const result = h("div", {}, empty("No result yet", `Run the ${kind} to see its result.`));
@@ -87,7 +90,7 @@ function runner(context, name, { kind, args, returns, errors = {}, allow, intern
     button.disabled = true;
     const begun = performance.now();
     try {
-      const { value, revision } = await call(context.partition, kind === "action" ? "a" : "m", name, values, { user, runMs: timeoutMs });
+      const { value, revision } = await (kind === "action" ? call(context.partition, "a", name, values, { user, runMs: timeoutMs }) : mutate(values, user));
       const trip = `${duration(performance.now() - begun)} round trip`;
       if (kind === "action") show(status, userBadge(user), muted(trip), badge("Finished", "good"));
       else show(status, userBadge(user), muted(`Revision ${number(revision)} · ${trip}`), badge("Committed", "good"));

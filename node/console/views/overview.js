@@ -2,9 +2,9 @@
 /** @import { Group } from "../cluster.js" */
 /** @import { Context, Member, Report } from "../types.js" */
 import { lineChart, meter } from "../chart.js";
-import { groups, latest, onSample, samples } from "../cluster.js";
+import { groups, latest, nameOf, onSample, samples, whyStale } from "../cluster.js";
 import { h, patch } from "../dom.js";
-import { bytes, count, number, shortHash } from "../format.js";
+import { bytes, count, number, shortHash, time } from "../format.js";
 import { badge, card, code, heading, muted, stat, table } from "../widgets.js";
 
 /** @param {Context} context */
@@ -19,18 +19,25 @@ export function overview({ signal }) {
 }
 
 function totals() {
-  const { nodes, local } = latest();
+  const { at, nodes, local } = latest();
   const all = groups();
   /** @param {(report: Report) => number} value */
   const sum = (value) => all.reduce((total, { report }) => total + (report ? value(report) : 0), 0);
   const resident = nodes.reduce((total, { report }) => total + (report?.footprint.residentBytes ?? 0), 0);
   const hash = all[0].report?.deployment?.hash ?? local.deployment?.hash;
+  const ready = `${nodes.filter((node) => node.report?.ready).length} of ${nodes.length}`;
+  const silentGroups = all.filter(({ report }) => !report).map(({ id }) => id);
+  const silentNodes = nodes.filter(({ report }) => !report).length;
+  const partitions = sum((report) => (report.partitioning?.partitions ?? 0) + Number(report.identity.group === 0));
   return h(
     "div",
     { class: "stats" },
-    stat("Nodes ready", `${nodes.filter((node) => node.report?.ready).length} of ${nodes.length}`, `in ${count(all.length, "group")}`),
-    stat("Stored data", bytes(sum((report) => report.footprint.storedBytes)), `in ${count(1 + sum((report) => report.partitioning?.partitions ?? 0), "partition")}`),
-    stat("Memory", bytes(resident), "resident, on all nodes"),
+    whyStale() ? stat("Nodes ready", "Unknown", `${ready} at ${time(at)}`) : stat("Nodes ready", ready, `in ${count(all.length, "group")}`),
+    stat("Stored data", bytes(sum((report) => report.footprint.storedBytes)), [
+      `in ${count(partitions, "partition")} `,
+      silentGroups.length > 0 && badge(`without group ${silentGroups.join(", ")}`, "bad"),
+    ]),
+    stat("Memory", bytes(resident), silentNodes > 0 ? ["resident ", badge(`without ${count(silentNodes, "node")}`, "bad")] : "resident, on all nodes"),
     stat("Application", hash ? code(shortHash(hash)) : "None", hash ? "active deployment" : "nothing is deployed"),
   );
 }
@@ -44,17 +51,25 @@ function memoryLimit({ footprint }) {
   return limits.length > 0 ? Math.min(...limits) : undefined;
 }
 
-/** @param {Member} member */
-const nameOf = ({ address, report }) => report?.identity.name ?? address;
+/** @param {Group} group */
+function health({ members, leader }) {
+  if (whyStale()) return badge("Unknown");
+  if (!leader) return badge("No leader", "bad");
+  return members.every((member) => member.report?.ready) ? badge("Healthy", "good") : badge("Degraded", "warn");
+}
+
+/** @param {Report | undefined} leader */
+function backupWarning(leader) {
+  const text = leader?.backup?.error ? "Backups are failing" : leader?.backup?.lastDrill?.error && "The restore drill failed";
+  return text && h("a", { href: "#/backups" }, badge(text, "bad"));
+}
 
 /** @param {Group} group */
 function groupCard(group) {
   const { id, members, leader, report } = group;
-  const degraded = members.some((member) => !member.report?.ready);
-  const health = leader ? (degraded ? badge("Degraded", "warn") : badge("Healthy", "good")) : badge("No leader", "bad");
   return card(
     `Group ${id}`,
-    [report && muted(`Term ${report.term} · revision ${number(report.positions.revision)}`), health],
+    [report && muted(`Term ${report.term} · revision ${number(report.positions.revision)}`), backupWarning(leader), health(group)],
     table(["Node", "Role", "Status", "Lag", "Memory", "Disk"], members.map((member) => memberRow(member, leader))),
     h("div", { class: "charts" }, memoryChart(group), writeChart(id), report && caches(report)),
     report && parts(report),
@@ -103,6 +118,8 @@ function memberRow(member, leader) {
   ];
 }
 
+const chartEnd = () => ({ now: latest().at, isStale: whyStale() !== null });
+
 /** @param {Group} group */
 function memoryChart({ members }) {
   const series = members.map((member) => ({
@@ -114,7 +131,7 @@ function memoryChart({ members }) {
   }));
   // While pods are resized, each row of the table shows its own limit.
   const limit = Math.max(...members.map(({ report }) => (report && memoryLimit(report)) ?? 0));
-  return lineChart({ label: "Resident memory", series, now: latest().at, limit, format: bytes });
+  return lineChart({ label: "Resident memory", series, ...chartEnd(), limit, format: bytes });
 }
 
 /** @param {number} group */
@@ -127,7 +144,7 @@ function writeChart(group) {
     const before = revisions[index];
     return { at, value: (Math.max(revision - before.revision, 0) * 1000) / Math.max(at - before.at, 1) };
   });
-  return lineChart({ label: "Writes per second", series: [{ name: "Revisions", points }], now: latest().at, format: number });
+  return lineChart({ label: "Writes per second", series: [{ name: "Revisions", points }], ...chartEnd(), format: number });
 }
 
 /** @param {Report} report */

@@ -1,17 +1,17 @@
 // The partitions that use the most disk, CPU, calls or watches, and their quotas.
-/** @import { Context, Partitions, Quota, Tenant } from "../types.js" */
+/** @import { Context, Partitions, Tenant } from "../types.js" */
 import { admin } from "../api.js";
 import { meter } from "../chart.js";
 import { follow, isAdmin } from "../cluster.js";
 import { h, patch } from "../dom.js";
 import { bytes, number } from "../format.js";
 import { organizationNames } from "../organizations.js";
-import { badge, card, dialog, failure, heading, muted, table } from "../widgets.js";
+import { editQuota, isComplete } from "../quota.js";
+import { badge, card, empty, failure, heading, muted, table } from "../widgets.js";
 
 const LISTED = 100;
 /** Rates change without any write, so the list is reloaded by the clock. */
 const RELOAD_MS = 4000;
-const MIB = 2 ** 20;
 
 /** @type {[keyof NonNullable<Tenant["usage"]>, string][]} */
 const ORDERS = [
@@ -31,7 +31,10 @@ export function partitions({ signal }) {
   const filter = h("input", { type: "search", placeholder: "Filter by name", "aria-label": "Filter by name", oninput: render });
   const order = h("select", { "aria-label": "Order", onchange: render }, ORDERS.map(([, title]) => h("option", {}, title)));
   /** @param {string} name */
-  const edit = (name) => editQuota(name, list?.partitions.find((one) => one.name === name && one.state !== "incoming" && one.quota)?.quota ?? {}, reload);
+  function edit(name) {
+    const tenant = list?.partitions.find((one) => one.name === name && isComplete(one));
+    if (tenant) editQuota(tenant, reload);
+  }
   function render() {
     if (!list) return;
     const [key] = ORDERS[order.selectedIndex];
@@ -42,8 +45,9 @@ export function partitions({ signal }) {
       ...list.unavailable.map((group) => badge(`Group ${group} is unavailable`, "bad")),
       found.length > LISTED && muted(`${LISTED} of ${number(found.length)}`),
     ];
-    const columns = ["Name", "Group", "Stored data", "CPU cores", "Calls per second", "Watches", h("span", { class: "hidden" }, "Actions")];
-    patch(body, card("Usage", notes, table(columns, sorted.slice(0, LISTED).map((one) => row(one, organizations.get(one.name), edit)))));
+    const columns = ["Name", "Group", "Stored data", "Files", "CPU cores", "Calls per second", "Watches", h("span", { class: "hidden" }, "Actions")];
+    const rows = sorted.slice(0, LISTED).map((one) => row(one, organizations.get(one.name), edit));
+    patch(body, card("Usage", notes, rows.length > 0 ? table(columns, rows) : empty("No partition matches the filter")));
   }
   async function load() {
     list = await admin("partitions");
@@ -62,17 +66,19 @@ export function partitions({ signal }) {
  * @param {string | undefined} organization
  * @param {(name: string) => void} edit
  */
-function row({ name, group, state, usage, quota = {} }, organization, edit) {
+function row(tenant, organization, edit) {
+  const { name, group, state, usage, quota = {} } = tenant;
   const title = organization ? [h("b", {}, organization), h("div", {}, muted(name))] : h("b", {}, name);
   const place = [String(group), " ", state !== "active" && badge(state, "warn")];
-  if (!usage) return [title, place, muted("Needs a newer release"), "", "", "", ""];
+  if (!usage) return [title, place, muted("Needs a newer release"), "", "", "", "", ""];
   /** @param {number | undefined} limit */
   const perNode = (limit) => limit !== undefined && muted(` of ${number(limit)} per node`);
-  const editable = isAdmin() && name !== "_" && state !== "removing";
+  const editable = isAdmin() && name !== "_" && isComplete(tenant);
   return [
     title,
     place,
-    stored(usage.storedBytes, quota.storedBytes),
+    usage.storedBytes === undefined ? muted("Being measured") : size("Stored data", usage.storedBytes, quota.storedBytes),
+    (usage.fileBytes ?? quota.fileBytes) === undefined ? muted("–") : size("Files", usage.fileBytes ?? 0, quota.fileBytes),
     usage.cpuCores.toFixed(3),
     [number(usage.callsPerSecond), perNode(quota.callsPerSecond)],
     [number(usage.watches), perNode(quota.watches)],
@@ -81,32 +87,8 @@ function row({ name, group, state, usage, quota = {} }, organization, edit) {
 }
 
 /**
- * @param {number | undefined} used
+ * @param {string} label
+ * @param {number} used
  * @param {number | undefined} limit
  */
-function stored(used, limit) {
-  if (used === undefined) return muted("Being measured");
-  return limit === undefined ? bytes(used) : meter("Stored data", used, limit, bytes, { caption: false });
-}
-
-/**
- * @param {string} name
- * @param {Quota} quota
- * @param {() => void} reload
- */
-function editQuota(name, quota, reload) {
-  /** @type {{ key: keyof Quota, label: string, unit: number, min: number }[]} */
-  const limits = [
-    { key: "storedBytes", label: "Stored data in MiB", unit: MIB, min: 0 },
-    { key: "callsPerSecond", label: "Calls per second on each node", unit: 1, min: 1 },
-    { key: "watches", label: "Watches on each node", unit: 1, min: 0 },
-  ];
-  const fields = limits.map(({ key, label, unit, min }) => {
-    const value = quota[key] === undefined ? "" : quota[key] / unit;
-    const input = h("input", { id: `quota-${key}`, type: "number", min, step: unit === 1 ? 1 : "any", placeholder: "Unlimited", value });
-    const read = () => [key, input.value === "" ? undefined : Math.round(input.valueAsNumber * unit)];
-    return { read, element: h("div", { class: "field" }, h("label", { for: input.id }, label), input) };
-  });
-  const submit = () => admin("partitions/quota", { name, ...Object.fromEntries(fields.map(({ read }) => read())) }).then(reload);
-  dialog({ title: `Quota of ${name}`, action: "Save", submit }, h("div", { class: "editor" }, fields.map(({ element }) => element)));
-}
+const size = (label, used, limit) => (limit === undefined ? bytes(used) : meter(label, used, limit, bytes, { caption: false }));

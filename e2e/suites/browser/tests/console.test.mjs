@@ -11,6 +11,7 @@ import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { launch, nodeAt } from "../../../../node/tests/launcher.mjs";
 import { reservePorts } from "../../../../node/tests/ports.mjs";
+import { addFilter, button, client, confirm, counts, expectText, field, region, row, visit } from "./console-support.mjs";
 import { eventually, openPage, screenshot, startBrowser, startDev } from "./support.mjs";
 
 const APP = fileURLToPath(new URL("shop.js", import.meta.url));
@@ -24,56 +25,12 @@ after(async () => {
   rmSync(scratch, { recursive: true });
 });
 
-const button = (scope, name) => scope.getByRole("button", { name, exact: true });
-const field = (scope, name) => scope.getByLabel(name, { exact: true });
-const region = (page, name) => page.getByRole("region", { name, exact: true });
-const row = (scope, text) => scope.locator("tbody tr").filter({ hasText: text });
-const expectText = (locator, pattern) => eventually(async () => assert.match(await locator.innerText(), pattern));
-const counts = (locator, count) => eventually(async () => assert.equal(await locator.count(), count));
-
-/** Follows links by their text. */
-async function visit(page, ...names) {
-  for (const name of names) await page.getByRole("navigation").getByRole("link", { name, exact: true }).click();
-  await page.getByRole("heading", { level: 1, name: names.length > 1 ? names.at(-1) : undefined }).waitFor();
-}
-
-/** Presses the open dialog's button and waits for it to close. */
-async function confirm(page, name) {
-  await button(page.getByRole("dialog"), name).click();
-  await page.getByRole("dialog").waitFor({ state: "detached" });
-}
-
-async function addFilter(page, name, operator, value) {
-  await field(page, "Filter field").selectOption(name);
-  await field(page, "Filter operator").selectOption(operator);
-  if (value !== undefined) await field(page, "Filter value").fill(value);
-  await button(page, "Add filter").click();
-}
-
 async function filterLogs(page, label, value) {
   await field(page, label).fill(value);
   await field(page, label).press("Enter");
 }
 
 const calls = (page, text) => region(page, "Calls").getByRole("listitem").filter({ hasText: text });
-
-/** A client of the admin API. It repeats retryable requests, which a loaded cluster can cause. */
-function client(adminUrl, headers) {
-  async function admin(path, body) {
-    const init = body && { method: "POST", body: JSON.stringify(body) };
-    const key = { "idempotency-key": crypto.randomUUID(), "flower-read": "fresh" };
-    const { ok, value } = await eventually(async () => {
-      const response = await fetch(`${adminUrl}/v1/admin/${path}`, { ...init, headers: { ...headers, ...key } });
-      const value = await response.json();
-      assert.ok(response.ok || !value.retryable, JSON.stringify(value));
-      return { ok: response.ok, value };
-    });
-    assert.ok(ok, JSON.stringify(value));
-    return value;
-  }
-  const caller = (kind) => (name, args, partition = "_") => admin(`call/v1/p/${partition}/${kind}/${name}`, args);
-  return { admin, mutate: caller("m"), query: caller("q") };
-}
 
 test("flower dev", async (t) => {
   const dev = await startDev(APP);
@@ -88,7 +45,8 @@ test("flower dev", async (t) => {
 
   await t.test("every file is served, under a strict policy", async () => {
     const names = readdirSync(FILES, { recursive: true }).filter((name) => /\.(js|css|svg|html)$/.test(name));
-    for (const name of names) {
+    // With `CONSOLE_FROM`, the executable may predate a file.
+    for (const name of process.env.CONSOLE_FROM ? ["index.html"] : names) {
       const response = await fetch(dev.consoleUrl + name.replace("index.html", ""));
       assert.equal(response.status, 200, `add ${name} to node/server/src/http/admin/console.rs`);
       assert.match(response.headers.get("content-security-policy"), /default-src 'none'.*frame-ancestors 'none'/);
@@ -135,7 +93,7 @@ test("flower dev", async (t) => {
     await field(dialog, "plan").selectOption("pro");
     await field(dialog, "since").fill("2030-01-31T12:00:00Z");
     await field(dialog, "tags").fill('["a"]');
-    for (const [credit, error] of [["many", /credit must be an integer/], ["-1", /fault:invalid-row.*credit/s]]) {
+    for (const [credit, error] of [["many", /credit: must be an integer/], ["-1", /fault:invalid-row.*credit/s]]) {
       await field(dialog, "credit").fill(credit);
       await button(dialog, "Insert").click();
       await expectText(dialog, error);
