@@ -4,7 +4,7 @@ import { files, mutation, query, t } from "@flower/sdk";
 export const attachments = files("attachments", {
   maxBytes: 20_000_000,
   fields: { issue: t.id("issues", { onDelete: "cascade" }) },
-  indexes: { byIssue: ["issue"] },
+  indexes: { byIssue: { on: ["issue"], count: true } },
   upload: (_caller, file, db): boolean => db.issues.get(file.issue) !== null,
   read: "users",
 });

@@ -1,7 +1,7 @@
 import { flowerAuth } from "@flower/auth";
 import { type Context, secret, variable } from "@flower/sdk";
 import { genericOAuth } from "better-auth/plugins/generic-oauth";
-import { organization } from "better-auth/plugins/organization";
+import { teams, teamsWithMail } from "./teams";
 
 export const issuer = variable("OIDC_ISSUER", { optional: true });
 const clientId = variable("OIDC_CLIENT_ID", { default: "tracker" });
@@ -20,10 +20,11 @@ const provider = (ctx: Context) => ({
 
 export const { auth, authRead, authWrite, authMail, authTenants, hasRole } = flowerAuth({
   emailAndPassword: { enabled: true },
-  configure: (ctx) => ({ plugins: issuer.get(ctx) ? [genericOAuth({ config: [provider(ctx)] })] : [] }),
-  // A team is an organization. Only its members' tokens open its partition, so `allow: "users"` means them.
-  plugins: [organization({ organizationLimit: 10 })],
-  tenants: { quota: { storedBytes: 100_000_000, fileBytes: 1_000_000_000 }, invitationPage: "/v1/p/_/http/web" },
+  plugins: [teams],
+  configure: (ctx, { mail }) => ({
+    plugins: [teamsWithMail(ctx, mail), ...(issuer.get(ctx) ? [genericOAuth({ config: [provider(ctx)] })] : [])],
+  }),
+  tenants: { quota: { storedBytes: 100_000_000, fileBytes: 1_000_000_000 }, members: true },
   async sendMail(ctx, { to, subject, text }) {
     const response = await fetch(mailUrl.get(ctx), {
       method: "POST",

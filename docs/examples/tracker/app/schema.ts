@@ -1,3 +1,4 @@
+import type { AuthTenantMemberTable } from "@flower/auth";
 import { t, table } from "@flower/sdk";
 import type { attachments } from "./attachments";
 
@@ -19,6 +20,8 @@ export const comments = table(
   {
     issue: t.id(issues, { onDelete: "cascade" }),
     author: t.text(200),
+    /** The user who may delete it, besides the admins. */
+    authorId: t.text(255).optional(),
     text: t.text(5_000),
   },
   { indexes: { byIssue: { on: ["issue"], count: true } } },
@@ -28,6 +31,6 @@ export const apiKeys = table("apiKeys", { hash: t.text(64), ending: t.text(4) },
 
 declare module "@flower/sdk" {
   interface Schema {
-    tables: [typeof issues, typeof comments, typeof apiKeys, typeof attachments];
+    tables: [typeof issues, typeof comments, typeof apiKeys, typeof attachments, AuthTenantMemberTable];
   }
 }

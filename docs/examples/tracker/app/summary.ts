@@ -25,7 +25,7 @@ export const summary = endpoint({ path: "/teams/{partition}/summary", timeoutMs:
   const apiKey = modelKey.get(ctx);
   if (!apiKey) return refuse(404, "Summaries need the secret MODEL_KEY");
 
-  const chunks = await new OpenAI({ apiKey, baseURL: modelUrl.get(ctx) }).chat.completions.create(
+  const completion = new OpenAI({ apiKey, baseURL: modelUrl.get(ctx) }).chat.completions.create(
     {
       model: modelName.get(ctx),
       stream: true,
@@ -36,6 +36,9 @@ export const summary = endpoint({ path: "/teams/{partition}/summary", timeoutMs:
     },
     { signal: request.signal },
   );
+  // The cause belongs in the log, not on the user's page.
+  const chunks = await completion.catch(console.error);
+  if (!chunks) return refuse(502, "The model service has failed");
   const source: UnderlyingDefaultSource<string> = {
     async start(controller) {
       let isFinished = false;

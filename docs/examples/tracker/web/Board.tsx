@@ -1,38 +1,30 @@
-import { useState } from "react";
-import { Editor } from "./Editor";
-import { useConnection, usePaginatedQuery } from "./flower";
-import { Issue } from "./Issue";
+import { useEffect } from "react";
+import { endsAccess } from "./errors";
+import { useQuery } from "./flower";
+import { Issues } from "./Issues";
+import { NewIssue } from "./NewIssue";
 import { Settings } from "./Settings";
-import type { Member, Team } from "./session";
+import { Status } from "./Status";
+import type { Team, User } from "./session";
+import { TeamContext } from "./team";
 
-export function Board({ team, members, me }: { team: Team; members: Member[]; me: string }) {
-  const [search, setSearch] = useState("");
-  const issues = usePaginatedQuery("issues", { search });
-  const { status } = useConnection();
-  const { error } = issues;
+export function Board({ team, user, onAccessEnd }: { team: Team; user: User; onAccessEnd: () => void }) {
+  const { data: members, error } = useQuery("members");
+  const hasAccess = !endsAccess(error);
+  useEffect(() => {
+    if (!hasAccess) onAccessEnd();
+  }, [hasAccess, onAccessEnd]);
+  const roles = members?.find(({ userId }) => userId === user.id)?.roles ?? [];
+  const isOwner = roles.includes("owner");
+  if (!hasAccess) return null;
   return (
-    <main aria-busy={issues.loading}>
-      {status === "reconnecting" && <output>Reconnecting…</output>}
-      <Settings team={team} members={members} me={members.find(({ userId }) => userId === me)} />
-      <Editor />
-      <input
-        type="search"
-        aria-label="Search"
-        placeholder="Search"
-        maxLength={200}
-        value={search}
-        onChange={(event) => setSearch(event.target.value)}
-      />
-      {error && <p role="alert">{error.message}</p>}
-      {issues.rows.map((row) => (
-        <Issue key={row.id} row={row} partition={team.partition} members={members} />
-      ))}
-      {issues.rows.length === 0 && !error && <p>{issues.loading ? "Loading…" : "No issues."}</p>}
-      {issues.hasMore && (
-        <button type="button" disabled={issues.loading} onClick={issues.loadMore}>
-          More issues
-        </button>
-      )}
-    </main>
+    <TeamContext value={{ team, user, members, isOwner, isAdmin: isOwner || roles.includes("admin") }}>
+      <main>
+        <Settings />
+        <NewIssue />
+        <Issues />
+      </main>
+      <Status />
+    </TeamContext>
   );
 }

@@ -1,23 +1,38 @@
-import type { SyntheticEvent } from "react";
-import { useMutation } from "./flower";
+import type { ReactNode } from "react";
+import { Form } from "./Form";
 
-export function Editor() {
-  const { mutate, pending, error } = useMutation("openIssue");
-  function submit(event: SyntheticEvent<HTMLFormElement>) {
-    event.preventDefault();
-    const form = event.currentTarget;
-    const field = (name: string) => String(new FormData(form).get(name));
-    // After a failure, the form keeps the draft and shows `error`.
-    mutate({ title: field("title"), description: field("description") }).then(() => form.reset(), console.warn);
-  }
+export type Fields = { title: string; description: string };
+
+interface Props {
+  fields: Fields;
+  /** The label of the button that submits it. */
+  label: string;
+  onChange: (change: Partial<Fields>) => void;
+  onSubmit: () => void;
+  children: ReactNode;
+}
+
+/** The form for a new issue and for an edit. */
+export function Editor({ fields: { title, description }, label, onChange, onSubmit, children }: Props) {
   return (
-    <form onSubmit={submit}>
-      <input name="title" aria-label="Title" placeholder="Title" required maxLength={200} />
-      <textarea name="description" aria-label="Description" placeholder="Description" maxLength={20_000} />
-      <button type="submit" disabled={pending}>
-        Open issue
-      </button>
-      {error && <p role="alert">{error.message}</p>}
-    </form>
+    <Form onSubmit={onSubmit}>
+      <input aria-label="Title" placeholder="Title" maxLength={200} value={title} onChange={({ target }) => onChange({ title: target.value })} />
+      <textarea
+        aria-label="Description"
+        placeholder="Description"
+        maxLength={20_000}
+        value={description}
+        onChange={({ target }) => onChange({ description: target.value })}
+      />
+      <div className="row">
+        <button type="submit" disabled={!title.trim()}>
+          {label}
+        </button>
+        {children}
+      </div>
+    </Form>
   );
 }
+
+/** The fields as one text, for the user to copy if they are not saved. */
+export const textOf = ({ title, description }: Partial<Fields>) => [title, description].filter(Boolean).join("\n\n");

@@ -2,4 +2,4 @@ import { typedHooks } from "@flower/client/react";
 import type * as app from "../app";
 
 export type App = typeof app;
-export const { useClient, useConnection, useQuery, usePaginatedQuery, useMutation } = typedHooks<App>();
+export const { useClient, useConnection, useQuery, usePaginatedQuery } = typedHooks<App>();

@@ -3,22 +3,24 @@ import assert from "node:assert/strict";
 import { buffer } from "node:stream/consumers";
 import { connect } from "../../../../../node/sdk/client/client.js";
 import { eventually } from "../support.mjs";
-import { article, button, teams, tokenOf } from "./users.mjs";
+import { answer, article, button, teams, tokenOf } from "./users.mjs";
 
 const SCRIPT = '<script>document.title = "ran"</script>';
 const PICTURE = { name: "dot.svg", mimeType: "image/svg+xml", buffer: Buffer.from(`<svg xmlns="http://www.w3.org/2000/svg" width="7" height="7">${SCRIPT}</svg>`) };
 /** It takes two parts in the store. */
 const REPORT = { name: "résumé.html", mimeType: "text/html", buffer: Buffer.alloc(6_000_000, SCRIPT) };
 
-/** Both pages show the details of "Login fails". It keeps the picture. */
+/** "Login fails" keeps the picture. */
 export async function attachFiles({ nodeUrls }, { alice, bob, carol }) {
   const [hers, his] = [alice, bob].map((page) => article(page, "Login fails"));
+  for (const card of [hers, his]) await button(card, "Files (0)").click();
   async function attach(file) {
     await hers.locator("input[type=file]:enabled").setInputFiles(file);
     await button(his, file.name).waitFor();
   }
   await attach(PICTURE);
   await attach(REPORT);
+  await button(his, "Files (2)").waitFor();
   const preview = his.getByRole("img", { name: PICTURE.name });
   await eventually(async () => assert.equal(await preview.evaluate((image) => image.naturalWidth), 7));
 
@@ -40,8 +42,11 @@ export async function attachFiles({ nodeUrls }, { alice, bob, carol }) {
   }
 
   await hers.locator("input[type=file]:enabled").setInputFiles({ name: "huge", mimeType: "video/mp4", buffer: Buffer.alloc(20_000_001) });
-  await hers.getByText("must not exceed 20000000 bytes").waitFor();
-  await button(hers.getByRole("listitem").filter({ hasText: REPORT.name }), "Detach").click();
+  await hers.getByText("That is too large").waitFor();
+  const detach = button(hers.getByRole("listitem").filter({ hasText: REPORT.name }), "Detach");
+  await answer(detach, "dismiss");
+  assert.match(await answer(detach, "accept"), /résumé\.html/);
   await button(his, REPORT.name).waitFor({ state: "detached" });
+  await Promise.all([alice.waitForEvent("download"), button(hers, PICTURE.name).click()]);
   await hers.getByRole("alert").waitFor({ state: "detached" });
 }

@@ -18,7 +18,8 @@ export async function resetPassword({ visitors, mail }) {
   await page.getByText("The link is invalid or used").waitFor();
   await submit(page, "Sign in", { Email: email, Password: PASSWORD });
   await page.getByText("Invalid email or password").waitFor();
-  await submit(page, "Sign in", { Email: email, Password: "a newer password" });
+  assert.equal(await page.getByLabel("Email").inputValue(), email);
+  await submit(page, "Sign in", { Password: "a newer password" });
   await button(page, "Sign out").click();
   await button(page, "Sign in").waitFor();
   assert.equal(await tokenOf(page), undefined);

@@ -6,7 +6,7 @@ import { listen } from "./listen.mjs";
 
 const TOKEN = "the-mail-token";
 
-/** `link(to, subject)` waits for a mail whose subject starts with that word, and returns its link. */
+/** `link(to, subject)` waits for a mail whose subject starts with that word, and returns its link. `to(address)` lists mails. */
 export async function startMail(t, host = "127.0.0.1") {
   const mails = [];
   const url = await listen(t, host, async (request, response) => {
@@ -20,5 +20,5 @@ export async function startMail(t, host = "127.0.0.1") {
       assert.ok(mail, `no mail "${subject}" to ${to}`);
       return mail.text.match(/^http\S+/m)[0];
     });
-  return { url: `${url}/send`, token: TOKEN, link };
+  return { url: `${url}/send`, token: TOKEN, link, to: (address) => mails.filter(({ to }) => to === address) };
 }

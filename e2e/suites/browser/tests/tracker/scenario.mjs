@@ -7,7 +7,7 @@ import { attachFiles } from "./attachments.mjs";
 import { FLAKY } from "./chat.mjs";
 import { limitAttempts, resetPassword } from "./logins.mjs";
 import { streamSummaries } from "./summary.mjs";
-import { article, button, call, deliver, hmac, openIssue, shows, submit, teams, tokenOf } from "./users.mjs";
+import { answer, article, button, call, deliver, hmac, openIssue, post, shows, submit, teams, tokenOf } from "./users.mjs";
 
 export const SECRETS = { WEBHOOK_SECRET: "first-webhook-secret", NOTIFY_TOKEN: "first-notify-token" };
 const ROTATED = { WEBHOOK_SECRET: "second-webhook-secret", NOTIFY_TOKEN: "second-notify-token" };
@@ -35,7 +35,7 @@ async function rowsOf({ flower }, partition, table) {
 
 async function signUp(site, pages) {
   const { visitors, flower } = site;
-  Object.assign(pages, { alice: await visitors.signUp("alice"), carol: await visitors.signIn("carol"), bob: await visitors.signUp("bob") });
+  Object.assign(pages, { alice: await visitors.signUp("alice"), carol: await visitors.signIn("carol") });
   for (const [name, team] of [["alice", "acme"], ["carol", "globex"]]) {
     await submit(pages[name], "Create team", { "Team name": team });
     await pages[name].getByText("No issues.").waitFor();
@@ -44,11 +44,9 @@ async function signUp(site, pages) {
   await pages.alice.getByText("Team acme").click();
   await submit(pages.alice, "Invite", { Email: "bob@example.com" });
   site.invitation = await site.mail.link("bob@example.com", "You are invited");
-  await pages.bob.goto(site.invitation);
+  pages.bob = await visitors.signUp("bob", site.invitation);
   await button(pages.bob, "Join acme").click();
   await pages.bob.getByText("Team acme").click();
-  await pages.alice.reload();
-  await pages.alice.getByText("Team acme").click();
   const members = pages.bob.getByLabel("Members").getByRole("listitem");
   await eventually(async () => assert.deepEqual(await members.allTextContents(), ["alice (owner)", "bob (member)"]));
 
@@ -76,10 +74,9 @@ async function shareIssues(site, { alice, bob, carol }) {
 
 async function keepTeamsApart({ url, visitors, invitation }, { bob, carol }) {
   const dave = await visitors.signIn("dave");
-  const post = (page, route, data) => page.request.post(`${url}/api/auth${route}`, { headers: { origin: url }, data });
-  assert.equal((await post(dave, "/organization/accept-invitation", { invitationId: new URL(invitation).searchParams.get("invitation") })).status(), 400);
-  await post(dave, "/update-user", { name: "dave", partition: teams.acme });
-  await post(carol, "/organization/update", { data: { name: "globex", partition: teams.acme } });
+  assert.equal((await post(dave, url, "/organization/accept-invitation", { invitationId: new URL(invitation).searchParams.get("invitation") })).status(), 400);
+  await post(dave, url, "/update-user", { name: "dave", partition: teams.acme });
+  await post(carol, url, "/organization/update", { data: { name: "globex", partition: teams.acme } });
   const [ofGlobex, ofNoTeam] = [await tokenOf(carol), await tokenOf(dave)];
   for (const [userToken, partition] of [[ofGlobex, teams.acme], [ofGlobex, "_"], [ofNoTeam, teams.acme], [ofNoTeam, "_"]]) {
     const client = connect(url, { userToken, partition });
@@ -110,7 +107,7 @@ async function search(_site, { alice, bob }) {
   await shows(alice, ["Crème is missing"]);
   await openIssue(bob, "Creme");
   await shows(alice, ["Creme", "Crème is missing"]);
-  await button(article(bob, "Creme"), "Delete").click();
+  await answer(button(article(bob, "Creme"), "Delete"), "accept");
   await field.fill("");
   await shows(alice, ["Crème is missing", "Login fails"]);
 }
@@ -131,8 +128,9 @@ async function updateOptimistically(_site, { alice, bob }) {
   assert.equal(await clickAndHold("Close", "Reopen"), 200);
   await button(his, "Reopen").waitFor();
   assert.equal(await clickAndHold("Reopen", "Close", { authorization: "Anonymous" }), 401);
-  await hers.getByRole("alert").waitFor();
+  await alice.getByText("Your change to “Login fails” was not saved.").waitFor();
   await button(hers, "Reopen").waitFor();
+  await button(alice, "Dismiss").click();
   await alice.unrouteAll();
 }
 
@@ -198,7 +196,7 @@ async function useApiKeys(site, { alice }) {
   const stored = await rowsOf(site, teams.acme, "apiKeys");
   assert.deepEqual(stored.map(({ hash }) => hash), [createHash("sha256").update(token).digest("hex")]);
   assert.ok(!JSON.stringify(stored).includes(token));
-  await button(alice, "Revoke").click();
+  await answer(button(alice, "Revoke"), "accept");
   await button(alice, "Revoke").waitFor({ state: "detached" });
   assert.equal((await api(teams.acme)).status, 401);
 }
@@ -209,8 +207,10 @@ async function removeMember({ url }, { alice, bob }) {
   const link = await bob.evaluate(() => performance.getEntriesByType("resource").find(({ name }) => name.includes("?grant=")).name);
   const asBob = connect(url, { userToken: await tokenOf(bob), partition: teams.acme });
   assert.equal((await fetch(link)).status, 200);
-  await Promise.all([alice.waitForEvent("load"), button(alice, "Remove").click()]);
-  await bob.getByText("does not include partition").first().waitFor();
+  assert.match(await answer(button(alice, "Remove"), "accept"), /^Remove bob /);
+  await bob.getByText("You have no access to that team.").waitFor();
+  await button(bob, "Create team").waitFor();
+  await eventually(async () => assert.equal(await article(alice, "Login fails").locator("option:checked").textContent(), "Former member"));
   await eventually(() => assert.rejects(asBob.query("issues"), { code: "token-expired" }));
   await eventually(async () => assert.equal((await fetch(link)).status, 403));
   asBob.close();
@@ -218,13 +218,14 @@ async function removeMember({ url }, { alice, bob }) {
 
 async function undeleteTeam(_site, { carol }) {
   await carol.getByText("Team globex").click();
-  for (const name of ["Delete team in 30 days", "Undelete globex", "Open globex"]) await button(carol, name).click();
+  await answer(button(carol, "Delete team"), "accept");
+  await button(carol, "Undelete globex").click();
   await article(carol, "Login is slow").waitFor();
 }
 
 async function deleteRelatedRows(site, { alice }) {
   assert.equal((await rowsOf(site, teams.acme, "comments")).length, 1);
-  await button(article(alice, "Login fails"), "Delete").click();
+  await answer(button(article(alice, "Login fails"), "Delete"), "accept");
   await article(alice, "Login fails").waitFor({ state: "detached" });
   assert.deepEqual(await rowsOf(site, teams.acme, "comments"), []);
   assert.deepEqual(await rowsOf(site, teams.acme, "attachments"), []);

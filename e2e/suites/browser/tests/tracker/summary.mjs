@@ -7,6 +7,8 @@ import { listen } from "./listen.mjs";
 import { article, button, teams, tokenOf } from "./users.mjs";
 
 const KEY = "model-key";
+/** The model refuses an issue with this title. */
+export const REFUSED = "Beyond the model";
 
 /** `next()` waits for a request, whose response the test writes. */
 export async function startModel(t, host = "127.0.0.1") {
@@ -14,6 +16,7 @@ export async function startModel(t, host = "127.0.0.1") {
   const url = await listen(t, host, async (request, response) => {
     const { messages } = await json(request);
     if (request.headers.authorization !== `Bearer ${KEY}`) return response.writeHead(401).end();
+    if (messages.at(-1).content.startsWith(REFUSED)) return response.writeHead(400).end("the model's own words");
     response.writeHead(200, { "content-type": "text/event-stream" }).flushHeaders();
     const send = (choice) => response.write(`data: ${JSON.stringify({ choices: [choice] })}\n\n`);
     requests.push({

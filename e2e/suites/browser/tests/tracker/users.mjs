@@ -5,8 +5,10 @@ import { eventually, openPage, startBrowser } from "../support.mjs";
 
 export const button = (scope, name) => scope.getByRole("button", { name, exact: true });
 export const article = (page, title) => page.locator("article").filter({ has: page.getByRole("heading", { name: title }) });
+export const commentBox = (card) => card.getByLabel("Comment", { exact: true });
+export const commentsOf = (card) => card.getByRole("list", { name: "Comments" }).getByRole("listitem");
 export const shows = (page, titles) =>
-  eventually(async () => assert.deepEqual(await page.locator("main[aria-busy=false] h2").allTextContents(), titles));
+  eventually(async () => assert.deepEqual(await page.locator("[aria-label=Issues][aria-busy=false] h2").allTextContents(), titles));
 
 /** The partitions of the teams acme and globex, once they exist. */
 export const teams = {};
@@ -20,24 +22,35 @@ export async function submit(page, name, fields) {
   await button(page, name).click();
 }
 
+/** Clicks a button that asks first, answers, and returns the question. */
+export async function answer(target, reply) {
+  const asked = target.page().waitForEvent("dialog").then(async (dialog) => {
+    await dialog[reply]();
+    return dialog.message();
+  });
+  return (await Promise.all([asked, target.click()]))[0];
+}
+
 /** Starts Chromium. `errors()` lists those of all its pages. */
 export async function startVisitors(t, url, mail) {
   const browser = await startBrowser();
   t.after(() => browser.close());
   const tabs = [];
-  async function visit() {
+  async function visit(link = `${url}/v1/p/_/http/web`) {
     const tab = await openPage(browser);
     tabs.push(tab);
-    await tab.page.goto(`${url}/v1/p/_/http/web`);
+    await tab.page.goto(link);
     return tab.page;
   }
-  /** With a password, as `NAME@example.com`. */
-  async function signUp(name) {
-    const [page, email] = [await visit(), `${name}@example.com`];
+  /** With a password, as `NAME@example.com`, and from the link of an invitation if there is one. */
+  async function signUp(name, invitation) {
+    const [page, email] = [await visit(invitation), `${name}@example.com`];
+    if (invitation) await page.getByText("You are invited to a team.").waitFor();
     await button(page, "I am new here").click();
     await submit(page, "Sign up", { Name: name, Email: email, Password: PASSWORD });
-    await page.getByText("Open the link in our mail").waitFor();
+    await page.getByText("it gets a mail with a link to open").waitFor();
     await page.goto(await mail.link(email, "Verify"));
+    await page.getByText("Your address is verified.").waitFor();
     await submit(page, "Sign in", { Email: email, Password: PASSWORD });
     await button(page, "Sign out").waitFor();
     return page;
@@ -54,6 +67,9 @@ export async function startVisitors(t, url, mail) {
   return { visit, signUp, signIn, errors: () => tabs.flatMap(({ errors }) => errors) };
 }
 
+/** Calls a login route with the page's session. */
+export const post = (page, url, route, data) => page.request.post(`${url}/api/auth${route}`, { headers: { origin: url }, data });
+
 /** A new token for the page's session; undefined if it has none. */
 export const tokenOf = (page) => page.evaluate(async () => (await (await fetch("/api/auth/token")).json()).token);
 
@@ -61,7 +77,7 @@ export async function openIssue(page, title, description = "") {
   await page.getByLabel("Title").fill(title);
   await page.getByLabel("Description").fill(description);
   await button(page, "Open issue").click();
-  await eventually(async () => assert.equal(await page.getByLabel("Title").inputValue(), ""));
+  await page.getByText(`Opened “${title}”.`).waitFor();
 }
 
 /** Calls an endpoint, such as `PARTITION/http/api/issues`: with POST if there is a body. */
