@@ -20,6 +20,19 @@ export const put = mutation({ args: { k: t.text(40), v: t.text(80) }, allow: "us
   tx.notes.patch(tx.notes.byK.range({ k }).first().id, { v, editor: tx.caller.id ?? "service" });
 });
 
+export const list = query({ args: { n: t.int() }, allow: "users" }, (db) => ({ reader: db.caller.id, rows: db.notes.byK.range().take(50).all() }));
+
+table("documents", { number: t.int(), lines: t.list(t.json()) }, { indexes: { byNumber: ["number"] } });
+
+export const fillDocuments = mutation({ args: { count: t.int(), lines: t.list(t.json()) } }, (tx, { count, lines }) => {
+  for (let number = 0; number < count; number++) tx.documents.insert({ number, lines });
+});
+
+export const document = query({ args: { number: t.int(), n: t.int() }, allow: "users" }, (db, { number }) => ({
+  reader: db.caller.id,
+  rows: db.documents.byNumber.range({ number }).first().lines,
+}));
+
 const forms = Array.from({ length: 30 }, (_, i) =>
   z.object({
     [`id${i}`]: z.string().min(1),

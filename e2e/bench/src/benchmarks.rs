@@ -6,6 +6,7 @@ mod backup;
 mod budgets;
 pub mod density;
 mod failover;
+mod features;
 mod footprint;
 mod history;
 pub mod latency;
@@ -96,6 +97,8 @@ pub enum Name {
     Upkeep,
     /// Text search in 10,000 and 1,000,000 rows beside PostgreSQL
     Search,
+    /// The CPU time of about a hundred jobs that users do, each at two sizes
+    Features,
     /// Bytes through a JavaScript stream per core-second
     Streams,
     /// The cost of a traceparent header while tracing is off
@@ -156,6 +159,7 @@ impl Name {
             Self::Soak => soak::summary,
             Self::Accounts | Self::TpcB => pgbench::summary,
             Self::Budgets
+            | Self::Features
             | Self::Pgo
             | Self::Sizing
             | Self::Totals
@@ -186,6 +190,7 @@ impl Name {
             Self::Tls => tls::checks(all),
             Self::Budgets => budgets::checks(all)?,
             Self::Accounts | Self::TpcB => pgbench::checks(all),
+            Self::Features => features::checks(all),
             Self::Upkeep => upkeep::checks(all),
             Self::Streams => streams::checks(all),
             Self::Search => search::checks(all),
@@ -228,6 +233,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         Name::Tls => tls::run(options, &mut samples).await?,
         Name::Accounts => pgbench::accounts(options, &mut samples).await?,
         Name::TpcB => pgbench::tpc_b(options, &mut samples).await?,
+        Name::Features => features::run(options, &mut samples)?,
         Name::Upkeep => upkeep::run(options, &mut samples).await?,
         Name::Streams => streams::run(options, &mut samples).await?,
         Name::Search => search::run(options, &mut samples).await?,

@@ -16,6 +16,11 @@ use socket::Socket;
 /// Clients that share one HTTP/2 connection, for Flower and etcd alike.
 pub const STREAMS_PER_CONNECTION: usize = 16;
 
+/// The tokens of the nodes that have end users, and therefore need some. They listen on loopback.
+pub const ADMIN_TOKEN: &str = "the-admin-token-of-the-benchmarks";
+/// See [`ADMIN_TOKEN`].
+pub const CLIENT_TOKEN: &str = "the-client-token-of-the-benchmarks";
+
 /// An HTTP version.
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
 pub enum Protocol {
@@ -145,7 +150,12 @@ pub async fn exchange_once(
     path: &str,
     body: Vec<u8>,
 ) -> Result<(StatusCode, Bytes)> {
-    let route = Route::new(method, path, &[("content-type", "application/json")]);
+    let bearer = format!("Bearer {ADMIN_TOKEN}");
+    let mut headers = vec![("content-type", "application/json")];
+    if path.starts_with("/v1/admin/") || path == "/metrics" {
+        headers.push(("authorization", &bearer));
+    }
+    let route = Route::new(method, path, &headers);
     let mut socket = Socket::connect(port).await?;
     tokio::time::timeout(TIMEOUT, http1::send(&mut socket, &route, None, &body)).await?
 }

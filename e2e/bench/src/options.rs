@@ -87,7 +87,7 @@ pub struct Options {
     /// Compare --flower with this binary in alternating rounds of notes (the default), latency or table
     #[arg(long, value_name = "PATH", conflicts_with_all = NOT_PAIRED)]
     pub against: Option<PathBuf>,
-    /// With --against, latency, lists, notes, overload or value-cache, run only the workloads whose names contain this text
+    /// With --against, features, latency, lists, notes, overload or value-cache, run only the workloads whose names contain this text
     #[arg(long, value_name = "TEXT", conflicts_with = "publish")]
     pub only: Option<String>,
     /// A flower binary built with --no-default-features, for the allocator benchmark
@@ -239,12 +239,17 @@ impl Options {
         let filters = |name: &Name| {
             matches!(
                 name,
-                Name::Latency | Name::Lists | Name::Notes | Name::Overload | Name::ValueCache
+                Name::Features
+                    | Name::Latency
+                    | Name::Lists
+                    | Name::Notes
+                    | Name::Overload
+                    | Name::ValueCache
             )
         };
         ensure!(
             self.only.is_none() || self.against.is_some() || names.iter().all(filters),
-            "--only applies only to --against, latency, lists, notes, overload and value-cache"
+            "--only applies only to --against, features, latency, lists, notes, overload and value-cache"
         );
         Ok(())
     }

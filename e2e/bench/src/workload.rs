@@ -21,6 +21,10 @@ pub enum Operation {
     FreshRead,
     /// A local lookup of a counter that was incremented once; misses the query cache.
     CounterRead,
+    /// A user's read of 50 notes; misses the query cache.
+    List,
+    /// A user's read of a document of 4 KB; misses the query cache.
+    Document,
 }
 
 /// One call.

@@ -12,7 +12,8 @@ use crate::report::targets::Check;
 use crate::report::{Measurement, Metric, Samples, Values, find_labelled, number};
 use crate::systems::System;
 use crate::systems::notes::{Callers, Notes, add_service_copy};
-use crate::workload::Operation::{self, Read, Write};
+use crate::workload::Operation::{self, Document, FreshRead, List, Read, Write};
+use Setup::{ExpiringReceipts, SlowDisk, Usual};
 
 const SYSTEMS: [System; 3] = [System::Flower, System::Node, System::Postgres];
 const FLOWER: &str = System::Flower.name();
@@ -31,25 +32,33 @@ pub(super) enum Workload {
     Open(Arrivals),
 }
 
+/// How the servers of a row differ from the first ones.
+#[derive(Clone, Copy, PartialEq)]
+enum Setup {
+    Usual,
+    ExpiringReceipts,
+    SlowDisk,
+}
+
 struct Row {
     case: &'static str,
     workload: Workload,
-    slow_disk: bool,
+    setup: Setup,
 }
 
-const fn closed(case: &'static str, operation: Operation, clients: usize, slow_disk: bool) -> Row {
+const fn closed(case: &'static str, operation: Operation, clients: usize, setup: Setup) -> Row {
     Row {
         case,
         workload: Workload::Closed(operation, clients),
-        slow_disk,
+        setup,
     }
 }
 
-const fn open(case: &'static str, rate: f64, reads: f64, slow_disk: bool) -> Row {
+const fn open(case: &'static str, rate: f64, reads: f64, setup: Setup) -> Row {
     Row {
         case,
         workload: Workload::Open(Arrivals { rate, reads }),
-        slow_disk,
+        setup,
     }
 }
 
@@ -62,30 +71,53 @@ const MODERATE: &str = "1,500 calls/s, 70% reads";
 const BUSY: &str = "3,000 calls/s, 70% reads";
 const MEMORY: &str = "Memory of the whole system";
 
-const ROWS: [Row; 9] = [
-    closed(READS, Read, 64, false),
-    closed(WRITES, Write, 64, false),
-    closed("Writes, 1 client", Write, 1, false),
-    open(LIGHT, 300.0, 0.7, false),
-    open(MODERATE, 1_500.0, 0.7, false),
-    open(BUSY, 3_000.0, 0.7, false),
-    open("3,000 calls/s, 70% reads, 2 ms fsync", 3_000.0, 0.7, true),
-    closed("Writes, 64 clients, 2 ms fsync", Write, 64, true),
-    closed("Writes, 1 client, 2 ms fsync", Write, 1, true),
+const ROWS: [Row; 14] = [
+    closed(READS, Read, 64, Usual),
+    closed("Fresh reads, 64 clients", FreshRead, 64, Usual),
+    closed("Lists of 50 rows, 64 clients", List, 64, Usual),
+    closed("Documents of 4 KB, 64 clients", Document, 64, Usual),
+    closed(WRITES, Write, 64, Usual),
+    closed("Writes, 1 client", Write, 1, Usual),
+    open(LIGHT, 300.0, 0.7, Usual),
+    open(MODERATE, 1_500.0, 0.7, Usual),
+    open(BUSY, 3_000.0, 0.7, Usual),
+    closed(
+        "Writes, 64 clients, expiring receipts",
+        Write,
+        64,
+        ExpiringReceipts,
+    ),
+    open(
+        "1,500 calls/s, 70% reads, expiring receipts",
+        1_500.0,
+        0.7,
+        ExpiringReceipts,
+    ),
+    open(
+        "3,000 calls/s, 70% reads, 2 ms fsync",
+        3_000.0,
+        0.7,
+        SlowDisk,
+    ),
+    closed("Writes, 64 clients, 2 ms fsync", Write, 64, SlowDisk),
+    closed("Writes, 1 client, 2 ms fsync", Write, 1, SlowDisk),
 ];
 
-/// Runs all rows. Those with a slow disk get new servers.
+/// Runs all rows. Each setup gets new servers.
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     let keys = options.size(100_000, 10_000);
     let selected = Vec::from_iter(ROWS.into_iter().filter(|row| options.selects(row.case)));
     ensure!(!selected.is_empty(), "--only matches no workload");
-    for rows in selected.chunk_by(|a, b| a.slow_disk == b.slow_disk) {
+    for rows in selected.chunk_by(|a, b| a.setup == b.setup) {
         let mut options = options.clone();
-        options.fsync_delay_micros = rows[0].slow_disk.then_some(FSYNC_DELAY_MICROS);
+        options.fsync_delay_micros = (rows[0].setup == SlowDisk).then_some(FSYNC_DELAY_MICROS);
         let mut systems = Vec::new();
         for system in SYSTEMS.iter().filter(|s| options.systems.contains(s)) {
             eprintln!("  starting {} with {keys} notes", system.name());
-            let notes = Notes::start(*system, &options, keys).await?;
+            let notes = match rows[0].setup {
+                ExpiringReceipts => Notes::start_expiring(*system, &options, keys).await?,
+                Usual | SlowDisk => Notes::start(*system, &options, keys).await?,
+            };
             warm_up(&options, &notes, keys).await?;
             end_turn(&notes.group, true).await;
             systems.push(notes);
@@ -122,7 +154,7 @@ pub(super) async fn warm_up(options: &Options, notes: &Notes, keys: u32) -> Resu
     Ok(())
 }
 
-/// The rows on which two binaries are compared: those without a slow disk.
+/// The rows on which two binaries are compared: those of the usual setup.
 pub fn paired(keys: u32) -> Vec<(String, Calls)> {
     let calls = |row: &Row| match row.workload {
         Workload::Closed(operation, clients) => Calls::Closed(Load {
@@ -131,7 +163,7 @@ pub fn paired(keys: u32) -> Vec<(String, Calls)> {
         }),
         Workload::Open(arrivals) => Calls::Open(arrivals),
     };
-    let rows = ROWS.iter().filter(|row| !row.slow_disk);
+    let rows = ROWS.iter().filter(|row| row.setup == Usual);
     rows.map(|row| (row.case.into(), calls(row))).collect()
 }
 
@@ -209,7 +241,8 @@ pub(super) async fn take_turns(
             let values = measure(options, notes, callers, workload, keys).await;
             let values = values.with_context(|| format!("{case} on {label}"))?;
             samples.add(case, label, values);
-            end_turn(&notes.group, !matches!(workload, Workload::Closed(Read, _))).await;
+            let writes = matches!(workload, Workload::Closed(Write, _) | Workload::Open(_));
+            end_turn(&notes.group, writes).await;
         }
         turns.reverse();
     }
@@ -308,12 +341,22 @@ pub fn summary(all: &[Measurement]) -> Summary {
     };
     push(format!("{MEMORY}, MiB"), WRITES, Metric::SystemMib);
     for row in &ROWS {
-        let disk = if row.slow_disk { ", slow disk" } else { "" };
+        let setup = match row.setup {
+            Usual => "",
+            ExpiringReceipts => ", expiring receipts",
+            SlowDisk => ", slow disk",
+        };
         match row.workload {
             Workload::Closed(operation, clients) => {
-                let calls = if operation == Read { "Reads" } else { "Writes" };
+                let calls = match operation {
+                    Write => "Writes",
+                    FreshRead => "Fresh reads",
+                    List => "Lists of 50 rows",
+                    Document => "Documents of 4 KB",
+                    _ => "Reads",
+                };
                 let plural = if clients == 1 { "" } else { "s" };
-                let title = format!("{calls}/s, {clients} client{plural}{disk}");
+                let title = format!("{calls}/s, {clients} client{plural}{setup}");
                 push(title, row.case, Metric::CallsPerSecond);
             }
             Workload::Open(arrivals) => {
@@ -323,7 +366,7 @@ pub fn summary(all: &[Measurement]) -> Summary {
                     ("Write p50", Metric::AcknowledgedMs),
                     ("Write p99", Metric::WriteP99Ms),
                 ] {
-                    let title = format!("{figure} at {} calls/s{disk}, ms", number(arrivals.rate));
+                    let title = format!("{figure} at {} calls/s{setup}, ms", number(arrivals.rate));
                     push(title, row.case, metric);
                 }
             }

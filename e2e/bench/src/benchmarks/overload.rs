@@ -201,6 +201,7 @@ pub fn summary(all: &[Measurement]) -> Summary {
         ("p50, ms", Metric::P50Ms),
         ("p99, ms", Metric::P99Ms),
         ("Peak memory, MiB", Metric::PeakMib),
+        ("Generator, cores", Metric::DriverCores),
         ("Refused", Metric::Refused),
         ("Failed", Metric::Failed),
     ];

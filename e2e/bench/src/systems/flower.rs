@@ -13,7 +13,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{Counters, Group};
-use crate::http::{Http, Protocol, Route, http2, metrics::Metrics};
+use crate::http::{CLIENT_TOKEN, Http, Protocol, Route, http2, metrics::Metrics};
 use crate::workload::{Call, Operation};
 pub use setup::{Setup, deploy, join, leader};
 
@@ -104,8 +104,8 @@ pub fn request(call: &Call) -> (&'static Route, Bytes) {
     let (route, body): (&Route, _) = match operation {
         Operation::Write => (&PUT, format!(r#"{{"k":"{key}","v":"{value}"}}"#)),
         Operation::CachedRead => (&GET, format!(r#"{{"k":"{key}"}}"#)),
-        Operation::Read | Operation::CounterRead => (&GET, uncached()),
         Operation::FreshRead => (&GET_FRESH, uncached()),
+        _ => (&GET, uncached()),
     };
     (route, body.into())
 }
@@ -162,14 +162,14 @@ impl Session {
 
     /// Runs a mutation.
     pub async fn mutate(&mut self, name: &str, args: Value) -> Result<Value> {
-        let route = Partition(&self.partition, None).mutation(name);
+        let route = Partition(&self.partition, Some(CLIENT_TOKEN)).mutation(name);
         let body = send_mutation(&mut self.http, &route, args.to_string().into()).await?;
         Ok(serde_json::from_slice(&body)?)
     }
 
     /// Runs a linearizable query.
     pub async fn query(&mut self, name: &str, args: Value) -> Result<Value> {
-        let route = Partition(&self.partition, None).query(name, "fresh");
+        let route = Partition(&self.partition, Some(CLIENT_TOKEN)).query(name, "fresh");
         let body = self.http.send(&route, None, args.to_string().into());
         Ok(serde_json::from_slice(&body.await?)?)
     }

@@ -2,6 +2,7 @@
 
 mod history;
 mod issuer;
+mod larger;
 mod node;
 mod refusals;
 pub mod workerd;
@@ -11,14 +12,13 @@ use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
-use http::Method;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::flower::{self, Partition, Session};
 use super::{Client, Group, System, postgres};
 use crate::host::{cgroup::Cgroup, process, scratch};
-use crate::http::{Http, Protocol, Route};
+use crate::http::{ADMIN_TOKEN, CLIENT_TOKEN, Http, Protocol, Route};
 use crate::options::Options;
 use crate::workload::{Call, Operation};
 pub use history::History;
@@ -31,11 +31,15 @@ const USERS_PER_TENANT: u32 = 10;
 /// The partition in which the client token finds all keys.
 const SINGLE: &str = "single";
 
+/// The read class of the JavaScript client, for a revision that every replica has applied.
+const DEFAULT_READ: &str = "session; min=1";
 const APPLICATION: &str = include_str!("../../apps/notes.js");
 const INSTALL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/tests/npm/install");
 const SCHEMA: &str = "CREATE TABLE notes \
     (tenant text, k text, v text NOT NULL, editor text, PRIMARY KEY (tenant, k))";
-const STATEMENTS: [(&str, &str); 2] = [
+const STATEMENTS: [(&str, &str); 4] = [
+    ("list", larger::LIST),
+    ("document", larger::DOCUMENT),
     ("get", "SELECT v FROM notes WHERE tenant = $1 AND k = $2"),
     (
         "put",
@@ -59,18 +63,24 @@ struct Caller {
     id: Option<String>,
     tenant: String,
     get: Route,
+    fresh_get: Route,
+    list: Route,
+    document: Route,
     put: Route,
 }
 
 impl Caller {
     fn new(tenant: &str, user: Option<(String, String)>) -> Self {
         let (id, token) = user.unzip();
-        let route = |function| Partition(tenant, token.as_deref()).route(Method::POST, function);
+        let partition = Partition(tenant, Some(token.as_deref().unwrap_or(CLIENT_TOKEN)));
         Self {
             id,
             tenant: tenant.into(),
-            get: route("q/get"),
-            put: route("m/put"),
+            get: partition.query("get", DEFAULT_READ),
+            fresh_get: partition.query("get", "fresh"),
+            list: partition.query("list", DEFAULT_READ),
+            document: partition.query("document", DEFAULT_READ),
+            put: partition.mutation("put"),
         }
     }
 }
@@ -149,11 +159,24 @@ impl Notes {
         keys: u32,
         cgroups: &[Cgroup],
     ) -> Result<Self> {
+        Self::start_as(system, options, keys, &Variant { cgroups, ..PLAIN }).await
+    }
+
+    /// Like [`Self::start`], with receipts that expire while it runs, as on a node that is a day old.
+    pub async fn start_expiring(system: System, options: &Options, keys: u32) -> Result<Self> {
+        let settings = &[CALLER_RATE, ("FLOWER_RECEIPT_RETENTION_MS", "3000")];
+        Self::start_as(system, options, keys, &Variant { settings, ..PLAIN }).await
+    }
+
+    async fn start_as(
+        system: System,
+        options: &Options,
+        keys: u32,
+        variant: &Variant<'_>,
+    ) -> Result<Self> {
         let issuer = Issuer::new()?;
         let mut group = match system {
-            System::Flower => {
-                start_flower(options, &Variant { cgroups, ..PLAIN }, &issuer, keys).await?
-            }
+            System::Flower => start_flower(options, variant, &issuer, keys).await?,
             _ => start_postgres(options, keys).await?,
         };
         let http_ports = match system {
@@ -267,7 +290,17 @@ pub async fn start_flower(
     let key_file = key_directory.path().join("key.json");
     std::fs::write(&key_file, issuer.jwk())?;
     let key_file = key_file.to_string_lossy();
+    let peer_secret = "the-peer-secret-of-the-benchmarks";
+    for (name, token) in [
+        ("admin", ADMIN_TOKEN),
+        ("client", CLIENT_TOKEN),
+        ("peer", peer_secret),
+    ] {
+        std::fs::write(key_directory.path().join(name), token)?;
+    }
+    let tokens = key_directory.path().to_string_lossy().into_owned();
     let mut settings = vec![
+        ("FLOWER_AUTH_DIR", &*tokens),
         ("FLOWER_JWT_ISSUER", ISSUER),
         ("FLOWER_JWT_AUDIENCE", AUDIENCE),
         ("FLOWER_JWT_KEYS_FILE", &*key_file),
@@ -308,6 +341,7 @@ pub fn deploy(options: &Options, application: &str, port: u16) -> Result<()> {
     link_packages(project.path())?;
     let mut command = process::command(&options.flower()?);
     command
+        .env("FLOWER_ADMIN_TOKEN", ADMIN_TOKEN)
         .arg("deploy")
         .arg(project.path().join("app.js"))
         .arg(format!("--admin-url=http://127.0.0.1:{port}"));
@@ -322,6 +356,8 @@ async fn create(group: &Group, name: &str, keys: &[u32]) -> Result<()> {
     for keys in keys.chunks(1_000) {
         session.mutate("fill", json!({ "keys": keys })).await?;
     }
+    let documents = json!({ "count": larger::DOCUMENTS, "lines": larger::lines() });
+    session.mutate("fillDocuments", documents).await?;
     Ok(())
 }
 
@@ -332,7 +368,13 @@ async fn start_postgres(options: &Options, keys: u32) -> Result<Group> {
         "INSERT INTO notes SELECT 'tenant-' || i % {TENANTS}, 'k' || i, lpad(i::text, 64, 'x') \
          FROM generate_series(0, {keys} - 1) i"
     );
-    for statement in [SCHEMA, &rows, "VACUUM ANALYZE notes"] {
+    for statement in [
+        SCHEMA,
+        &rows,
+        larger::SCHEMA,
+        &larger::insertion(),
+        "VACUUM ANALYZE",
+    ] {
         session.query(statement).await?;
     }
     Ok(group)
@@ -394,6 +436,9 @@ impl Editor {
     pub async fn call(&mut self, call: &Call) -> Result<()> {
         let callers = &self.tenants[call.index as usize % self.tenants.len()];
         let caller = &callers[rand::random_range(0..callers.len())];
+        if matches!(call.operation, Operation::List | Operation::Document) {
+            return larger::read(&mut self.connection, caller, call).await;
+        }
         let (id, writes) = (caller.id.as_deref(), call.operation == Operation::Write);
         match &mut self.connection {
             Connection::Http(http) if writes => {
@@ -403,9 +448,11 @@ impl Editor {
                 Ok(())
             }
             Connection::Http(http) => {
-                let body = http
-                    .send(&caller.get, None, flower::request(call).1)
-                    .await?;
+                let route = match call.operation {
+                    Operation::FreshRead => &caller.fresh_get,
+                    _ => &caller.get,
+                };
+                let body = http.send(route, None, flower::request(call).1).await?;
                 let Note { reader, v } = serde_json::from_slice(&body)?;
                 ensure!(reader == id, "{id:?} read a note as {reader:?}");
                 call.check(v.as_bytes())
