@@ -34,7 +34,7 @@ const CRATES: &[(&str, &str)] = &[
     ),
     (
         "node/cluster/src",
-        "dispatch background levels registry placement files deploy coordinator validator groups protocol",
+        "handlers background levels registry placement files calls deploy coordinator validator groups protocol",
     ),
     (
         "node/actions/src",

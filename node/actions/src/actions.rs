@@ -7,14 +7,13 @@ use std::{
     time::Duration,
 };
 
-use axum::{body::Body, response::Response};
 use flower_api::{
     access::{Caller, forbidden},
     limits::MIB,
     sizing::{self, ActionPlan, CachePolicy, Workload},
     wire::Problem,
 };
-use flower_cluster::{Coordinator, files::Files};
+use flower_cluster::{Coordinator, calls::Dispatcher, files::Files};
 use flower_engine::{Deployment, LogScope, partition::Partition};
 use flower_group::{capacity::Monitor, group::Group, users::User};
 use flower_runtime::{env::Fut, net::turns::Turns};
@@ -26,20 +25,10 @@ use sha2::{Digest, Sha256};
 
 use crate::{fetch, memory, passwords, slots::ActionSlots};
 
-/// The header of a job's mutation that has the revision of the job's lease.
-pub const LEASED_AT: &str = "flower-leased-at";
-
-/// The header of a call on behalf of a user that has the issue time of their token or link.
-pub const ISSUED_MS: &str = "flower-issued-ms";
-
 const DRAIN_POLL: Duration = Duration::from_millis(50);
 
-/// The client API, as actions use it.
-pub trait Gateway: Send + Sync {
-    /// Serves a request for a query, a mutation or a receipt, made by [`Caller::Action`] or by the
-    /// [`Caller`] among its extensions.
-    fn call(&self, request: http::Request<Body>) -> Fut<'static, Response>;
-
+/// Verifies the tokens of end users.
+pub trait Users: Send + Sync {
     /// Whether a token with these claims grants a partition.
     fn grants(&self, claims: &str, partition: &Partition) -> bool;
 
@@ -103,6 +92,8 @@ pub struct Node {
     pub group: Arc<Group>,
     /// The way to other partitions and groups.
     pub cluster: Arc<Coordinator>,
+    /// Runs their queries and mutations.
+    pub dispatcher: Arc<Dispatcher>,
     /// The memory plan, which sizes the actions' limits.
     pub capacity: Arc<Monitor>,
     /// Present if the node has a file store.
@@ -112,7 +103,7 @@ pub struct Node {
 /// The actions of a node.
 pub struct Actions {
     pub(crate) node: Node,
-    pub(crate) gateway: Box<dyn Gateway>,
+    pub(crate) users: Box<dyn Users>,
     pub(crate) slots: ActionSlots,
     pub(crate) pool: memory::Pool,
     pub(crate) passwords: passwords::Passwords,

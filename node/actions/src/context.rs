@@ -7,10 +7,14 @@ use std::{
 };
 
 use flower_api::{access::forbidden, actions::Action, errors, logs::Line, wire::Problem};
+use flower_cluster::calls::{Guard, OwnCalls};
 use flower_engine::{
     Deadline, LogScope,
     js::action::{Failed, Redactor},
-    partition::catalog::{State, Tenancy},
+    partition::{
+        Partition,
+        catalog::{State, Tenancy},
+    },
 };
 use flower_group::{
     users::User,
@@ -134,6 +138,15 @@ impl Context {
         }
     }
 
+    /// Makes calls as the service, for as long as the action's partition exists.
+    pub fn calls_in(self: &Arc<Self>, partition: &Partition) -> OwnCalls {
+        OwnCalls {
+            scope: self.call.scope.clone(),
+            guard: Some(self.clone()),
+            ..OwnCalls::new(&self.actions.node.dispatcher, partition)
+        }
+    }
+
     /// Fails unless the action may reach beyond its own partition.
     pub fn check_grant(&self) -> Result<(), Box<Problem>> {
         let why = || {
@@ -161,6 +174,12 @@ impl Context {
         let mut failed = broken(&self.call.name, self.redactor.apply(why).into_owned());
         failed.problem.code = code.into();
         failed
+    }
+}
+
+impl Guard for Context {
+    fn check(&self) -> Result<(), Box<Problem>> {
+        self.check_partition()
     }
 }
 

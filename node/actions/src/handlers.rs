@@ -79,7 +79,7 @@ impl Context {
         any_partition: bool,
     ) -> Result<Value, Box<Problem>> {
         let partition = (!any_partition).then(|| self.call.partition.clone());
-        let Some(user) = self.actions.gateway.user(header, partition).await? else {
+        let Some(user) = self.actions.users.user(header, partition).await? else {
             return Ok(Value::Null);
         };
         self.tokens.lock().push(user.clone());

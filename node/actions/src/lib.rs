@@ -1,12 +1,12 @@
 //! Actions and HTTP endpoints: JavaScript that may wait, with its fetches, streams and cryptography.
 //!
 //! It uses `flower-cluster` and the crates below that. An action's queries and mutations go through
-//! [`Gateway`], which the HTTP front end implements, so they are treated like a client's.
+//! the same dispatcher as a client's.
 //!
 //! ```text
 //! call, due job ──► slot ──► driver ──► a step of JavaScript ──► reply
 //!                              ▲                │ requests
-//!                              └── responses ◄──┴──► fetch, timers, files, crypto, Gateway
+//!                              └── responses ◄──┴──► fetch, timers, files, crypto, calls
 //! ```
 
 #[macro_use]
@@ -30,4 +30,4 @@ mod slots;
 pub mod streams;
 pub mod wire;
 
-pub use actions::{Actions, Gateway, ISSUED_MS, Invocation, LEASED_AT, Node};
+pub use actions::{Actions, Invocation, Node, Users};

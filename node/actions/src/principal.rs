@@ -66,7 +66,7 @@ impl Principal {
             _ => {}
         }
         match self.token_claims(context) {
-            Some(claims) if !context.actions.gateway.grants(claims, partition) => {
+            Some(claims) if !context.actions.users.grants(claims, partition) => {
                 let why = format!("the user's token does not grant partition '{partition}'");
                 Err(forbidden(why).into())
             }

@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use rand::RngExt;
 
 use crate::{
-    actions::{Actions, Attempt, Gateway, Invocation, Node},
+    actions::{Actions, Attempt, Invocation, Node, Users},
     context::Context,
     driver::{Driver, pending::Pending},
     endpoint::{self, Link, Reply, Transport},
@@ -33,12 +33,12 @@ use crate::{
 };
 
 impl Actions {
-    /// Starts the node's actions. They call queries and mutations through `gateway`.
-    pub fn start(node: Node, gateway: Box<dyn Gateway>, metrics: &Metrics) -> Arc<Self> {
+    /// Starts the node's actions.
+    pub fn start(node: Node, users: Box<dyn Users>, metrics: &Metrics) -> Arc<Self> {
         let group = node.group.clone();
         let actions = Arc::new(Self {
             node,
-            gateway,
+            users,
             slots: ActionSlots::new(
                 group.settings.actions.concurrency,
                 group.env.memory(),

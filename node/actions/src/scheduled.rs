@@ -10,6 +10,7 @@ use flower_api::{
     errors,
     wire::Problem,
 };
+use flower_cluster::calls::OwnCalls;
 use flower_engine::{LogScope, ViewError, js::action::Failed, partition::Partition};
 use flower_group::write::scheduler::agenda::{Agenda, Run};
 use flower_runtime::env::Fatal;
@@ -22,6 +23,7 @@ use tokio::sync::oneshot;
 use super::driver::STATE_LOST;
 use crate::{
     actions::{Actions, Attempt, Invocation},
+    handlers::calls::{PERSISTENCE, result_of},
     journal::Journal,
 };
 
@@ -110,11 +112,10 @@ impl Actions {
         options: Value,
     ) -> Result<String, Box<Problem>> {
         let args = json!({ "name": name, "method": method, "value": value, "options": options });
-        let key = self.new_key();
-        let sender = self.sender();
-        sender
-            .mutate(partition, ("__actions.job", &key), args.to_string())
-            .await
+        let (key, args) = (self.new_key(), args.to_string());
+        let calls = OwnCalls::new(&self.node.dispatcher, partition);
+        let mutated = calls.mutate(("__actions.job", &key), &args, None, PERSISTENCE);
+        result_of(mutated.await?.returned)
     }
 
     /// Claims the action's first due message, and starts it. The channel closes when it ends.

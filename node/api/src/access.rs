@@ -1,10 +1,12 @@
 //! Callers and the access rules of functions.
 
-use std::sync::Arc;
+mod claims;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{errors, manifest::Function, wire::Problem};
+
+pub use claims::{Claims, is_guest};
 
 /// Error code: the user's token has expired.
 pub const TOKEN_EXPIRED: &str = "token-expired";
@@ -23,8 +25,8 @@ pub enum Caller {
     Admin,
     /// A caller without a token.
     Anonymous,
-    /// An end user, with the verified claims as a JSON object.
-    User(Arc<str>),
+    /// An end user, with the verified claims.
+    User(Claims),
     /// All end users at once, in a shared evaluation.
     AnyUser,
     /// An action or an HTTP endpoint of the application.
@@ -52,6 +54,14 @@ impl Caller {
         }
     }
 
+    /// The `sub` claim of an end user.
+    pub fn user_id(&self) -> Option<&str> {
+        match self {
+            Self::User(claims) => claims.id(),
+            _ => None,
+        }
+    }
+
     /// Whether the access rules apply to it.
     pub fn is_end_user(&self) -> bool {
         !matches!(self, Self::Service | Self::Admin | Self::Action)
@@ -59,7 +69,7 @@ impl Caller {
 
     /// Whether it is a [guest](is_guest).
     pub fn is_guest(&self) -> bool {
-        self.claims().is_some_and(is_guest)
+        matches!(self, Self::User(claims) if claims.is_guest())
     }
 
     /// The error for a call that the declaration forbids. End users cannot tell a missing
@@ -86,16 +96,6 @@ impl Caller {
             ))),
         }
     }
-}
-
-/// Whether claims are those of a visitor who has a token without having signed up. Flower's logins
-/// and Supabase say so in one way, and Firebase in another.
-pub fn is_guest(claims: &str) -> bool {
-    // Every call asks this, and few tokens need to be parsed.
-    claims.contains("anonymous")
-        && crate::plain::value(claims).is_ok_and(|claims| {
-            claims["is_anonymous"] == true || claims["firebase"]["sign_in_provider"] == "anonymous"
-        })
 }
 
 /// The error `forbidden`.

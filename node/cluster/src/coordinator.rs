@@ -11,8 +11,9 @@ pub(crate) mod usage;
 
 use std::sync::Arc;
 
-use flower_group::{group::Group, write::route::Origin};
+use flower_group::group::Group;
 use flower_runtime::env::Fut;
+use flower_runtime::net::peers::Origin;
 use serde_json::Value;
 
 use crate::{
@@ -51,9 +52,8 @@ pub struct Coordinator {
 
 impl Coordinator {
     pub(crate) fn new(group: &Arc<Group>, handlers: Box<dyn Handlers>) -> Self {
-        let response_bytes = group.settings.response_bytes();
         Self {
-            groups: Groups::new(&group.env, &group.consensus, response_bytes),
+            groups: Groups::new(&group.env, &group.consensus),
             roster: tokio::sync::Mutex::default(),
             validator: Arc::new(Validator::new(group.clone())),
             handlers,

@@ -46,10 +46,10 @@ use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rand::{RngExt, rngs::StdRng};
 
-use crate::coordinator::Coordinator;
+use crate::{calls::Dispatcher, coordinator::Coordinator};
 pub use check::Depth;
 pub use download::File;
-pub use rows::{FileCaller, Gateway, Rows};
+pub use rows::{FileCaller, Rows};
 use slots::TransferSlots;
 use store::{Store, StoreError};
 pub use upload::Upload;
@@ -65,6 +65,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 pub struct Files {
     group: Arc<Group>,
     cluster: Arc<Coordinator>,
+    dispatcher: Arc<Dispatcher>,
     backups: Arc<Backups>,
     settings: FileSettings,
     store: Mutex<Option<Store>>,
@@ -81,6 +82,7 @@ impl Files {
     /// `None` unless a store is configured.
     pub fn new(
         cluster: &Arc<Coordinator>,
+        dispatcher: &Arc<Dispatcher>,
         backups: &Arc<Backups>,
         plan: Option<MemoryPlan>,
     ) -> Option<Arc<Self>> {
@@ -92,6 +94,7 @@ impl Files {
             settings: group.settings.files.clone()?,
             group: group.clone(),
             cluster: cluster.clone(),
+            dispatcher: dispatcher.clone(),
             backups: backups.clone(),
             store: Mutex::default(),
             slots: TransferSlots::new(bytes),

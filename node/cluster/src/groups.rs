@@ -1,8 +1,8 @@
-//! The addresses of the other groups, and connections to them.
+//! The addresses of the other groups, and the node to use in each.
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, OnceLock, atomic::AtomicU64},
+    sync::{Arc, atomic::AtomicU64},
     time::Duration,
 };
 
@@ -10,7 +10,6 @@ use bytes::Bytes;
 use flower_api::{
     GroupId, errors,
     ids::ClusterId,
-    limits,
     partitions::{GroupAddresses, NodeAddress},
     wire::Problem,
 };
@@ -18,13 +17,9 @@ use flower_engine::{
     Space, View, ViewError,
     partition::{Partition, catalog},
 };
-use flower_group::{users::tokens::Tokens, workers::problems::unreadable};
+use flower_group::workers::problems::unreadable;
 use flower_raft::Consensus;
-use flower_runtime::{
-    env::{Env, Mono},
-    net::{dial::Dialer, forward::Forwarder},
-};
-use hyper_util::{client::legacy::Client, rt::TokioExecutor};
+use flower_runtime::env::{Env, Mono};
 use parking_lot::Mutex;
 
 use crate::protocol::Result;
@@ -39,12 +34,6 @@ const SEEK_PAUSE: Duration = Duration::from_secs(10);
 pub struct Groups {
     env: Env,
     consensus: Consensus,
-    /// Sends requests to their nodes.
-    pub forwarder: Forwarder,
-    /// One HTTP/1.1 connection per watch or export, so that a slow reader stalls no other.
-    pub streams: Client<Dialer, axum::body::Body>,
-    /// The tokens for those requests, once they are loaded.
-    pub tokens: OnceLock<Arc<Tokens>>,
     /// The number of requests that were passed on to them.
     pub proxied: AtomicU64,
     cache: Mutex<Cache>,
@@ -104,24 +93,18 @@ pub struct Contact {
     pub address: NodeAddress,
     /// The size of its group.
     pub nodes: usize,
-    group: GroupId,
+    /// Its group.
+    pub group: GroupId,
     writes: bool,
     position: usize,
 }
 
 impl Groups {
-    /// Knows no group yet. `response_bytes` limits the responses of others.
-    pub fn new(env: &Env, consensus: &Consensus, response_bytes: u64) -> Self {
-        let dialer = Dialer::new(env.net.clone(), env.clock.clone());
-        let response_bytes = response_bytes.max(limits::RESULT_BYTES);
+    /// Knows no group yet.
+    pub fn new(env: &Env, consensus: &Consensus) -> Self {
         Self {
             env: env.clone(),
             consensus: consensus.clone(),
-            forwarder: Forwarder::new(env, response_bytes as usize),
-            streams: Client::builder(TokioExecutor::new())
-                .pool_max_idle_per_host(0)
-                .build(dialer),
-            tokens: OnceLock::new(),
             proxied: AtomicU64::new(0),
             cache: Mutex::default(),
         }

@@ -1,12 +1,13 @@
-//! The work that spans Raft groups: placing, moving and restoring partitions, deployments and files.
+//! The work that spans Raft groups: routing calls, placing, moving and restoring partitions, deployments and files.
 //!
 //! It uses `flower-backup`, for restores and object stores, and the crates below that. Groups call
-//! each other on the admin port; `protocol` declares their requests, and `dispatch` has the handlers.
+//! each other on the admin port; `protocol` declares their requests, and `handlers` serves them.
 //!
 //! ```text
 //!                                ┌──► locate ──► the group that has the partition
 //! admin request ──► Coordinator ─┼──► mover, restorer ──► rpc ──► other groups
 //!                                └──► Deployer: validate ──► stage ──► roll out
+//! query, mutation ──► Dispatcher ──► this group, its leader, or another group
 //! upload, download ──► Files ──► object store, and the file's row in its group
 //! ```
 
@@ -14,11 +15,12 @@
 extern crate flower_runtime;
 
 pub mod background;
+pub mod calls;
 pub mod coordinator;
 pub mod deploy;
-pub mod dispatch;
 pub mod files;
 pub mod groups;
+pub mod handlers;
 pub mod levels;
 mod placement;
 pub mod protocol;
@@ -27,7 +29,7 @@ mod validator;
 
 pub use coordinator::Coordinator;
 pub use deploy::Deployer;
-pub use dispatch::{changes, start};
+pub use handlers::{changes, start};
 pub use placement::QuotaChange;
 pub use protocol::PATH;
 pub use protocol::messages::Action as RestoreAction;

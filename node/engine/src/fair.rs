@@ -6,13 +6,11 @@
 //! idle starts at the level's clock, so it can neither save up time nor escape a recent charge.
 
 use std::{
-    borrow::Cow,
     collections::{BTreeMap, VecDeque},
     time::Duration,
 };
 
 use flower_api::{PartitionId, access::Caller};
-use serde::Deserialize;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The most by which one charge advances a clock, in nanoseconds. Without any advance, a steady
@@ -37,19 +35,10 @@ pub struct Account {
 impl Account {
     /// The account of a caller in a partition.
     pub fn new(partition: &str, caller: &Caller) -> Self {
-        #[derive(Deserialize)]
-        struct Claims<'a> {
-            #[serde(borrow)]
-            sub: Cow<'a, str>,
-        }
         let user = match caller {
             Caller::Service | Caller::Admin | Caller::Action => None,
             Caller::Anonymous | Caller::AnyUser => Some(0),
-            Caller::User(claims) => {
-                let parsed = serde_json::from_str::<Claims>(claims);
-                let name = parsed.map_or(Cow::Borrowed(&**claims), |claims| claims.sub);
-                Some(xxh3_64(name.as_bytes()))
-            }
+            Caller::User(claims) => Some(xxh3_64(claims.id().unwrap_or(claims).as_bytes())),
         };
         Self {
             partition: (partition != PartitionId::ROOT).then(|| xxh3_64(partition.as_bytes())),

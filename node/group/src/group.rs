@@ -18,10 +18,11 @@ pub use export::tables::{TableLine, TableSnapshot};
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{
-    GroupId,
+    GroupId, Revision,
     admin::{self, Bootstrap, Done, Preconditions},
     errors,
     features::{FeatureLevel, LevelPolicy},
+    limits,
     report::{Identity, Lifecycle},
     wire::{Problem, ReadClass},
 };
@@ -36,13 +37,13 @@ use flower_raft::Consensus;
 use flower_runtime::{
     config::ServeSettings,
     env::{Env, External, Fatal, Mono},
-    net::{forward::Forwarder, otlp::Tracer},
+    net::{otlp::Tracer, peers::Peers},
 };
 use flower_store::sabotage::substitute;
 use tokio::sync::Semaphore;
 
 use crate::{
-    metrics::{FileMetrics, Metrics},
+    metrics::Metrics,
     quota::Gate,
     read::{Reader, query::Queries, watch},
     users::tokens::Tokens,
@@ -73,10 +74,14 @@ pub struct Group {
     pub action_workers: ActionWorkers,
     /// The services and variables that actions use.
     pub external: Arc<dyn External>,
-    /// The metrics of uploads and downloads.
-    pub file_metrics: FileMetrics,
-    /// Takes mutations to the leader.
+    /// Finds the leader.
     pub router: Router,
+    /// Sends requests to other nodes.
+    pub peers: Peers,
+    /// The credentials that this node accepts and presents.
+    pub tokens: Arc<Tokens>,
+    /// The node's metrics.
+    pub metrics: Arc<Metrics>,
     /// Provides views of the requested freshness.
     pub reader: Reader,
     /// Evaluates and caches queries.
@@ -132,10 +137,16 @@ impl Group {
         let bounds = watch::bounds(&settings.watches);
         let cache_bytes = settings.query_cache_bytes;
         let queries = Queries::new(env, consensus, &workers, cache_bytes, bounds);
-        let keys = cursors::follow_secrets(env.clone(), tokens, workers.clone(), queries.clone());
+        let keys = cursors::follow_secrets(
+            env.clone(),
+            tokens.clone(),
+            workers.clone(),
+            queries.clone(),
+        );
         env.tasks.spawn("cursor keys", keys);
-        let forwarder = Forwarder::new(env, settings.response_bytes() as usize);
-        let router = Router::new(env, consensus, writer, forwarder);
+        let response_bytes = settings.response_bytes().max(limits::RESULT_BYTES);
+        let peers = Peers::new(env, response_bytes as usize);
+        let router = Router::new(env, consensus, writer, peers.clone());
         relay::serve(env, consensus, &router, settings.unread_bytes);
         Scheduler {
             env: agreed_time.clone(),
@@ -151,12 +162,14 @@ impl Group {
             consensus: consensus.clone(),
             builder: Builder::start(env, consensus, &router),
             router,
+            peers,
+            tokens,
+            metrics: metrics.clone(),
             reader: Reader::new(env, consensus, &queries),
             queries,
             action_workers: ActionWorkers::new(&workers),
             workers,
             external: env.external(&settings.actions),
-            file_metrics: metrics.files.clone(),
             settings: Arc::new(settings),
             exporting: Arc::new(Semaphore::new(1)),
             name: name.into(),
@@ -235,6 +248,16 @@ impl Group {
             return successor.map_or(Ok(()), |successor| Err(successor.refusal().into()));
         }
         self.reader.successor.refusal().map_or(Ok(()), Err)
+    }
+
+    /// The revision that a read must wait for, given the highest one that the client has seen.
+    /// `flower dev` has no replica to lag behind, so a revision that it lacks comes from an
+    /// earlier, discarded database and would never arrive.
+    pub fn session_floor(&self, seen: Revision) -> Revision {
+        match self.settings.dev && seen > self.consensus.view().revision() {
+            true => Revision(0),
+            false => seen,
+        }
     }
 
     /// The error for mutations while disk space is low, if it is.

@@ -59,7 +59,9 @@ pub enum CallOutcome {
 
 impl CallKind {
     const ALL: [Self; 2] = [Self::Query, Self::Mutation];
-    fn label(self) -> &'static str {
+
+    /// Its name in metrics and traces.
+    pub fn label(self) -> &'static str {
         match self {
             Self::Query => "query",
             Self::Mutation => "mutation",
@@ -149,7 +151,8 @@ pub struct Metrics {
     pub memory: memory::MemoryMetrics,
     /// Those of waits for the disk.
     pub waits: waits::WaitMetrics,
-    pub(crate) files: FileMetrics,
+    /// Uploads and downloads.
+    pub files: FileMetrics,
     /// Those of revoked logins.
     pub revocations: RevocationMetrics,
     /// Only the calls that did not come from another node.

@@ -4,6 +4,7 @@ mod claims;
 mod crypto;
 pub mod dev;
 pub mod grants;
+pub mod hop;
 mod keys;
 pub mod quota;
 pub mod revocations;

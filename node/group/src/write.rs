@@ -11,7 +11,7 @@ mod observe;
 pub mod prepare;
 mod proposer;
 mod quota;
-pub(crate) mod relay;
+pub mod relay;
 pub mod retry;
 pub mod route;
 pub mod scheduler;

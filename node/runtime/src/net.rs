@@ -1,9 +1,10 @@
-//! Outgoing connections, request forwarding and request memory permits.
+//! Outgoing connections, requests to other nodes and request memory permits.
 
 pub mod dial;
-pub mod forward;
 pub mod lifetime;
+pub mod names;
 pub mod otlp;
+pub mod peers;
 pub mod permit;
 pub mod problem;
 pub mod scoped;

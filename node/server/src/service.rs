@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use flower_api::sizing::MemoryPlan;
 use flower_backup::Backups;
-use flower_cluster::{Coordinator, Deployer, background::lead_partitions, files::Files};
+use flower_cluster::{
+    Coordinator, Deployer, background::lead_partitions, calls::Dispatcher, files::Files,
+};
 use flower_group::{capacity::Monitor, group::Group, read::watch::Watches};
 use flower_runtime::host::footprint::Meter;
 
@@ -21,6 +23,7 @@ pub struct Service {
     /// Its part of its group.
     pub group: Arc<Group>,
     pub(crate) cluster: Arc<Coordinator>,
+    pub(crate) dispatcher: Arc<Dispatcher>,
     pub(crate) deployer: Deployer,
     pub(crate) capacity: Arc<Monitor>,
     pub(crate) backups: Arc<Backups>,
@@ -62,7 +65,8 @@ impl Service {
             "feature level",
             flower_cluster::levels::keep_raising(cluster.clone()),
         );
-        let files = Files::new(&cluster, &backups, plan);
+        let dispatcher = Dispatcher::new(&cluster);
+        let files = Files::new(&cluster, &dispatcher, &backups, plan);
         let status = Arc::new(Status {
             files: files.clone(),
             group: group.clone(),
@@ -78,6 +82,7 @@ impl Service {
             stored_metrics: Default::default(),
         });
         Self {
+            dispatcher,
             deployer: Deployer::new(&cluster),
             files,
             group,

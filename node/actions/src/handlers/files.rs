@@ -2,16 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
-use axum::response::IntoResponse;
 use flower_api::{
     access::{Allow, Caller, unauthenticated},
     files::code,
     wire::Problem,
 };
-use flower_cluster::files::{File, FileCaller, Files, Gateway, Rows, Upload, grant};
+use flower_cluster::files::{File, FileCaller, Files, Rows, Upload, grant};
 use flower_group::users::revocations::Position;
 use flower_runtime::net::problem::malformed;
-use http::{HeaderValue, StatusCode, header};
+use http::{HeaderValue, header};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -122,12 +121,7 @@ async fn run(
     let access = Access {
         context,
         files: actions.node.files.as_ref().ok_or_else(Files::disabled)?,
-        rows: Rows {
-            gateway: gateway(context.clone()),
-            env: actions.node.group.env.clone(),
-            partition: call.partition.clone(),
-            request_id: call.scope.request_id().map(Arc::from),
-        },
+        rows: Rows(context.calls_in(&call.partition)),
         kind,
         who,
         seen,
@@ -154,17 +148,6 @@ async fn run(
             expires_in_ms,
         } => Box::pin(access.link(&file, expires_in_ms)).await,
     }
-}
-
-/// Refuses requests once the action's partition has been deleted, because its name may be reused.
-fn gateway(context: Arc<Context>) -> Gateway {
-    Arc::new(move |request| match context.check_partition() {
-        Ok(()) => context.actions.gateway.call(request),
-        Err(problem) => {
-            let response = (StatusCode::NOT_FOUND, json!(problem).to_string());
-            Box::pin(std::future::ready(response.into_response()))
-        }
-    })
 }
 
 impl Access<'_> {

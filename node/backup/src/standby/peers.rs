@@ -8,13 +8,15 @@ use std::{
     time::Duration,
 };
 
-use flower_api::{ClusterId, GroupId, backup::standby::Follow, wire::Problem};
+use flower_api::{ClusterId, GroupId, backup::standby::Follow, wire::code};
 use flower_group::users::tokens::Tokens;
-use flower_runtime::{env::Env, net::forward::Forwarder};
+use flower_runtime::{
+    env::Env,
+    net::peers::{self, Origin, Outgoing},
+};
 use flower_store::sabotage::{Fix, is_reverted};
 use futures::future::try_join_all;
-use http::{Request, StatusCode, header::AUTHORIZATION};
-use http_body_util::Full;
+use http::Method;
 use serde::{Deserialize, Serialize};
 
 use super::{ordering::Record, replica::Replica};
@@ -66,7 +68,7 @@ pub(super) struct Survey {
 
 pub(super) struct Peers {
     env: Env,
-    forwarder: Forwarder,
+    client: peers::Peers,
     tokens: Arc<Tokens>,
     /// During a rotation, another node may know only some of our tokens.
     token: AtomicUsize,
@@ -76,7 +78,7 @@ impl Peers {
     pub fn new(env: &Env, tokens: &Arc<Tokens>) -> Self {
         Self {
             env: env.clone(),
-            forwarder: Forwarder::new(env, RESPONSE_BYTES),
+            client: peers::Peers::new(env, RESPONSE_BYTES),
             tokens: tokens.clone(),
             token: 0.into(),
         }
@@ -115,26 +117,23 @@ impl Peers {
     }
 
     async fn ask(&self, address: &str, question: &InspectionRequest) -> Result<Inspection, String> {
-        let mut request = Request::post(format!("http://{address}{PATH}"));
-        if let Some(token) = self.tokens.admin_token(self.token.load(Relaxed) % 64) {
-            request = request.header(AUTHORIZATION, format!("Bearer {token}"));
-        }
         let body = serde_json::to_vec(question).unwrap_or_default();
-        let request = request.body(Full::new(body.into())).unwrap_or_default();
-        let deadline = self.env.clock.mono() + TIMEOUT;
+        let origin = Origin {
+            request_id: "standby".into(),
+            authorization: self.tokens.admin_header(self.token.load(Relaxed) % 64),
+            forwarded: false,
+            deadline: self.env.clock.mono() + TIMEOUT,
+        };
         let silent = || format!("no valid response from {address}");
-        let response = self.forwarder.send(request, deadline).await;
-        let response = response.map_err(|_| silent())?;
-        if response.status == StatusCode::UNAUTHORIZED {
-            self.token.fetch_add(1, Relaxed);
-        }
-        if !response.status.is_success() {
-            let problem = serde_json::from_slice::<Problem>(&response.body);
-            return Err(problem.map_or_else(|_| silent(), |problem| problem.detail));
-        }
-        let inspection = serde_json::from_slice::<Inspection>(&response.body).ok();
+        let response = (self.client).ask(address, Outgoing::new(Method::POST, PATH, body), &origin);
+        let inspection = response.await.map_err(|_| silent())?.map_err(|problem| {
+            if problem.code == code::UNAUTHENTICATED {
+                self.token.fetch_add(1, Relaxed);
+            }
+            problem.detail
+        })?;
         let is_complete =
             |response: &Inspection| response.records.len() == question.partitions.len();
-        inspection.filter(is_complete).ok_or_else(silent)
+        Some(inspection).filter(is_complete).ok_or_else(silent)
     }
 }

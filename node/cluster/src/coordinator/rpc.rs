@@ -11,12 +11,17 @@ use flower_engine::{
 use flower_group::{
     group::Group,
     users::revocations::Revocation,
-    write::route::{Origin, admin_address},
+    write::{
+        retry::{Patience, Retry, Setback},
+        route::admin_address,
+    },
 };
-use flower_runtime::{env::Mono, net::forward::NoAnswer};
+use flower_runtime::{
+    env::Mono,
+    net::peers::{NoAnswer, Origin, Outgoing},
+};
 use futures::future::join_all;
-use http::{HeaderValue, header::AUTHORIZATION};
-use http_body_util::Full;
+use http::Method;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -33,7 +38,6 @@ use crate::{
 const ATTEMPT: Duration = Duration::from_secs(5);
 /// How long a silent member may delay a request that asks them all.
 pub(super) const MEMBER_WAIT: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(25);
 
 /// Errors that another node, token or moment may not have.
 const TRANSIENT: [&str; 5] = [
@@ -148,8 +152,8 @@ impl Coordinator {
         deadline: Mono,
     ) -> Result<Value> {
         let (_, group) = envelope.recipient;
-        let mut token = 0;
-        let mut cause = None;
+        let mut retry = Retry::new(deadline, Patience::None, false);
+        let (mut token, mut cause) = (0, None);
         loop {
             let origin = self.origin(token, deadline.min(self.group.now() + ATTEMPT));
             let result = match group == self.group.id() {
@@ -160,7 +164,7 @@ impl Coordinator {
                 Err(problem) if TRANSIENT.contains(&&*problem.code) => problem,
                 result => return result,
             };
-            if self.group.now() + PAUSE >= deadline {
+            let Ok(pause) = retry.after(Setback::Detour(problem.clone()), self.group.now()) else {
                 // The deadline can cut the last attempt short; the one before says why it failed.
                 let cause = cause.filter(|_| problem.code == wire::code::TIMEOUT);
                 let mut failure = unavailable(group, &cause.unwrap_or(problem).detail);
@@ -168,11 +172,11 @@ impl Coordinator {
                     failure.outcome = wire::Outcome::Unknown;
                 }
                 return Err(failure);
-            }
+            };
             // During a rotation, the other node may know only some of our tokens.
             token += usize::from(problem.code == wire::code::UNAUTHENTICATED);
             cause = Some(problem);
-            self.group.env.sleep(PAUSE).await;
+            self.group.env.sleep(pause).await;
         }
     }
 
@@ -183,18 +187,11 @@ impl Coordinator {
     /// The context of this node's own request, with the admin token of this number.
     pub(super) fn origin(&self, token: usize, deadline: Mono) -> Origin {
         Origin {
-            request_id: format!("group-{}", self.group.id()),
-            authorization: self.authorization(token),
+            request_id: format!("group-{}", self.group.id()).into(),
+            authorization: self.group.tokens.admin_header(token),
             forwarded: false,
             deadline,
         }
-    }
-
-    fn authorization(&self, token: usize) -> Option<HeaderValue> {
-        let token = self.groups.tokens.get()?.admin_token(token)?;
-        let mut value = HeaderValue::try_from(format!("Bearer {token}")).ok()?;
-        value.set_sensitive(true);
-        Some(value)
     }
 
     /// One attempt, on the first node that accepts a connection.
@@ -220,27 +217,15 @@ impl Coordinator {
 
     /// One attempt on one node; `None` if the request was not sent.
     async fn post(&self, address: &str, body: &Bytes, origin: &Origin) -> Option<Result<Value>> {
-        let mut request = http::Request::post(format!("http://{address}{PATH}"));
-        if let Some(authorization) = &origin.authorization {
-            request = request.header(AUTHORIZATION, authorization);
+        let request = Outgoing::new(Method::POST, PATH, body.clone());
+        match self.group.peers.ask(address, request, origin).await {
+            Ok(response) => Some(response),
+            Err(NoAnswer::NotSent) => None,
+            Err(NoAnswer::Broken) => {
+                let detail = format!("no valid response from {address}");
+                Some(Err(Box::new(errors::TIMEOUT.problem(detail))))
+            }
         }
-        let request = request.body(Full::new(body.clone())).unwrap_or_default();
-        let silent = || {
-            let detail = format!("no valid response from {address}");
-            Box::new(errors::TIMEOUT.problem(detail))
-        };
-        Some(
-            match self.groups.forwarder.send(request, origin.deadline).await {
-                Ok(response) if response.status.is_success() => {
-                    serde_json::from_slice(&response.body).map_err(|_| silent())
-                }
-                Ok(response) => {
-                    Err(serde_json::from_slice(&response.body).unwrap_or_else(|_| silent()))
-                }
-                Err(NoAnswer::Broken) => Err(silent()),
-                Err(NoAnswer::NotSent) => return None,
-            },
-        )
     }
 
     /// Serves a request from another node.

@@ -1,6 +1,6 @@
 //! Collects the usage of a group's partitions, for the partition list.
 
-use flower_group::write::route::Origin;
+use flower_runtime::net::peers::Origin;
 
 use crate::{
     coordinator::Coordinator,

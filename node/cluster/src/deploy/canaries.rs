@@ -15,7 +15,8 @@ use flower_engine::{
         canary::{self, Bundle},
     },
 };
-use flower_group::{group::builds, write::route::Origin};
+use flower_group::group::builds;
+use flower_runtime::net::peers::Origin;
 use flower_runtime::{env::Mono, net::problem::malformed};
 use futures::future::{join_all, try_join_all};
 

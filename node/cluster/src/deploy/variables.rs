@@ -3,11 +3,9 @@
 
 use flower_api::{GroupId, errors, manifest::Manifest, wire::Problem};
 use flower_engine::deploy;
-use flower_group::{
-    group::variables::{Declarations, declarations},
-    write::route::Origin,
-};
+use flower_group::group::variables::{Declarations, declarations};
 use flower_runtime::env::Mono;
+use flower_runtime::net::peers::Origin;
 use flower_store::sabotage::{Fix, is_reverted};
 use futures::future::join_all;
 

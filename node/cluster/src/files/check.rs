@@ -17,8 +17,10 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
+use crate::calls::OwnCalls;
+
 use super::{
-    Files, Gateway, Rows,
+    Files, Rows,
     copies::Wanted,
     damage::{Damage, Note, Notes},
     maintenance::{CONCURRENCY, Result, list},
@@ -77,16 +79,10 @@ impl<'a> Checker<'a> {
     /// Visits the live rows of a partition, which then name their own copies, and its data for an undo.
     pub(crate) async fn visit_partition(
         &self,
-        gateway: &Gateway,
         group: GroupId,
         partition: &Partition,
     ) -> Result<()> {
-        let rows = Rows {
-            gateway: gateway.clone(),
-            env: self.files.group.env.clone(),
-            partition: partition.clone(),
-            request_id: None,
-        };
+        let rows = Rows(OwnCalls::new(&self.files.dispatcher, partition));
         let mut next = Some(FilePosition::Live(Vec::new()));
         while let Some(position) = next {
             let is_live = matches!(position, FilePosition::Live(_));
@@ -283,7 +279,7 @@ impl<'a> Checker<'a> {
             file,
             "the file store lacks the bytes of a file, or has other ones"
         );
-        self.files.group.file_metrics.missing.inc();
+        self.files.group.metrics.files.missing.inc();
         let mut outcome = self.outcome.lock();
         outcome.missing += 1;
         list(&mut outcome.missing_files, file);

@@ -202,7 +202,7 @@ impl Files {
                     .is_known(&found.note, is_whole)
                     .await?
                 {
-                    self.group.file_metrics.missing.inc();
+                    self.group.metrics.files.missing.inc();
                     let detail = "the bytes of this file are damaged; restore its object in the file store, and run `flower files check`";
                     return Err(errors::FILE_MISSING
                         .titled("File damaged")
@@ -212,7 +212,7 @@ impl Files {
                 return Ok(found);
             }
         }
-        self.group.file_metrics.missing.inc();
+        self.group.metrics.files.missing.inc();
         error!(
             object = file.object,
             "the file store lacks the object of a file"
@@ -293,7 +293,7 @@ impl Pump {
             let slice = Bytes::copy_from_slice(&chunk.split_to(chunk.len().min(SLICE_BYTES)));
             self.range.start += slice.len() as u64;
             if !self.is_intact(&slice) {
-                group.file_metrics.missing.inc();
+                group.metrics.files.missing.inc();
                 error!(object = self.key, "the object of a file has changed");
                 // Before the download ends, because its client may ask any node for the rest.
                 let store = files.store().await?;
@@ -302,7 +302,7 @@ impl Pump {
                 }
                 return Ok(false);
             }
-            let metrics = &group.file_metrics;
+            let metrics = &group.metrics.files;
             metrics.downloaded_bytes.inc_by(slice.len() as u64);
             permit.send(slice);
         }

@@ -16,9 +16,6 @@ use super::{ESCAPED, FileCaller, Files, Result};
 pub const DEFAULT_LIFETIME_MS: u64 = 3_600_000;
 const LIFETIME_MS: std::ops::RangeInclusive<u64> = 1_000..=7 * 86_400_000;
 
-/// The header of a query's response that says when the previous partition with its name was deleted.
-pub const PREDECESSOR_MS: &str = "flower-predecessor-ms";
-
 /// The state in which a grant was issued. It holds no time of its own, which would change the URL.
 #[derive(Default, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Issue {
@@ -60,8 +57,7 @@ pub fn path(partition: &Partition, kind: &str, id: &str) -> String {
 impl Files {
     /// The keys of the peer secrets. The first seals, and all open, so that URLs survive a rotation.
     fn keys(&self) -> impl Iterator<Item = SealingKey> {
-        let tokens = self.cluster.groups.tokens.get();
-        let secrets = tokens.into_iter().flat_map(|tokens| tokens.peer_secrets());
+        let secrets = self.group.tokens.peer_secrets().into_iter();
         secrets.map(|secret| SealingKey::new(&secret, "file grant"))
     }
 

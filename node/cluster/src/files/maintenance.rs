@@ -21,7 +21,7 @@ use futures::FutureExt;
 use parking_lot::Mutex;
 
 use super::{
-    Files, Gateway,
+    Files,
     check::{Checker, Depth},
     overloaded,
     owner::Refusal,
@@ -94,7 +94,6 @@ pub(super) struct Run<'a> {
     pub files: &'a Files,
     pub store: Store,
     pub outcome: &'a Mutex<Outcome>,
-    gateway: &'a Gateway,
     task: Task,
     depth: Depth,
 }
@@ -115,12 +114,7 @@ fn record(outcome: &Mutex<Outcome>, subject: &str, failure: Failure) {
 
 impl Files {
     /// Starts or polls a run, on the leader of the group that serves `_`. `depth` applies to a check.
-    pub fn maintain(
-        self: &Arc<Self>,
-        gateway: Gateway,
-        call: Maintain,
-        depth: Depth,
-    ) -> super::Result<Outcome> {
+    pub fn maintain(self: &Arc<Self>, call: Maintain, depth: Depth) -> super::Result<Outcome> {
         if !(1..=128).contains(&call.id.len()) {
             return Err(malformed("'id' must have 1 to 128 bytes"));
         }
@@ -143,7 +137,7 @@ impl Files {
         self.group.env.tasks.spawn_brief("files", async move {
             tokio::select! {
                 () = files.group.env.tasks.stopping() => {}
-                () = files.run(&gateway, call.task, depth, only, &outcome) => {}
+                () = files.run(call.task, depth, only, &outcome) => {}
             }
         });
         Ok(Outcome::default())
@@ -151,7 +145,6 @@ impl Files {
 
     pub(super) async fn run(
         &self,
-        gateway: &Gateway,
         task: Task,
         depth: Depth,
         only: Option<Partition>,
@@ -163,7 +156,6 @@ impl Files {
                 files: self,
                 store: self.store().await?,
                 outcome,
-                gateway,
                 task,
                 depth,
             };
@@ -184,18 +176,15 @@ impl Files {
 
     /// Sweeps and backs up while this node leads the group that serves `_`, and watches the folder's
     /// owner.
-    pub fn keep_up(
-        self: Arc<Self>,
-        gateway: Gateway,
-    ) -> impl Future<Output = std::result::Result<(), Fatal>> {
+    pub fn keep_up(self: Arc<Self>) -> impl Future<Output = std::result::Result<(), Fatal>> {
         // At once, so that no drill passes without the files.
         let requests = self.backups.attach_files();
         async move {
             let work = futures::future::join_all([
-                self.keep_sweeping(&gateway).boxed(),
+                self.keep_sweeping().boxed(),
                 self.ownership.keep_verifying(&self).boxed(),
-                self.keep_restoring(&gateway).boxed(),
-                self.keep_serving(&gateway, requests).boxed(),
+                self.keep_restoring().boxed(),
+                self.keep_serving(requests).boxed(),
                 self.keep_working_off(0).boxed(),
                 self.keep_working_off(1).boxed(),
                 self.keep_surveying(0).boxed(),
@@ -208,13 +197,13 @@ impl Files {
         }
     }
 
-    async fn keep_sweeping(&self, gateway: &Gateway) {
+    async fn keep_sweeping(&self) {
         let (env, interval) = (&self.group.env, self.sweep_interval());
         let first_pause = POLL.min(interval);
         let (mut due, mut pause) = (Mono::default(), first_pause);
         loop {
             env.tick(first_pause).await;
-            let failing = &self.group.file_metrics.sweep_failing;
+            let failing = &self.group.metrics.files.sweep_failing;
             if !self.leads_files() || self.is_superseded() {
                 failing.set(0);
                 continue;
@@ -222,7 +211,7 @@ impl Files {
             if self.group.now() < due {
                 continue;
             }
-            let result = self.sweep_if_due(gateway).await;
+            let result = self.sweep_if_due().await;
             failing.set(result.is_err().into());
             let wait = match result {
                 Ok(wait) => {
@@ -231,7 +220,7 @@ impl Files {
                 }
                 Err(Failure::Busy(why) | Failure::Error(why)) => {
                     warn!(why, "the sweep of the file store failed");
-                    self.group.file_metrics.sweep_failures.inc();
+                    self.group.metrics.files.sweep_failures.inc();
                     let next = interval.min(2 * pause);
                     std::mem::replace(&mut pause, next)
                 }
@@ -261,7 +250,7 @@ impl Files {
     }
 
     /// Returns how long to wait.
-    async fn sweep_if_due(&self, gateway: &Gateway) -> Result<Duration> {
+    async fn sweep_if_due(&self) -> Result<Duration> {
         let (store, interval) = (self.store().await?, self.sweep_interval());
         if !self.has_objects(&store).await? {
             return Ok(interval.min(5 * POLL));
@@ -274,8 +263,7 @@ impl Files {
             return Ok(left);
         }
         let outcome = Mutex::<Outcome>::default();
-        self.run(gateway, Task::Sweep, Depth::Shared, None, &outcome)
-            .await;
+        self.run(Task::Sweep, Depth::Shared, None, &outcome).await;
         let outcome = outcome.into_inner();
         info!(
             files = outcome.files,
@@ -326,9 +314,7 @@ impl Run<'_> {
         for (partition, place) in places {
             let work = async {
                 if let RowLocation::Group(group) = place {
-                    let visited = checker
-                        .visit_partition(self.gateway, group, &partition)
-                        .await;
+                    let visited = checker.visit_partition(group, &partition).await;
                     is_complete &= visited.is_ok();
                     visited?;
                 }
@@ -347,7 +333,7 @@ impl Run<'_> {
         }
         if sweep.is_some() && only.is_none() && self.outcome.lock().errors.is_empty() {
             self.finish_sweep().await?;
-            self.files.group.file_metrics.sweep_failing.set(0);
+            self.files.group.metrics.files.sweep_failing.set(0);
         }
         Ok(())
     }

@@ -132,7 +132,7 @@ impl Ownership {
         status.folder_taken = !is_own;
         status.error.clone_from(&error);
         known.is_own = is_own;
-        files.group.file_metrics.folder_taken.set((!is_own).into());
+        files.group.metrics.files.folder_taken.set((!is_own).into());
         error.map_or(Ok(()), |why| Err(Refusal::Taken(why)))
     }
 }

@@ -1,40 +1,24 @@
-//! Calls the built-in functions for the rows of files. They take the path of a client's request, so
-//! they reach any group and its leader.
+//! Calls the built-in functions for the rows of files.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use axum::{body::Body, response::Response};
 use bytes::Bytes;
 use flower_api::{
+    Revision,
     access::{Caller, forbidden, unauthenticated},
-    errors, partitions,
-    wire::{Outcome, Problem, code, header},
+    errors,
+    wire::{Outcome, Problem, code},
 };
-use flower_engine::partition::Partition;
-use flower_group::write::{retry::Retry, unknown};
-use flower_runtime::{
-    env::{Env, Fut},
-    net::problem::malformed,
-};
-use http::{HeaderValue, Method};
+use flower_group::write::{retry::Patience, unknown};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use serde_json::{Value, value::RawValue};
+use serde_json::Value;
 
 use super::Result;
+use crate::calls::{Lookup, OwnCalls, Persistence, Returned};
 
-/// How long a read is repeated after errors that may pass, such as an election.
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same for a write. It is longer, because giving up wastes a whole upload.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(45);
-const TRANSIENT: [&str; 4] = [
-    partitions::code::MOVING,
-    code::NO_QUORUM,
-    code::NOT_READY,
-    code::TIMEOUT,
-];
-
-/// Serves a request for a query, a mutation or a receipt as the application itself.
-pub type Gateway = Arc<dyn Fn(http::Request<Body>) -> Fut<'static, Response> + Send + Sync>;
+const READS: Persistence = (Patience::Outages, Duration::from_secs(10));
+/// Giving up a write wastes a whole upload.
+const WRITES: Persistence = (Patience::Limits, Duration::from_secs(45));
 
 /// The caller whom a file's rules are applied to: `service`, `anonymous`, or a user's claims.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,7 +57,8 @@ impl FileCaller {
 pub struct Reply {
     /// JSON.
     pub body: Bytes,
-    pub revision: Option<HeaderValue>,
+    /// The revision that it reflects.
+    pub revision: Revision,
     /// When the previous partition with this name was deleted.
     pub predecessor_ms: Option<u64>,
 }
@@ -85,95 +70,55 @@ impl Reply {
 }
 
 /// The rows of one partition.
-pub struct Rows {
-    /// Sends the calls.
-    pub gateway: Gateway,
-    /// The node's effects.
-    pub env: Env,
-    /// The partition that has the rows.
-    pub partition: Partition,
-    /// The id of the client's request, for the log.
-    pub request_id: Option<Arc<str>>,
+pub struct Rows(pub OwnCalls);
+
+impl std::ops::Deref for Rows {
+    type Target = OwnCalls;
+
+    fn deref(&self) -> &OwnCalls {
+        &self.0
+    }
 }
 
 impl Rows {
     /// Runs a query that sees every earlier write.
     pub(super) async fn query(&self, name: &str, args: &Value) -> Result<Reply> {
-        let class = Some((header::READ, "fresh"));
-        self.send(&format!("q/{name}"), class, Some(args), READ_TIMEOUT)
-            .await
+        let queried = self.0.query(name, &args.to_string(), READS).await?;
+        Ok(Reply {
+            body: queried.result.unwrap_or_default(),
+            revision: queried.revision,
+            predecessor_ms: queried.predecessor_ms,
+        })
     }
 
     pub(super) async fn mutate(&self, name: &str, key: &str, args: &Value) -> Result<Reply> {
-        let key = Some((header::IDEMPOTENCY_KEY, key));
-        self.send(&format!("m/{name}"), key, Some(args), WRITE_TIMEOUT)
-            .await
+        let mutated = self
+            .0
+            .mutate((name, key), &args.to_string(), None, WRITES)
+            .await?;
+        Ok(Reply {
+            body: match mutated.returned {
+                Returned::Result(result) => result,
+                Returned::NotKept => "null".into(),
+                Returned::Fault(fault) => return Err(fault),
+            },
+            revision: mutated.revision,
+            predecessor_ms: None,
+        })
     }
 
     /// The result of the mutation with this key, if one has committed.
     pub(super) async fn receipt(&self, key: &str) -> Result<Option<Reply>> {
-        #[derive(Deserialize)]
-        struct Receipt {
-            result: Option<Box<RawValue>>,
-        }
-        let path = format!("receipts/{key}");
-        let reply = match self.send(&path, None, None, READ_TIMEOUT).await {
-            Err(problem) if problem.code == code::UNKNOWN_RECEIPT => return Ok(None),
-            reply => reply?,
+        let receipt = match self.0.receipt(key, READS).await {
+            Ok(Lookup::Stored(receipt)) => receipt,
+            Err(problem) if problem.code != code::UNKNOWN_RECEIPT => return Err(problem),
+            _ => return Ok(None),
         };
-        Ok(reply.decode::<Receipt>()?.result.map(|result| Reply {
+        Ok(receipt.result.map(|result| Reply {
             body: result.get().to_owned().into(),
-            ..reply
+            revision: receipt.revision,
+            predecessor_ms: None,
         }))
-    }
-
-    /// Repeats a request until it has a definite outcome, or the timeout has passed.
-    async fn send(
-        &self,
-        path: &str,
-        extra: Option<(&str, &str)>,
-        args: Option<&Value>,
-        max_wait: Duration,
-    ) -> Result<Reply> {
-        let (clock, writes) = (&self.env.clock, path.starts_with("m/"));
-        let mut retry = Retry::until(clock.mono() + max_wait, writes);
-        loop {
-            let mut request = http::Request::builder()
-                .method(args.map_or(Method::GET, |_| Method::POST))
-                .uri(format!("/v1/p/{}/{path}", self.partition));
-            let id = self.request_id.as_deref();
-            for (name, value) in extra
-                .into_iter()
-                .chain(id.map(|id| (header::REQUEST_ID, id)))
-            {
-                request = request.header(name, value);
-            }
-            let request = request.body(Body::from(args.map(Value::to_string).unwrap_or_default()));
-            let request = request.map_err(|why| malformed(why.to_string()))?;
-            let problem = match self.attempt(request).await {
-                Ok(reply) => return Ok(reply),
-                Err(problem) => problem,
-            };
-            let may_pass = TRANSIENT.contains(&&*problem.code)
-                || writes && (problem.outcome == Outcome::Unknown || problem.status == 429);
-            let pause = retry.after(problem, may_pass, clock.mono())?;
-            self.env.sleep(pause).await;
-        }
-    }
-
-    async fn attempt(&self, request: http::Request<Body>) -> Result<Reply> {
-        let (mut head, body) = (self.gateway)(request).await.into_parts();
-        let body = axum::body::to_bytes(body, usize::MAX).await;
-        let body = body.map_err(|_| Box::new(unknown()))?;
-        match head.status.is_success() {
-            true => Ok(Reply {
-                body,
-                revision: head.headers.remove(header::REVISION),
-                predecessor_ms: (head.headers.get(super::grant::PREDECESSOR_MS))
-                    .and_then(|value| value.to_str().ok()?.parse().ok()),
-            }),
-            false => Err(serde_json::from_slice(&body).unwrap_or_else(|_| Box::new(unknown()))),
-        }
     }
 }
 

@@ -103,7 +103,7 @@ pub(super) struct Store {
 impl Store {
     /// Reads the credentials and builds a client. Sends no request.
     pub async fn open(group: &Group, location: &backup::Store) -> Result<Self> {
-        let errors = &group.file_metrics.store_errors;
+        let errors = &group.metrics.files.store_errors;
         let connected = Client::connect(location.clone(), Purpose::Files).await;
         let client = connected.map_err(|why| {
             errors.inc();

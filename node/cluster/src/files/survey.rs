@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::{
-    Files, Gateway,
+    Files,
     check::Depth,
     maintenance::{CONCURRENCY, Failure, POLL, Result},
     store::{Entry, Store},
@@ -190,9 +190,9 @@ impl Files {
 
     /// Runs a check, which also copies the objects that rows name elsewhere, and fetches lost ones.
     /// Returns the first file that remains missing.
-    async fn check_rows(&self, gateway: &Gateway, depth: Depth) -> Result<Option<String>> {
+    async fn check_rows(&self, depth: Depth) -> Result<Option<String>> {
         let outcome = Mutex::default();
-        self.run(gateway, Task::Check, depth, None, &outcome).await;
+        self.run(Task::Check, depth, None, &outcome).await;
         let mut outcome = outcome.into_inner();
         match outcome.errors.is_empty() {
             true => Ok(outcome.missing_files.pop()),
@@ -200,7 +200,7 @@ impl Files {
         }
     }
 
-    async fn serve_request(&self, gateway: &Gateway, task: FileTask) -> Result<()> {
+    async fn serve_request(&self, task: FileTask) -> Result<()> {
         let fail = |why: String| Err(Failure::Error(why));
         if !self.leads_files() {
             return Ok(());
@@ -208,7 +208,7 @@ impl Files {
         if task == FileTask::Verify
             && self.has_objects(&self.store().await?).await?
             && !self.is_superseded()
-            && let Some(file) = self.check_rows(gateway, Depth::Sizes).await?
+            && let Some(file) = self.check_rows(Depth::Sizes).await?
         {
             return fail(format!(
                 "neither the file store nor a backup has the file {file}; run `flower files check`"
@@ -267,17 +267,13 @@ impl Files {
     }
 
     /// Answers the snapshots and drills of this node. Never returns.
-    pub(super) async fn keep_serving(
-        &self,
-        gateway: &Gateway,
-        requests: Option<mpsc::Receiver<FileRequest>>,
-    ) {
+    pub(super) async fn keep_serving(&self, requests: Option<mpsc::Receiver<FileRequest>>) {
         if let Some(mut requests) = requests {
             while let Some((task, mut reply)) = requests.recv().await {
                 let result = tokio::select! {
                     biased;
                     () = reply.closed() => continue,
-                    result = self.serve_request(gateway, task) => result,
+                    result = self.serve_request(task) => result,
                 };
                 let _ = reply.send(result.map_err(Failure::into_text));
             }
@@ -286,7 +282,7 @@ impl Files {
     }
 
     /// Gives a restored cluster its own copy of every file, and records that. Never returns.
-    pub(super) async fn keep_restoring(&self, gateway: &Gateway) {
+    pub(super) async fn keep_restoring(&self) {
         let (group, mut pause) = (&self.group, POLL / 60);
         let mut leadership = group.consensus.leadership();
         loop {
@@ -303,7 +299,7 @@ impl Files {
                 continue;
             }
             let restore = async {
-                self.check_rows(gateway, Depth::Shared).await?;
+                self.check_rows(Depth::Shared).await?;
                 let settle = Command::Settle(Pending::Files);
                 Result::Ok(
                     self.cluster

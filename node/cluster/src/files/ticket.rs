@@ -19,7 +19,7 @@ pub(super) async fn issue_during(
 ) -> Result<bool> {
     let mut transfer = std::pin::pin!(transfer);
     let issue = async {
-        rows.env.sleep(DELAY).await;
+        rows.dispatcher.group.env.sleep(DELAY).await;
         rows.mutate("__files.begin", key, &json!({})).await
     };
     tokio::select! {

@@ -236,7 +236,7 @@ impl Source<'_> {
         })??;
         self.size += block.len() as u64;
         self.hash.update(&block);
-        let metrics = &files.group.file_metrics;
+        let metrics = &files.group.metrics.files;
         metrics.uploaded_bytes.inc_by(block.len() as u64);
         if self.size > self.limit {
             // This names the limit, unless there is more room by now.

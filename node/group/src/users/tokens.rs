@@ -6,6 +6,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use arc_swap::ArcSwap;
 use flower_runtime::host::Host;
+use http::HeaderValue;
 use sha2::{Digest, Sha256};
 use subtle::{Choice, ConstantTimeEq};
 use tokio::sync::Notify;
@@ -194,9 +195,13 @@ impl Tokens {
         grant.ok_or(Unauthenticated::Wrong)
     }
 
-    /// One of the admin tokens; `index` wraps around.
-    pub fn admin_token(&self, index: usize) -> Option<String> {
-        self.sets.load().own.iter().cycle().nth(index).cloned()
+    /// The `Authorization` header with one of the admin tokens; `index` wraps around.
+    pub fn admin_header(&self, index: usize) -> Option<HeaderValue> {
+        let sets = self.sets.load();
+        let token = sets.own.iter().cycle().nth(index)?;
+        let mut header = HeaderValue::try_from(format!("Bearer {token}")).ok()?;
+        header.set_sensitive(true);
+        Some(header)
     }
 
     /// The accepted peer secrets. This node authenticates with the first.

@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use flower_api::{access::unauthenticated, errors, wire::Problem};
+use flower_api::{
+    access::{Claims, unauthenticated},
+    errors,
+    wire::Problem,
+};
 use flower_store::sabotage::{Bug, has_bug};
 use jsonwebtoken::{
     Validation,
@@ -32,7 +36,7 @@ pub struct User {
     /// The scope of the user's receipts and quota.
     pub subject: String,
     /// All claims, as JSON.
-    pub claims: Arc<str>,
+    pub claims: Claims,
     /// The partitions that it opens.
     pub partitions: Vec<String>,
     /// Its `iat` claim.

@@ -14,7 +14,6 @@ use std::{
 use flower_api::{
     access::Caller,
     logs::{Call, Failure, Filter, Kind, Line, Page},
-    plain,
     wire::Problem,
 };
 use flower_engine::LogScope;
@@ -176,8 +175,7 @@ impl Observer {
             } else {
                 0
             },
-            user: (report.caller.claims())
-                .and_then(|claims| Some(plain::value(claims).ok()?["sub"].as_str()?.to_owned())),
+            user: report.caller.user_id().map(str::to_owned),
             cached: call.cached,
             error,
             console: report.console,

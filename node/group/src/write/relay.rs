@@ -4,7 +4,10 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use flower_api::{access::Caller, wire::Problem};
+use flower_api::{
+    access::Caller,
+    wire::{Outcome, Problem},
+};
 use flower_engine::{
     LogScope,
     sequencer::{Mutation, Reply},
@@ -12,12 +15,12 @@ use flower_engine::{
 };
 use flower_raft::{Consensus, LeaderInfo, Relay, RelayHandler, Relayed};
 use flower_runtime::{
-    env::Env,
+    env::{Env, Mono},
     net::{permit::MemoryPermit, scoped::scoped},
 };
 use serde::{Deserialize, Serialize};
 
-use super::route::{Origin, Routed, Router};
+use super::{retry::Setback, route::Router};
 
 /// Larger arguments go over HTTP, where the leader budgets their memory.
 const ARGS_BYTES: usize = 4 << 10;
@@ -55,12 +58,12 @@ enum Response {
 type RelayResult = Result<Reply, Box<Problem>>;
 
 /// Runs `call` on the leader.
-pub(super) async fn send(
+pub async fn send(
     relay: &Relay,
     leader: &LeaderInfo,
     call: &Mutation,
-    origin: &Origin,
-    time_left: Duration,
+    request_id: &str,
+    (now, deadline): (Mono, Mono),
 ) -> Relayed<RelayResult> {
     let request = RelayRequest {
         version: if call.caller == Caller::Service {
@@ -68,8 +71,8 @@ pub(super) async fn send(
         } else {
             WITH_CALLER
         },
-        id: &origin.request_id,
-        time_left,
+        id: request_id,
+        time_left: deadline - now,
         partition: &call.scope.partition,
         subject: &call.scope.subject,
         key: call.key.as_str(),
@@ -85,7 +88,7 @@ pub(super) async fn send(
     else {
         return Relayed::Declined;
     };
-    match relay.call(leader, request, origin.deadline).await {
+    match relay.call(leader, request, deadline).await {
         Relayed::Response(bytes) => decode(&bytes).map_or(Relayed::Lost, Relayed::Response),
         Relayed::Declined => Relayed::Declined,
         Relayed::Lost => Relayed::Lost,
@@ -167,13 +170,7 @@ impl Leader {
             fingerprint: request.fingerprint,
             caller,
         };
-        let begun = self.env.clock.mono();
-        let origin = Origin {
-            request_id: request.id.into(),
-            authorization: None,
-            forwarded: true,
-            deadline: begun + request.time_left,
-        };
+        let deadline = self.env.clock.mono() + request.time_left;
         let path = ["/v1/p/", request.partition, "/m/", request.name].concat();
         let id = Arc::<str>::from(request.id);
         let scope = LogScope::of_request(
@@ -181,16 +178,20 @@ impl Leader {
             None,
             move || tracing::error_span!(target: log_target!(), "call", request_id = &*id, path),
         );
-        let permit = MemoryPermit::default();
-        let routed = pin!(self.router.mutate(call, &permit, &origin));
-        encode(&response(scoped(scope, routed).await)?)
+        let done = match self.router.leads() {
+            true => {
+                let submitted = pin!(self.router.submit(call, MemoryPermit::default(), deadline));
+                scoped(scope, submitted).await
+            }
+            false => Err(Setback::NoLeader(Outcome::NotApplied)),
+        };
+        encode(&response(done.map_err(Setback::for_sender))?)
     }
 }
 
-fn response(routed: Result<Routed, Box<Problem>>) -> Option<Response> {
-    let reply = match routed {
-        Ok(Routed::Here(reply)) => *reply,
-        Ok(Routed::There(_)) => return None,
+fn response(done: RelayResult) -> Option<Response> {
+    let reply = match done {
+        Ok(reply) => reply,
         Err(problem) => {
             let json = serde_json::to_string(&problem).ok()?;
             return Some(Response::Failed(json));

@@ -5,11 +5,9 @@ pub(super) mod callers;
 pub(super) mod client_address;
 pub(super) mod cors;
 pub(super) mod guard;
-pub(super) mod hop;
 pub(super) mod pages;
 pub(super) mod policy;
 pub(super) mod revocations;
-pub(super) mod rules;
 pub(super) mod visitors;
 
 use std::sync::Arc;

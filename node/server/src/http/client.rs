@@ -4,14 +4,12 @@ pub(super) mod actions;
 pub(super) mod args;
 pub(super) mod batch;
 pub(super) mod calls;
-mod denial;
 pub(super) mod endpoints;
 pub(super) mod files;
 pub(super) mod mounts;
 pub(super) mod mutation;
 pub(super) mod query;
 pub(super) mod queues;
-mod reuse;
 pub(super) mod traces;
 pub(super) mod watch;
 
@@ -28,7 +26,7 @@ pub(crate) struct ClientPort {
     pub context: Arc<Context>,
     pub access: Arc<Access>,
     pub health: Arc<Health>,
-    /// Weak, because the actions call back into these handlers. A task owns them.
+    /// Weak, because a task owns them, and ends them when the node stops.
     actions: OnceLock<Weak<Actions>>,
     tracer: OnceLock<Arc<Tracer>>,
 }
@@ -51,7 +49,7 @@ impl ClientPort {
         }
         actions::start(self, service);
         if let Some(files) = service.files.clone() {
-            let sweeps = files.keep_up(files::gateway(self));
+            let sweeps = files.keep_up();
             self.context.env.tasks.spawn("file sweep", sweeps);
         }
     }

@@ -2,7 +2,8 @@
 
 pub(super) mod body;
 pub(super) mod envelope;
-pub(super) mod names;
 pub(super) mod path;
 pub(super) mod problem;
 pub(super) mod query;
+
+pub(crate) use flower_runtime::net::names;

@@ -3,29 +3,26 @@
 use std::sync::{Arc, OnceLock};
 
 use axum::extract::Request;
-use base64::{Engine, engine::general_purpose::STANDARD};
 use flower_api::{
-    access::{Caller, forbidden, unauthenticated},
+    access::{Caller, Claims, forbidden, unauthenticated},
     wire::Problem,
 };
-use flower_engine::partition::{Partition, predecessor_ms};
+use flower_cluster::calls::{Proof, rules::Rules};
+use flower_engine::partition::Partition;
 use flower_group::{
     read::watch::Allowed,
     users::{
-        ClaimRules, Issuer, User, dev, outdated,
+        ClaimRules, Issuer, User, dev,
+        hop::{self, Credentials},
         quota::CallerLimits,
         tokens::{Api, bearer},
     },
 };
 use flower_runtime::{config::UserSettings, env::Env};
 use flower_store::sabotage::{Bug, has_bug};
-use http::{HeaderMap, HeaderName, HeaderValue, header::AUTHORIZATION, request::Parts};
+use http::{HeaderName, HeaderValue, header::AUTHORIZATION, request::Parts};
 
-use super::{
-    guard::Authorized,
-    hop::{self, Credentials},
-    rules::RuleCache,
-};
+use super::guard::Authorized;
 use crate::http::{
     access::Access,
     wire::problem::{malformed, only},
@@ -35,10 +32,6 @@ use crate::http::{
 const ADMIN_PREFIX: &str = "/v1/admin/call";
 /// An `Authorization` value that is anonymous even on a node without authentication.
 pub(super) const ANONYMOUS: &str = "Anonymous";
-/// The credentials of an action. They count only if a node has wrapped them.
-const ACTION: &str = "Action";
-/// Marks the claims, in base64, of the user as whom an action calls. None stand for an anonymous caller.
-const ACTION_AS: &str = "Action-As:";
 /// On the admin port, the percent-encoded JSON claims of the user to act as.
 const AS_USER: HeaderName = HeaderName::from_static("flower-as-user");
 /// Marks those claims where wrapped credentials otherwise have the client's address.
@@ -52,7 +45,6 @@ pub(crate) struct Callers {
     claims: ClaimRules,
     dev: OnceLock<Arc<Issuer>>,
     quotas: OnceLock<CallerLimits>,
-    pub rules: RuleCache,
 }
 
 impl Callers {
@@ -64,7 +56,6 @@ impl Callers {
             claims,
             dev: OnceLock::new(),
             quotas: OnceLock::new(),
-            rules: RuleCache::default(),
         }
     }
 }
@@ -77,7 +68,7 @@ enum Role {
     /// An action, and the caller that its function sees.
     Action(Caller),
     /// An administrator or a reader who acts as the user with these claims.
-    AsUser(Arc<Authorized>, Arc<str>),
+    AsUser(Arc<Authorized>, Claims),
     User(Arc<Issuer>, Arc<User>),
 }
 
@@ -97,17 +88,12 @@ impl Identity {
         }
     }
 
-    /// The caller as whom a query runs. `args` must be the text that it will be given.
-    pub fn query_caller(&self, name: &str, args: &str) -> Result<Caller> {
-        match self.0.as_deref() {
-            Some((Role::Token(token), _)) => token.query_caller(name, args),
-            _ => Ok(self.caller()),
+    /// Like [`Self::authorized`], unless the token acts as a user.
+    pub fn named_token(&self) -> Option<&Authorized> {
+        match self.0.as_deref()? {
+            (Role::Token(token), _) => Some(token),
+            _ => None,
         }
-    }
-
-    /// Whether its token came in on the admin port.
-    pub fn is_on_admin_port(&self) -> bool {
-        (self.authorized()).is_some_and(|token| token.port == Api::Admin)
     }
 
     /// The authorization of the admin token or a named token.
@@ -182,14 +168,15 @@ impl Identity {
         }
     }
 
-    /// The `Authorization` header for forwarding the request to another node.
-    pub fn forwarded(&self, access: &Access, parts: &Parts) -> Option<HeaderValue> {
+    /// What convinces another node of it.
+    pub fn proof<'a>(&'a self, parts: &'a Parts) -> Proof<'a> {
         match self.0.as_deref() {
-            None => parts.headers.get(AUTHORIZATION).cloned(),
+            None => Proof::Header(parts.headers.get(AUTHORIZATION)),
             Some((Role::Token(token), _)) if token.port == Api::Client => {
-                parts.headers.get(AUTHORIZATION).cloned()
+                Proof::Header(parts.headers.get(AUTHORIZATION))
             }
-            Some((_, credentials)) => credentials.wrap(&access.context.tokens),
+            Some((Role::Action(_), _)) => Proof::Action,
+            Some((_, credentials)) => Proof::Admitted(credentials),
         }
     }
 
@@ -199,21 +186,24 @@ impl Identity {
             .quota()
             .map(|caller| access.quotas().watch(caller))
             .transpose()?;
-        let (access, identity) = (access.clone(), self.clone());
-        let header = parts
-            .headers
-            .get(AUTHORIZATION)
-            .filter(|_| self.0.is_none())
-            .cloned();
+        // A copy, because the header itself would keep the connection's read buffer alive.
+        let header = match self.0.as_deref() {
+            None => parts.headers.get(AUTHORIZATION),
+            Some((Role::Token(_) | Role::AsUser(..), given)) => Some(&given.header),
+            Some(_) => None,
+        };
+        let header = header.map(|header| header.as_bytes().to_vec());
+        let (access, role) = (access.clone(), self.0.as_ref().map(|known| known.0.clone()));
         Ok(Arc::new(move || {
             let _held = &permit;
-            match identity.0.as_deref() {
-                None => access.check_token(Api::Client, header.as_ref().map(HeaderValue::as_bytes)),
-                Some((Role::Token(token) | Role::AsUser(token, _), given)) => {
-                    token.check_current(&access.context.tokens, given.header.as_bytes())
-                }
-                Some((Role::Anonymous | Role::Action(_), _)) => Ok(()),
-                Some((Role::User(issuer, user), _)) => {
+            match &role {
+                None => access.check_token(Api::Client, header.as_deref()),
+                Some(Role::Token(token) | Role::AsUser(token, _)) => token.check_current(
+                    &access.context.tokens,
+                    header.as_deref().unwrap_or_default(),
+                ),
+                Some(Role::Anonymous | Role::Action(_)) => Ok(()),
+                Some(Role::User(issuer, user)) => {
                     issuer.check_current(&access.context.env, user)?;
                     access.revocations.check_token(user)
                 }
@@ -241,7 +231,8 @@ pub(crate) fn rewrite_admin_call(request: &mut Request) -> bool {
 
 impl Access {
     pub(crate) async fn identify(&self, parts: &Parts) -> Result<Identity> {
-        let header = only(&parts.headers, &AUTHORIZATION)?.map(HeaderValue::as_bytes);
+        let given = only(&parts.headers, &AUTHORIZATION)?;
+        let header = given.map(HeaderValue::as_bytes);
         let api = parts.extensions.get().copied().unwrap_or(Api::Client);
         let service = match self.context.tokens.are_off() {
             true => header.is_none_or(|header| {
@@ -257,13 +248,18 @@ impl Access {
         };
         match service && api == Api::Client {
             true => Ok(Identity(None)),
-            false => Box::pin(self.admit(api, header.unwrap_or_default(), parts)).await,
+            false => Box::pin(self.admit(api, given, parts)).await,
         }
     }
 
-    async fn admit(&self, api: Api, header: &[u8], parts: &Parts) -> Result<Identity> {
-        let header = String::from_utf8_lossy(header).trim().to_owned();
-        let unwrapped = Credentials::unwrap(&header, &self.context.tokens);
+    async fn admit(
+        &self,
+        api: Api,
+        header: Option<&HeaderValue>,
+        parts: &Parts,
+    ) -> Result<Identity> {
+        let header = header.cloned().unwrap_or(HeaderValue::from_static(""));
+        let unwrapped = Credentials::unwrap(header.as_bytes(), &self.context.tokens);
         let counted = unwrapped.is_some();
         let credentials = unwrapped.unwrap_or_else(|| Credentials {
             api,
@@ -273,7 +269,7 @@ impl Access {
             },
             header,
         });
-        let role = match action_caller(&credentials).filter(|_| counted) {
+        let role = match credentials.action_caller().filter(|_| counted) {
             Some(caller) => Role::Action(caller),
             None => self.role(&credentials, parts).await?,
         };
@@ -294,7 +290,7 @@ impl Access {
         }: &Credentials,
         parts: &Parts,
     ) -> Result<Role> {
-        let header = header.as_bytes();
+        let header = header.as_bytes().trim_ascii();
         if *api == Api::Admin {
             let token = Authorized::of(&parts.extensions)
                 .ok_or_else(|| unauthenticated("this route accepts no admin token"))?;
@@ -334,19 +330,9 @@ impl Access {
         Err(Box::new(unauthenticated("unrecognized credentials")))
     }
 
-    /// Makes a request one of the application's own.
-    pub(crate) fn sign_as_action(&self, headers: &mut HeaderMap, caller: Option<&Caller>) {
-        let claims = caller.map(|caller| STANDARD.encode(caller.claims().unwrap_or_default()));
-        let credentials = Credentials {
-            api: Api::Client,
-            source: claims.map_or(ACTION.into(), |claims| format!("{ACTION_AS}{claims}")),
-            header: ACTION.into(),
-        };
-        headers.extend(
-            credentials
-                .wrap(&self.context.tokens)
-                .map(|value| (AUTHORIZATION, value)),
-        );
+    /// The declarations that apply to a partition, as far as this node knows.
+    pub(crate) fn rules(&self, partition: &Partition) -> Result<Option<Arc<Rules>>> {
+        self.context.node()?.dispatcher.rules(partition)
     }
 
     /// Counts a request against the rate limit of its address.
@@ -376,27 +362,12 @@ impl Access {
             Err(problem) if problem.status < 500 => return Ok(None),
             user => user?,
         };
+        let dispatcher = &self.context.node()?.dispatcher;
         let grants = |partition: &Partition| {
             user.partitions.iter().any(|name| name == partition.name())
-                && self.check_reuse(partition, user.issued_ms).is_ok()
+                && dispatcher.check_reuse(partition, user.issued_ms).is_ok()
         };
         Ok(partition.is_none_or(grants).then_some(user))
-    }
-
-    /// Returns when the partition's predecessor was deleted. Fails if a token was issued before that.
-    pub(crate) fn check_reuse(
-        &self,
-        partition: &Partition,
-        issued_ms: Option<u64>,
-    ) -> Result<Option<u64>> {
-        let group = &self.context.node()?.group;
-        let deleted_ms = group.stored(predecessor_ms(&*group.consensus.view(), partition))?;
-        match issued_ms.is_some() && issued_ms <= deleted_ms {
-            true => Err(outdated(&format!(
-                "was issued for a partition '{partition}' that has been deleted"
-            ))),
-            false => Ok(deleted_ms),
-        }
     }
 
     pub(crate) fn claims_grant(&self, claims: &str, partition: &Partition) -> bool {
@@ -439,21 +410,6 @@ impl Access {
     }
 }
 
-/// The caller that the credentials of an action name; `None` for any other credentials.
-fn action_caller(Credentials { header, source, .. }: &Credentials) -> Option<Caller> {
-    if header != ACTION {
-        return None;
-    }
-    if source == ACTION {
-        return Some(Caller::Action);
-    }
-    let claims = STANDARD.decode(source.strip_prefix(ACTION_AS)?).ok()?;
-    Some(match str::from_utf8(&claims).ok()? {
-        "" => Caller::Anonymous,
-        claims => Caller::User(claims.into()),
-    })
-}
-
 fn as_user(token: Arc<Authorized>, encoded: &str) -> Result<Role> {
     let parse = || {
         let text =
@@ -469,7 +425,7 @@ fn as_user(token: Arc<Authorized>, encoded: &str) -> Result<Role> {
 }
 
 fn is_jwt(token: &[u8]) -> bool {
-    token.split(|byte| *byte == b'.').count() == 3
+    memchr::memchr_iter(b'.', token).count() == 2
 }
 
 /// Whether a header was meant to carry a user token, even one that is cut short, quoted or lacks

@@ -15,6 +15,7 @@ use flower_api::{
 };
 use flower_group::users::{
     grants::{Grant, Role},
+    hop::Credentials,
     tokens::{Api, Tokens, named},
 };
 use flower_runtime::env::Fut;
@@ -23,7 +24,6 @@ use parking_lot::Mutex;
 
 use super::{
     audit::{Details, Entry},
-    hop::Credentials,
     policy::{self, RouteMatch},
 };
 use crate::http::{
@@ -181,7 +181,7 @@ impl Access {
         let port = parts.extensions.get().copied().unwrap_or(api);
         let wrapped = header
             .filter(|_| port == Api::Client)
-            .and_then(|header| Credentials::unwrap(header.to_str().ok()?.trim(), tokens));
+            .and_then(|header| Credentials::unwrap(header.as_bytes(), tokens));
         let (port, header) = match &wrapped {
             Some(original) => (original.api, Some(original.header.as_bytes())),
             None => (port, header.map(http::HeaderValue::as_bytes)),

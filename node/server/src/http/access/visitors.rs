@@ -8,14 +8,14 @@ use std::net::IpAddr;
 
 use flower_api::{access::forbidden, wire::Problem};
 use flower_group::users::{
-    dev,
+    dev, hop,
     tokens::{Api, bearer},
 };
 use http::{HeaderMap, HeaderValue, header};
 
 use super::{
     callers::{ANONYMOUS, resembles_jwt},
-    client_address, hop,
+    client_address,
 };
 use crate::http::wire::query;
 

@@ -9,7 +9,7 @@ use flower_cluster::files::{Depth, Files};
 use flower_group::group::clock;
 
 use super::call::AdminCall;
-use crate::http::{admin::Table, client};
+use crate::http::admin::Table;
 
 /// A question from the follower of another group of a standby.
 struct InspectFollower;
@@ -82,7 +82,7 @@ pub(super) fn routes(table: &mut Table) {
     let maintain = |depth| {
         move |call: AdminCall, body| async move {
             let files = call.node()?.files.clone().ok_or_else(Files::disabled)?;
-            files.maintain(client::files::gateway(&call.port.client), body, depth)
+            files.maintain(body, depth)
         }
     };
     table.add(requests::MaintainFiles, maintain(Depth::Sizes));

@@ -6,23 +6,26 @@ use std::{any::TypeId, sync::Arc, time::Duration};
 use axum::{body::Body, extract::State, response::Response};
 use bytes::Bytes;
 use flower_api::{
-    access::unauthenticated,
+    access::{Caller, unauthenticated},
     backup::path::FOLLOW,
+    errors,
     export::PAGE_BYTES,
     limits::{MIB, RECORD_BYTES},
     partitions::path::SCOPE,
     request::{Allowed, Payload, Request, Route, Scope},
     wire::Problem,
 };
+use flower_cluster::calls::{Call, Exchange, Proof};
 use flower_engine::partition::Partition;
-use flower_group::{group::Tenant, partition, users::tokens::Api, write::route::Origin};
+use flower_group::{group::Tenant, partition, users::tokens::Api};
+use flower_runtime::net::peers::{Origin, Outgoing};
 use flower_runtime::{
     config::ServeSettings,
     env::{Fut, Mono},
     memory::Owner,
 };
 use futures::{FutureExt, TryFutureExt};
-use http::{StatusCode, header::AUTHORIZATION, request::Parts};
+use http::{Method, StatusCode, header::AUTHORIZATION, request::Parts};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -33,7 +36,7 @@ use crate::{
         admin::AdminPort,
         admin::Table,
         client::calls,
-        forward::proxy::{Proxy, is_local},
+        forward,
         wire::{
             body::{self, BODY, Bound},
             names,
@@ -82,7 +85,7 @@ impl AdminCall {
     /// The parts of the request that are forwarded to another node.
     pub fn origin(&self) -> Origin {
         Origin {
-            request_id: String::from(&*self.id),
+            request_id: self.id.clone(),
             authorization: self.parts.headers.get(AUTHORIZATION).cloned(),
             forwarded: self.parts.headers.contains_key(names::FORWARDED_BY),
             deadline: self.deadline,
@@ -102,19 +105,50 @@ impl AdminCall {
     async fn proxy(&self) -> Result<Option<Response>> {
         let node = &*self.node()?;
         let partition = &self.scope()?.unwrap_or_default();
-        if is_local(&self.port.health, node, partition, &self.parts.headers)? {
+        let headers = &self.parts.headers;
+        let call = Call {
+            caller: Caller::Admin,
+            proof: Proof::Header(headers.get(AUTHORIZATION)),
+            is_proxied: forward::admit_proxied(&self.port.health, node, headers)?,
+            is_forwarded: headers.contains_key(names::FORWARDED_BY),
+            ..Call::of_action(partition, self.id.clone(), self.deadline)
+        };
+        if node.dispatcher.is_local(&call)? {
             return Ok(None);
         }
-        let proxy = Proxy {
-            node,
-            partition,
-            api: Api::Admin,
-            parts: &self.parts,
-            body: &self.body,
-            id: &self.id,
-            deadline: self.deadline,
+        let exchange = match self.parts.method.is_safe() {
+            _ if self.parts.uri.path().ends_with("/export") => Exchange::Stream,
+            true => Exchange::Read,
+            false => Exchange::Change,
         };
-        proxy.run().await
+        let mut passed = forward::passed(Api::Admin, &self.parts, self.body.clone(), exchange);
+        let routed = node.dispatcher.pass_on(&call, &mut passed, None).await;
+        Ok(
+            forward::encode_passed(routed, &self.id)?.map(|response| match exchange {
+                Exchange::Stream => forward::until_closing(&node.watches, response),
+                _ => response,
+            }),
+        )
+    }
+
+    /// Sends a request to another node's admin port, with the caller's own credentials.
+    pub async fn ask(
+        &self,
+        address: &str,
+        (method, path): (Method, &str),
+        body: Bytes,
+        deadline: Mono,
+    ) -> Result<serde_json::Value> {
+        let (node, request) = (self.node()?, Outgoing::new(method, path, body));
+        let origin = Origin {
+            deadline,
+            ..self.origin()
+        };
+        let response = node.group.peers.ask(address, request, &origin).await;
+        response.unwrap_or_else(|_| {
+            let detail = format!("{address} does not respond; check that the node is running");
+            Err(Box::new(errors::TIMEOUT.problem(detail).retryable()))
+        })
     }
 
     /// The leader's response, unless this node leads.

@@ -23,7 +23,7 @@ use super::{
     call::{AdminCall, Result},
     probes,
 };
-use crate::http::{admin::Table, forward::relay::Relay, wire::problem::malformed};
+use crate::http::{admin::Table, wire::problem::malformed};
 
 macro_rules! embed {
     ($($name:literal),* $(,)?) => {
@@ -139,20 +139,17 @@ async fn reports(call: AdminCall, (): ()) -> Result<Reports> {
     let local = probes::report(&call.port).await?;
     let grant = &call.token.grant;
     let token = json!({ "name": grant.name, "role": grant.role.name() });
-    let relay = Relay {
-        node: &node,
-        authorization: call.origin().authorization,
-        deadline: node.group.now() + REPORT_TIMEOUT,
-    };
+    let deadline = node.group.now() + REPORT_TIMEOUT;
     let known = known_nodes(&local, call.port.context.settings.admin_above_peer);
     let nodes = known.into_iter().map(|(group, member, address)| {
-        let (relay, local) = (&relay, &local);
+        let (call, local) = (&call, &local);
         async move {
             let report = match member.is_some() && member == local.identity.member {
                 true => Ok(serde_json::to_value(local).unwrap_or_default()),
                 false => {
                     let path = admin::path::REPORT;
-                    relay.send(Method::GET, &address, path, Bytes::new()).await
+                    call.ask(&address, (Method::GET, path), Bytes::new(), deadline)
+                        .await
                 }
             };
             Node {
@@ -200,17 +197,17 @@ async fn group_backup(call: AdminCall, _: TakeBackup) -> Result<Job> {
     let registered = registered.ok_or_else(|| {
         malformed("no such group is registered; GET /v1/admin/groups lists the groups")
     })?;
-    let relay = Relay {
-        node: &node,
-        authorization: call.origin().authorization,
-        deadline: call.deadline,
-    };
     // The request is idempotent, and any node forwards it to its leader.
     let mut result = Err(unavailable(registered.group, "it has no nodes"));
     for node in &registered.nodes {
         let path = backup::path::BACKUP;
-        result = relay
-            .send(Method::POST, &node.admin, path, call.body.clone())
+        result = call
+            .ask(
+                &node.admin,
+                (Method::POST, path),
+                call.body.clone(),
+                call.deadline,
+            )
             .await;
         if !result.as_ref().is_err_and(|problem| problem.retryable) {
             break;

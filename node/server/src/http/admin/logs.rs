@@ -14,7 +14,7 @@ use http::Method;
 
 use super::call::{AdminCall, Result};
 use crate::{
-    http::{admin::Table, forward::relay::Relay, wire::problem::malformed},
+    http::{admin::Table, wire::problem::malformed},
     service::Service,
 };
 
@@ -36,11 +36,7 @@ async fn calls(call: AdminCall, (): ()) -> Result<Page> {
     if filter.local {
         return Ok(page);
     }
-    let relay = Relay {
-        node: &node,
-        authorization: call.origin().authorization,
-        deadline: node.group.now() + NODE_TIMEOUT,
-    };
+    let deadline = node.group.now() + NODE_TIMEOUT;
     let path = Filter {
         local: true,
         ..filter.clone()
@@ -49,7 +45,7 @@ async fn calls(call: AdminCall, (): ()) -> Result<Page> {
     let others = other_nodes(&node)?;
     let asked = others
         .iter()
-        .map(|address| relay.send(Method::GET, address, &path, Bytes::new()));
+        .map(|address| call.ask(address, (Method::GET, &path), Bytes::new(), deadline));
     let responses = join_all(Vec::from_iter(asked)).await;
     for (address, response) in others.iter().zip(responses) {
         match response.map(serde_json::from_value::<Page>) {

@@ -6,7 +6,7 @@ use flower_api::{
     request::{Allowed, Logged, Payload, Route, post},
     requests,
 };
-use flower_cluster::{Loss, RestoreAction, dispatch::changes, protocol};
+use flower_cluster::{Loss, RestoreAction, handlers::changes, protocol};
 use flower_engine::partition::Partition;
 use futures::FutureExt;
 

@@ -15,7 +15,7 @@ use flower_api::{
     requests::{CancelRestore, RestorePartition},
     wire::{Outcome, Problem},
 };
-use flower_cluster::dispatch::changes;
+use flower_cluster::handlers::changes;
 use flower_runtime::env::Fut;
 use http::Uri;
 use serde_json::{Value, json};

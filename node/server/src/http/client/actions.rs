@@ -1,4 +1,4 @@
-//! The HTTP route for actions, and the gateway through which they call queries and mutations.
+//! The HTTP route for actions.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,28 +8,29 @@ use axum::{
     response::Response,
 };
 use flower_actions::{
-    Actions, Gateway, Invocation,
+    Actions, Invocation, Users,
     endpoint::{Reply, Transport},
 };
 use flower_api::{access::Caller, actions::Action, errors, wire::Problem};
+use flower_cluster::calls::{Call, Exchange, parse_arguments, rules::UserRequest};
 use flower_engine::partition::Partition;
 use flower_group::users::User;
-use flower_runtime::{env::Fut, net::permit::MemoryPermit};
+use flower_runtime::env::Fut;
 use futures::{FutureExt, StreamExt};
 use http::StatusCode;
 
 use super::{
     args,
-    calls::{Call, HandlerResult, json, serve},
-    mutation, query,
+    calls::{HandlerResult, Incoming, json, serve},
 };
 use crate::{
     http::{
+        access::Access,
         client::ClientPort,
         connection::unread::Streamed,
         wire::{
-            body::{self, Bound},
-            envelope::{self, BY_NAME, ENVELOPE_BYTES, STREAMS, UPLOAD_BYTES, Upload},
+            body::Bound,
+            envelope::{self, BY_NAME, STREAMS, UPLOAD_BYTES},
             names,
             path::kind_of_call,
             problem::{malformed, not_ready, set_unique},
@@ -45,56 +46,118 @@ pub(crate) async fn action(State(port): State<Arc<ClientPort>>, request: Request
     serve(port, None, request, run_action).await
 }
 
-async fn run_action(call: Call, body: Body) -> HandlerResult {
-    let (name, endpoint) = (call.function()?, call.is_endpoint());
-    let envelope_bytes = call.endpoint_header(&ENVELOPE_BYTES);
-    let ((input, permit), upload) = match envelope_bytes {
-        Some(bytes) => {
-            let (input, upload) = call.read_envelope(body, bytes).await?;
-            ((input, Default::default()), Some(upload))
+/// A request to an endpoint.
+pub(super) struct EndpointRequest {
+    /// JSON.
+    pub envelope: String,
+    /// Its body, if the endpoint takes that as a stream.
+    pub upload: Option<Body>,
+    pub upload_bytes: Option<u64>,
+    /// Whether it has not come to a mounted path.
+    pub is_by_name: bool,
+    /// Whether its response may be streamed.
+    pub streams: bool,
+}
+
+type Started = Result<Fut<'static, Result<Reply, Box<Problem>>>, Box<Problem>>;
+
+impl ClientPort {
+    /// Starts an endpoint in this group.
+    pub(super) fn start_endpoint(
+        &self,
+        node: &Service,
+        (call, name): (&Call<'_>, &str),
+        request: EndpointRequest,
+    ) -> Started {
+        // Anyone can ask for any name, so an unknown one must not use up the tenant's calls. An
+        // endpoint with a path of its own is unknown elsewhere.
+        let rules = node.dispatcher.rules(call.partition)?;
+        let serves = |endpoint: &Action| !(request.is_by_name && endpoint.path.is_some());
+        if rules.is_some_and(|rules| !rules.endpoints.get(name).is_some_and(serves)) {
+            let detail = format!("the application has no endpoint '{name}'");
+            return Err(errors::UNKNOWN_FUNCTION.problem(detail).into());
         }
-        None => {
-            let upload = call.parts.extensions.get().and_then(Upload::take);
-            (args::read(&call, body).await?, upload)
-        }
-    };
-    let node = call.node()?;
-    let caller = if endpoint {
-        call.check_endpoint(&name)?;
-        Caller::Anonymous
-    } else {
-        call.identity.caller()
-    };
-    node.group.gate().call(call.partition.name(), &caller)?;
-    let actions = call.port.actions();
-    let actions = actions.ok_or_else(|| not_ready("this node is stopping; use another node"))?;
-    // Actions have their own memory budget, and must not hold up other calls while they wait.
-    drop(permit);
-    let invocation = Invocation {
+        let stall_timeout = Duration::from_millis(self.context.settings.watches.stall_ms);
+        let transport = Transport {
+            upload: (request.upload).map(|body| envelope::source(body, request.upload_bytes)),
+            stall_timeout: request.streams.then_some(stall_timeout),
+        };
+        let invocation = Invocation {
+            endpoint: true,
+            caller: Caller::Anonymous,
+            ..invocation(call, name, request.envelope)
+        };
+        self.start_action(node, invocation, transport)
+    }
+
+    fn start_action(
+        &self,
+        node: &Service,
+        invocation: Invocation,
+        transport: Transport,
+    ) -> Started {
+        (node.group.gate()).call(invocation.partition.name(), &invocation.caller)?;
+        let actions = self.actions();
+        let actions =
+            actions.ok_or_else(|| not_ready("this node is stopping; use another node"))?;
+        actions.call(invocation, transport)
+    }
+}
+
+fn invocation(call: &Call<'_>, name: &str, input: String) -> Invocation {
+    Invocation {
         partition: call.partition.clone(),
-        name,
-        endpoint,
-        caller,
-        is_confined: call
-            .identity
-            .authorized()
-            .is_some_and(|token| token.grant.is_confined()),
-        user: call.identity.user().cloned(),
-        subject: call.identity.subject().to_owned(),
+        name: name.to_owned(),
+        endpoint: false,
+        caller: call.caller.clone(),
+        is_confined: false,
+        user: None,
+        subject: call.subject.to_owned(),
         input,
         job: None,
-        scope: call.log_scope(),
+        scope: call.log_scope("a", name),
+    }
+}
+
+async fn run_action(request: Incoming, mut body: Body) -> HandlerResult {
+    let (name, node, call) = (request.function()?, &request.node, request.call());
+    let denial = node
+        .dispatcher
+        .early_denial(&call, &UserRequest::Function(&name))?;
+    if let Some(response) = request.pass_on(&mut body, Exchange::Action, denial).await? {
+        return Ok(response);
+    }
+    let envelope_bytes = request
+        .number(&names::ENVELOPE_BYTES)
+        .filter(|_| request.is_endpoint());
+    // Actions have their own memory budget, so the permit of the arguments is dropped.
+    let (input, upload) = match envelope_bytes {
+        Some(bytes) => (request.read_envelope(&mut body, bytes).await?, Some(body)),
+        None => (args::read(&request, body).await?.0, None),
     };
-    let stall_timeout = Duration::from_millis(call.port.context.settings.watches.stall_ms);
-    let transport = Transport {
-        upload: upload.map(|body| envelope::source(body, call.endpoint_header(&UPLOAD_BYTES))),
-        stall_timeout: call
-            .parts
-            .headers
-            .contains_key(STREAMS)
-            .then_some(stall_timeout),
+    request.check_token()?;
+    let reply = if request.is_endpoint() {
+        let endpoint = EndpointRequest {
+            envelope: input,
+            upload,
+            upload_bytes: request.number(&UPLOAD_BYTES),
+            is_by_name: request.parts.headers.contains_key(BY_NAME),
+            streams: request.parts.headers.contains_key(STREAMS),
+        };
+        request
+            .port
+            .start_endpoint(node, (&call, &name), endpoint)?
+    } else {
+        let token = request.identity.authorized();
+        let invocation = Invocation {
+            is_confined: token.is_some_and(|token| token.grant.is_confined()),
+            user: request.identity.user().cloned(),
+            ..invocation(&call, &name, input)
+        };
+        request
+            .port
+            .start_action(node, invocation, Transport::default())?
     };
-    let reply = actions.call(invocation, transport)?;
     let body = match envelope_bytes {
         Some(_) => Body::from_stream(reply.map(envelope::write_reply).flatten_stream().boxed()),
         None => match reply.await? {
@@ -104,48 +167,21 @@ async fn run_action(call: Call, body: Body) -> HandlerResult {
     };
     let mut response = json(StatusCode::OK, body);
     response.extensions_mut().insert(Streamed);
-    set_unique(response.headers_mut(), names::REQUEST_ID, &*call.id);
+    set_unique(response.headers_mut(), names::REQUEST_ID, &*request.id);
     Ok(response)
 }
 
-impl Call {
-    /// Whether this is the request for an endpoint, which the node that received it has wrapped in
+impl Incoming {
+    /// Whether this is the request for an endpoint, which a node of another group has wrapped in
     /// JSON. Actions themselves never use this route.
     fn is_endpoint(&self) -> bool {
         self.identity.is_action() && kind_of_call(self.parts.uri.path()) == Some("a")
     }
 
-    /// Anyone can ask for any name, so an unknown one must not use up the tenant's calls. An endpoint
-    /// with a path of its own is unknown elsewhere.
-    fn check_endpoint(&self, name: &str) -> Result<(), Box<Problem>> {
-        let rules = self.port.access.rules(&self.partition)?;
-        let is_by_name = self.parts.headers.contains_key(BY_NAME);
-        let serves = |endpoint: &Action| !(is_by_name && endpoint.path.is_some());
-        if rules.is_none_or(|rules| rules.endpoints.get(name).is_some_and(serves)) {
-            return Ok(());
-        }
-        let detail = format!("the application has no endpoint '{name}'");
-        Err(errors::UNKNOWN_FUNCTION.problem(detail).into())
-    }
-
-    /// The number in a header of such a request.
-    fn endpoint_header(&self, name: &http::HeaderName) -> Option<u64> {
-        let value = self
-            .parts
-            .headers
-            .get(name)
-            .filter(|_| self.is_endpoint())?;
-        value.to_str().ok()?.parse().ok()
-    }
-
-    /// Splits such a request into its envelope and its streamed body.
-    async fn read_envelope(
-        &self,
-        mut body: Body,
-        bytes: u64,
-    ) -> Result<(String, Body), Box<Problem>> {
+    /// Reads the envelope of such a request, and leaves its streamed body.
+    async fn read_envelope(&self, body: &mut Body, bytes: u64) -> Result<String, Box<Problem>> {
         let bytes = bytes.min(HEAD_BYTES) as usize;
-        let read = envelope::read_request(&mut body, bytes);
+        let read = envelope::read_request(body, bytes);
         let envelope = self
             .port
             .context
@@ -154,15 +190,14 @@ impl Call {
             .await
             .flatten();
         let envelope = envelope.ok_or_else(|| malformed("the request is incomplete"))?;
-        Ok((body::arguments(&envelope)?, body))
+        parse_arguments(&envelope).map(str::to_owned)
     }
 
     /// The size limit of such a request.
     pub(crate) fn envelope_bound(&self) -> Option<Bound> {
-        let node = self.is_endpoint().then(|| self.port.context.running())??;
-        Some(Bound {
+        self.is_endpoint().then(|| Bound {
             what: "the request",
-            bytes: 2 * node.group.settings.actions.body_bytes as u64 + HEAD_BYTES,
+            bytes: 2 * self.node.group.settings.actions.body_bytes as u64 + HEAD_BYTES,
             setting: "FLOWER_LIMIT_ACTION_BODY",
         })
     }
@@ -172,11 +207,12 @@ pub(super) fn start(client: &Arc<ClientPort>, node: &Service) {
     let node = flower_actions::Node {
         group: node.group.clone(),
         cluster: node.cluster.clone(),
+        dispatcher: node.dispatcher.clone(),
         capacity: node.capacity.clone(),
         files: node.files.clone(),
     };
-    let gateway = Box::new(ActionGateway(client.clone()));
-    let actions = Actions::start(node, gateway, &client.context.metrics);
+    let users = Box::new(Verifier(client.access.clone()));
+    let actions = Actions::start(node, users, &client.context.metrics);
     client.actions.get_or_init(|| Arc::downgrade(&actions));
     let tasks = client.context.env.tasks.clone();
     client.context.env.tasks.spawn_brief("actions", async move {
@@ -185,27 +221,11 @@ pub(super) fn start(client: &Arc<ClientPort>, node: &Service) {
     });
 }
 
-/// Serves the calls that the application itself makes.
-pub(super) struct ActionGateway(pub Arc<ClientPort>);
+struct Verifier(Arc<Access>);
 
-impl Gateway for ActionGateway {
-    fn call(&self, mut request: Request) -> Fut<'static, Response> {
-        let caller = request.extensions_mut().remove::<Caller>();
-        self.0
-            .access
-            .sign_as_action(request.headers_mut(), caller.as_ref());
-        // The action has reserved the memory of its calls, and must not wait for itself.
-        request.extensions_mut().insert(MemoryPermit::default());
-        let port = State(self.0.clone());
-        match kind_of_call(request.uri().path()) {
-            Some("q") => Box::pin(query::query(port, request)),
-            Some("m") => Box::pin(mutation::mutation(port, request)),
-            _ => Box::pin(mutation::receipt(port, request)),
-        }
-    }
-
+impl Users for Verifier {
     fn grants(&self, claims: &str, partition: &Partition) -> bool {
-        self.0.access.claims_grant(claims, partition)
+        self.0.claims_grant(claims, partition)
     }
 
     fn user(
@@ -213,7 +233,7 @@ impl Gateway for ActionGateway {
         header: String,
         partition: Option<Partition>,
     ) -> Fut<'static, Result<Option<Arc<User>>, Box<Problem>>> {
-        let access = self.0.access.clone();
+        let access = self.0.clone();
         Box::pin(async move { access.user_of(header.as_bytes(), partition.as_ref()).await })
     }
 }

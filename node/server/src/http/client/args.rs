@@ -2,13 +2,13 @@
 
 use axum::body::Body;
 use flower_api::wire::Problem;
+use flower_cluster::calls::parse_arguments;
 use flower_runtime::net::permit::MemoryPermit;
 use http_body::Body as _;
 use serde_json::Value;
 
-use super::calls::Call;
+use super::calls::Incoming;
 use crate::http::wire::{
-    body,
     problem::{malformed, too_large},
     query,
 };
@@ -17,25 +17,28 @@ const NO_ARGUMENTS: &str = "{}";
 
 /// Returns the arguments as JSON text, with the memory permit of the body. Every method accepts
 /// both sources; a request that uses both must not contradict itself.
-pub(crate) async fn read(call: &Call, body: Body) -> Result<(String, MemoryPermit), Box<Problem>> {
+pub(crate) async fn read(
+    request: &Incoming,
+    body: Body,
+) -> Result<(String, MemoryPermit), Box<Problem>> {
     let (bytes, permit) = match body.is_end_stream() {
         true => Default::default(),
-        false => call.body(body).await?,
+        false => request.body(body).await?,
     };
-    let args = choose(call, body::arguments(&bytes)?)?;
-    if let Some(token) = call.identity.authorized()
-        && !call.port.context.tokens.are_off()
+    let args = choose(request, parse_arguments(&bytes)?.to_owned())?;
+    if let Some(token) = request.identity.authorized()
+        && !request.port.context.tokens.are_off()
     {
-        token.details.lock().add_call(&call.function()?, &args);
+        token.details.lock().add_call(&request.function()?, &args);
     }
     Ok((args, permit))
 }
 
-fn choose(call: &Call, in_body: String) -> Result<String, Box<Problem>> {
-    let Some(in_url) = parameter(call)? else {
+fn choose(request: &Incoming, in_body: String) -> Result<String, Box<Problem>> {
+    let Some(in_url) = parameter(request)? else {
         return Ok(in_body);
     };
-    let in_url = body::arguments(in_url.as_bytes())?;
+    let in_url = parse_arguments(in_url.as_bytes())?.to_owned();
     if in_body.trim() == NO_ARGUMENTS {
         return Ok(in_url);
     }
@@ -56,15 +59,15 @@ fn same_json(in_url: &str, in_body: &str) -> bool {
 
 /// Returns the decoded `args` parameter. A POST may carry unrelated parameters, such as a
 /// proxy's; in a GET they are probably misplaced arguments.
-pub(crate) fn parameter(call: &Call) -> Result<Option<String>, Box<Problem>> {
+pub(crate) fn parameter(request: &Incoming) -> Result<Option<String>, Box<Problem>> {
     let mut args = None;
-    for (name, value) in query::pairs(&call.parts.uri)? {
+    for (name, value) in query::pairs(&request.parts.uri)? {
         match name.as_str() {
             "args" if args.is_some() => {
                 return Err(malformed("the 'args' parameter is repeated; send it once"));
             }
             "args" => args = Some(value),
-            _ if !call.parts.method.is_safe() => {}
+            _ if !request.parts.method.is_safe() => {}
             _ => {
                 return Err(malformed(format!(
                     "unknown query parameter '{name:.64}'; expected 'args'"
@@ -72,7 +75,7 @@ pub(crate) fn parameter(call: &Call) -> Result<Option<String>, Box<Problem>> {
             }
         }
     }
-    let bound = call.args_bound();
+    let bound = request.args_bound();
     if args
         .as_ref()
         .is_some_and(|args| args.len() as u64 > bound.bytes)

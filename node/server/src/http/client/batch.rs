@@ -15,6 +15,7 @@ use flower_api::{
     partitions::GROUP_HEADER,
     wire::{Problem, header},
 };
+use flower_cluster::calls::function_name;
 use flower_engine::txn::receipt::IdempotencyKey;
 use flower_group::{users::tokens::Api, write::prepare::cancel::CANCELLED};
 use futures::FutureExt;
@@ -23,7 +24,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::{
-    calls::{HandlerResult, function_name, json},
+    calls::{HandlerResult, json},
     mutation,
 };
 use crate::http::{

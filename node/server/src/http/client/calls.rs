@@ -11,38 +11,30 @@ use axum::{
     middleware::Next,
     response::Response,
 };
-use flower_api::{
-    Revision,
-    access::Caller,
-    errors,
-    wire::{Outcome, Problem, header},
-};
-use flower_engine::{LogScope, TraceContext, partition::Partition};
+use flower_api::wire::{Problem, header};
+use flower_cluster::calls::{Call, Exchange, function_name, observe};
+use flower_engine::{TraceContext, partition::Partition};
 use flower_group::{
     metrics::{CallKind, CallOutcome},
     users::tokens::Api,
-    write::route::Origin,
+    write::retry::Patience,
 };
 use flower_runtime::{
     env::Mono,
     net::{dial, otlp, permit::MemoryPermit},
 };
-use futures::StreamExt;
 use http::{
     HeaderMap, HeaderName, HeaderValue, StatusCode, Version,
     header::{self as standard, CONNECTION},
     request::Parts,
 };
-use tracing::Span;
 
-use super::reuse::ReuseCheck;
 use crate::{
     http::{
         access::callers::Identity,
         client::ClientPort,
         connection::admission::Refusal,
-        context::Stage,
-        forward::proxy::{PROXIED_BY, Proxy, is_local},
+        forward,
         health::Readiness,
         wire::{
             body::{self, Bound},
@@ -53,9 +45,6 @@ use crate::{
     },
     service::Service,
 };
-
-/// The maximum length of a function name.
-const NAME_CHARS: usize = 128;
 
 pub(crate) type HandlerResult = Result<Response, Box<Problem>>;
 
@@ -96,99 +85,82 @@ pub(crate) async fn readiness(State(port): State<Arc<ClientPort>>) -> (StatusCod
     }
 }
 
-/// The context of one client call.
-pub(crate) struct Call {
+/// An authenticated request to a partition.
+pub(crate) struct Incoming {
     pub(crate) port: Arc<ClientPort>,
-    /// Shared, which keeps the futures that hold a call small.
+    pub(crate) node: Arc<Service>,
+    /// Shared, which keeps the futures that hold a request small.
     pub(crate) parts: Arc<Parts>,
     pub(crate) partition: Partition,
     pub(crate) id: Arc<str>,
     pub(crate) identity: Identity,
     pub(crate) deadline: Mono,
     pub(crate) trace: Option<TraceContext>,
+    pub(crate) is_proxied: bool,
+    pub(crate) is_forwarded: bool,
 }
 
-impl Call {
-    fn is_local(&self) -> Result<bool, Box<Problem>> {
-        match &**self.port.context.stage.load() {
-            Stage::Running(running) => is_local(
-                &self.port.health,
-                running,
-                &self.partition,
-                &self.parts.headers,
-            ),
-            _ => self.node().map(|_| false),
+impl Incoming {
+    /// The call that it stands for.
+    pub(crate) fn call(&self) -> Call<'_> {
+        let identity = &self.identity;
+        Call {
+            partition: &self.partition,
+            id: self.id.clone(),
+            caller: identity.caller(),
+            subject: identity.subject(),
+            proof: identity.proof(&self.parts),
+            issued_ms: match identity.is_action() {
+                true => self.number(&names::ISSUED_MS),
+                false => identity.issued_ms(),
+            },
+            is_proxied: self.is_proxied,
+            is_forwarded: self.is_forwarded,
+            deadline: self.deadline,
+            patience: Patience::None,
+            trace: self.trace,
+            trace_state: self.trace.and_then(|_| otlp::state(&self.parts.headers)),
+            guard: None,
         }
     }
 
-    /// The response of another group, or `None` if the call must run here with `body`.
-    async fn proxy(&mut self, body: &mut Body) -> Result<Option<Response>, Box<Problem>> {
-        if let Some(credentials) = self.signed_credentials() {
-            Arc::make_mut(&mut self.parts)
-                .headers
-                .insert(standard::AUTHORIZATION, credentials);
+    /// The response of another group, or `None` if the request must run here with `body`. `denial`
+    /// is the dispatcher's early one.
+    pub(crate) async fn pass_on(
+        &self,
+        body: &mut Body,
+        exchange: Exchange,
+        denial: Option<Box<Problem>>,
+    ) -> Result<Option<Response>, Box<Problem>> {
+        let (dispatcher, call) = (&self.node.dispatcher, self.call());
+        if denial.is_some() || !dispatcher.is_local(&call)? {
+            let mut passed =
+                forward::passed(Api::Client, &self.parts, self.peek(body).await?, exchange);
+            let routed = Box::pin(dispatcher.pass_on(&call, &mut passed, denial)).await;
+            if let Some(response) = forward::encode_passed(routed, &self.id)? {
+                return Ok(Some(response));
+            }
         }
-        if let Some(trace) = self.trace {
-            let headers = &mut Arc::make_mut(&mut self.parts).headers;
-            headers.insert(otlp::TRACEPARENT, otlp::traceparent(trace));
-        }
-        let node = self.node()?;
+        Ok(None)
+    }
+
+    /// Reads the body, and leaves it for the handler.
+    pub(crate) async fn peek(&self, body: &mut Body) -> Result<bytes::Bytes, Box<Problem>> {
         let (bytes, _permit) = self.body(std::mem::take(body)).await?;
         *body = Body::from(bytes.clone());
-        let proxy = Proxy {
-            node: &node,
-            partition: &self.partition,
-            api: Api::Client,
-            parts: &self.parts,
-            body: &bytes,
-            id: &self.id,
-            deadline: self.deadline,
-        };
-        if !self.parts.uri.path().split('/').skip(4).eq(["watch"]) {
-            return proxy.run().await;
-        }
-        node.watches.proxied_used()?;
-        let Some(response) = proxy.run().await? else {
-            return Ok(None);
-        };
-        if response.status() != StatusCode::OK {
-            return Ok(Some(response));
-        }
-        let ended = (node.watches).claim_proxied(&self.partition, &self.identity.caller())?;
-        Ok(Some(response.map(|body| {
-            Body::from_stream(body.into_data_stream().take_until(ended))
-        })))
+        Ok(bytes)
     }
 
-    /// Routes an anonymous call to a named partition, like [`Self::proxy`]. If the call is not
-    /// allowed, nothing in the response depends on whether the partition exists, or where.
-    async fn route_anonymous(&mut self, body: &mut Body) -> Result<Option<Response>, Box<Problem>> {
-        let denial = self.anonymous_denial(body).await?;
-        let routed = match self.is_local() {
-            Ok(false) => self.proxy(body).await,
-            local => local.map(|_| None),
-        };
-        let Some(denial) = denial else {
-            return routed;
-        };
-        // A partition in another group may run another version of the application.
-        match routed {
-            Ok(Some(response)) if response.status() != StatusCode::UNAUTHORIZED => {
-                Ok(Some(response))
-            }
-            Err(problem) if problem.outcome == Outcome::Unknown => Err(problem),
-            _ => Err(denial),
-        }
+    /// Fails if the caller's token was issued for an earlier partition of the same name. That may
+    /// have been replaced while the body arrived, so this follows reading it.
+    pub(crate) fn check_token(&self) -> Result<(), Box<Problem>> {
+        let dispatcher = &self.node.dispatcher;
+        (dispatcher.check_reuse(&self.partition, self.identity.issued_ms())).map(drop)
     }
 
-    /// The revision that a read must wait for, given the highest one that the client has seen.
-    /// `flower dev` has no replica to lag behind, so a revision that it lacks comes from an
-    /// earlier, discarded database and would never arrive.
-    pub(crate) fn session_floor(&self, node: &Service, seen: Revision) -> Revision {
-        if self.port.context.settings.dev && seen > node.group.consensus.view().revision() {
-            return Revision(0);
-        }
-        seen
+    /// The number in a header that only nodes send.
+    pub(crate) fn number(&self, name: &HeaderName) -> Option<u64> {
+        self.parts.headers.get(name)?.to_str().ok()?.parse().ok()
     }
 
     /// The last segment of the path, percent-decoded.
@@ -215,69 +187,25 @@ impl Call {
             .transpose()
     }
 
-    /// The node's components, if it is in a group.
-    pub(crate) fn node(&self) -> Result<Arc<Service>, Box<Problem>> {
-        let node = self.port.context.node()?;
-        node.group.takes_part()?;
-        Ok(node)
-    }
-
-    /// Gives the application's log lines this request's id and path.
-    pub(crate) fn log_scope(&self) -> LogScope {
-        let (id, parts) = (self.id.clone(), self.parts.clone());
-        let state = self.trace.and_then(|_| otlp::state(&parts.headers));
-        LogScope::of_traced_request(id.clone(), self.trace, state, move || span(&id, &parts.uri))
-    }
-
-    /// The `Authorization` header for another node.
-    pub(crate) fn signed_credentials(&self) -> Option<HeaderValue> {
-        self.identity.forwarded(&self.port.access, &self.parts)
-    }
-
-    pub(crate) fn origin(&self) -> Origin {
-        Origin {
-            authorization: self.signed_credentials(),
-            ..self.unsigned_origin()
-        }
-    }
-
-    pub(crate) fn unsigned_origin(&self) -> Origin {
-        Origin {
-            request_id: String::from(&*self.id),
-            authorization: None,
-            forwarded: self.parts.headers.contains_key(names::FORWARDED_BY),
-            deadline: self.deadline,
-        }
-    }
-
     pub(crate) async fn body(
         &self,
         body: Body,
     ) -> Result<(bytes::Bytes, MemoryPermit), Box<Problem>> {
         let context = &self.port.context;
         let bound = self.envelope_bound().unwrap_or_else(|| self.args_bound());
-        // A batch or an action has reserved the memory for its calls. Waiting for more could deadlock.
+        // A batch has reserved the memory for its calls. Waiting for more could deadlock.
         if let Some(permit) = self.parts.extensions.get::<MemoryPermit>() {
             let bytes = body::read(&context.env, body, bound, self.deadline).await?;
             return Ok((bytes, permit.clone()));
         }
-        let partition = Some(&self.partition);
-        let mut read = std::pin::pin!(body::read_reserved(
+        body::read_reserved(
             &context.env,
-            partition,
+            Some(&self.partition),
             body,
             bound,
-            self.deadline
-        ));
-        if let std::task::Poll::Ready(read) = futures::poll!(&mut read) {
-            return read;
-        }
-        let read = read.await?;
-        // The partition may have been replaced while the body arrived.
-        if let Some(check) = ReuseCheck::of(self) {
-            check.run(&self.port)?;
-        }
-        Ok(read)
+            self.deadline,
+        )
+        .await
     }
 
     pub(crate) fn args_bound(&self) -> Bound {
@@ -289,19 +217,7 @@ impl Call {
     }
 }
 
-/// Validates a function name.
-pub(crate) fn function_name(name: &str) -> Result<&str, Box<Problem>> {
-    let plain = |b: u8| b.is_ascii_alphanumeric() || b"_$.-".contains(&b);
-    if (1..=NAME_CHARS).contains(&name.len()) && name.bytes().all(plain) {
-        return Ok(name);
-    }
-    Err(Box::new(errors::UNKNOWN_FUNCTION.titled("No such function").problem(format!(
-            "a function name must consist of 1 to {NAME_CHARS} letters, digits, '_', '$', '.' or \
-             '-'"
-        ))))
-}
-
-/// Runs a handler with the steps that all calls share: authentication, routing, logs and metrics.
+/// Runs a handler with the steps that all calls share: authentication, logs and metrics.
 pub(crate) fn serve(
     port: Arc<ClientPort>,
     kind: Option<CallKind>,
@@ -316,7 +232,7 @@ async fn serve_parts(
     port: Arc<ClientPort>,
     kind: Option<CallKind>,
     parts: Arc<Parts>,
-    mut body: Body,
+    body: Body,
     run: impl AsyncFnOnceSend,
 ) -> Response {
     let id = port.context.request_id(&parts);
@@ -327,70 +243,45 @@ async fn serve_parts(
             return Err(refusal.into());
         }
         let identity = port.access.identify(&parts).await?;
-        let mut call = prepare(&port, identity, parts.clone(), &id)?;
-        traced = call.start_span();
-        let anonymous = !call.partition.is_root() && call.identity.caller() == Caller::Anonymous;
-        let proxied = match anonymous {
-            true => Box::pin(call.route_anonymous(&mut body)).await?,
-            false if call.is_local()? => None,
-            false => Box::pin(call.proxy(&mut body)).await?,
-        };
-        if let Some(response) = proxied {
-            return Ok(response);
-        }
-        let mut reuse = ReuseCheck::of(&call);
-        if let Some(check) = reuse.take_if(|_| !matches!(kind, Some(CallKind::Query))) {
-            check.run(&port)?;
-        }
-        let reply = run.run(call, body).await;
-        match reuse {
-            Some(check) => check.after_query(&port, reply),
-            None => reply,
-        }
+        let mut request = prepare(&port, identity, parts.clone(), &id)?;
+        traced = request.start_span();
+        run.run(request, body).await
     };
     let reply = reply.await;
-    if let Err(problem) = &reply
-        && problem.status >= 500
-    {
-        let _scope = span(&id, &parts.uri).entered();
-        warn!(
-            code = problem.code,
-            status = problem.status,
-            detail = problem.detail
+    let (metrics, has) = (&port.context.metrics, |name| {
+        parts.headers.contains_key(name)
+    });
+    if let Err(problem) = &reply {
+        observe::note_failure(
+            metrics,
+            problem,
+            &id,
+            parts.uri.path(),
+            has(names::FORWARDED_BY),
         );
     }
-    count_overload(&port, &parts, &reply);
     if let Some(span) = traced {
         port.finish_span(*span, &reply);
     }
-    let took = (port.context.env.clock.mono() - begun).as_secs_f64();
-    if let Some(kind) = kind {
-        let (metrics, outcome) = (&port.context.metrics, outcome(&reply));
-        let headers = &parts.headers;
-        if !headers.contains_key(names::FORWARDED_BY) && !headers.contains_key(PROXIED_BY) {
-            metrics.client_calls.record(kind, outcome, took);
-        }
+    if let Some(kind) = kind.filter(|_| !has(names::FORWARDED_BY) && !has(names::PROXIED_BY)) {
+        let took = (port.context.env.clock.mono() - begun).as_secs_f64();
+        metrics.client_calls.record(kind, outcome(&reply), took);
     }
     reply.unwrap_or_else(|problem| respond(*problem, &id))
 }
 
-/// The span that adds a request id to log lines. It has the highest level, so no filter drops it.
-fn span(id: &str, uri: &http::Uri) -> Span {
-    tracing::error_span!(target: log_target!(), "call", request_id = id, path = uri.path())
-}
-
 /// A handler whose future can cross threads.
 pub(crate) trait AsyncFnOnceSend: Send {
-    fn run(self, call: Call, body: Body) -> impl Future<Output = HandlerResult> + Send;
+    fn run(self, request: Incoming, body: Body) -> impl Future<Output = HandlerResult> + Send;
 }
 
 impl<F, R> AsyncFnOnceSend for F
 where
-    F: FnOnce(Call, Body) -> R + Send,
+    F: FnOnce(Incoming, Body) -> R + Send,
     R: Future<Output = HandlerResult> + Send,
 {
-    fn run(self, call: Call, body: Body) -> impl Future<Output = HandlerResult> + Send {
-        self(call, body)
+    fn run(self, request: Incoming, body: Body) -> impl Future<Output = HandlerResult> + Send {
+        self(request, body)
     }
 }
 
@@ -399,7 +290,7 @@ fn prepare(
     identity: Identity,
     parts: Arc<Parts>,
     id: &Arc<str>,
-) -> Result<Call, Box<Problem>> {
+) -> Result<Incoming, Box<Problem>> {
     let segments = parts
         .uri
         .path()
@@ -415,8 +306,13 @@ fn prepare(
     {
         deadline = deadline.min(port.context.env.clock.mono() + Duration::from_millis(left));
     }
-    Ok(Call {
+    let node = port.context.node()?;
+    node.group.takes_part()?;
+    Ok(Incoming {
+        is_proxied: forward::admit_proxied(&port.health, &node, &parts.headers)?,
+        is_forwarded: parts.headers.contains_key(names::FORWARDED_BY),
         port: port.clone(),
+        node,
         parts,
         partition,
         id: id.clone(),
@@ -424,16 +320,6 @@ fn prepare(
         deadline,
         trace: None,
     })
-}
-
-/// The outcome `refused` does not tell overload from a caller's mistake.
-fn count_overload(port: &Arc<ClientPort>, parts: &Parts, reply: &HandlerResult) {
-    if let Err(problem) = reply
-        && problem.code == flower_api::wire::code::OVERLOADED
-        && !parts.headers.contains_key(names::FORWARDED_BY)
-    {
-        port.context.metrics.overloaded.inc();
-    }
 }
 
 fn outcome(reply: &HandlerResult) -> CallOutcome {
@@ -470,7 +356,7 @@ pub(crate) fn json(status: StatusCode, body: impl Into<Body>) -> Response {
     response
 }
 
-/// Converts the leader's response, keeping only this API's headers.
+/// Converts another member's response, keeping only this API's headers.
 pub(crate) fn passed_on(reply: dial::BufferedResponse) -> Response {
     let mut response = Response::new(Body::from(reply.body));
     *response.status_mut() = reply.status;

@@ -1,29 +1,33 @@
 //! Serves endpoints. The node that receives a request wraps it in an [envelope](crate::http::wire::envelope) and
-//! routes it like an action, so all of its headers and its exact body reach any group.
+//! passes it on like an action, so all of its headers and its exact body reach any group.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::{
     body::{Body, HttpBody},
-    extract::{Request, State},
+    extract::Request,
     response::Response,
 };
 use flower_actions::{
-    endpoint::upload_too_large,
+    endpoint::{Reply, upload_too_large},
     wire::{self, WireBody, WireResponse},
 };
 use flower_api::{errors, wire::Problem};
-use flower_cluster::files::media;
+use flower_cluster::{
+    calls::{Call, Exchange, Passed, function_name, observe},
+    files::media,
+};
 use flower_engine::partition::Partition;
-use flower_runtime::net::otlp::{self, Span};
+use flower_group::users::tokens::Api;
+use flower_runtime::net::otlp::Span;
 use http::{HeaderValue, Method, StatusCode, Version, header, request::Parts};
 use reqwest::Url;
 use serde_json::json;
 
 use super::{
-    actions,
-    calls::{close_if_last, function_name},
+    actions::EndpointRequest,
+    calls::close_if_last,
     mounts::{self, Route},
 };
 use crate::http::{
@@ -31,7 +35,7 @@ use crate::http::{
     connection::{plaintext::Plaintext, unread::Streamed},
     wire::{
         body::{Bound, read_reserved},
-        envelope::{self, BY_NAME, STREAMS, UPLOAD_BYTES, Upload, lost},
+        envelope::{self, BY_NAME, STREAMS, UPLOAD_BYTES, lost},
         names,
         problem::{malformed, respond, set_text},
     },
@@ -103,7 +107,7 @@ async fn call(
     route: &Route,
     parts: &Parts,
     body: Body,
-    id: &str,
+    id: &Arc<str>,
     span: &mut Option<Span>,
 ) -> Result<Response> {
     // The same for a missing partition, so that nobody can list the tenants with any name.
@@ -119,37 +123,50 @@ async fn call(
         .map_err(|_| unknown())?;
     port.access.admit_anonymous(parts)?;
     *span = port.start_endpoint_span(parts, route, id);
-    let mut request = wrap(port, route, &partition, parts, body).await?;
-    let path = format!("/v1/p/{partition}/a/{}", route.name);
-    *request.uri_mut() = path.parse().map_err(|_| unknown())?;
-    let headers = request.headers_mut();
-    set_text(headers, names::REQUEST_ID, id);
-    port.access.sign_as_action(headers, None);
-    if !mounts::is_mountable(parts.uri.path()) {
-        headers.insert(BY_NAME, HeaderValue::from_static("true"));
-    }
-    // HTTP/1.0 ends a body by closing the connection, so a truncated one would look complete.
-    if parts.version > Version::HTTP_10 {
-        headers.insert(STREAMS, HeaderValue::from_static("true"));
-    }
-    if let Some(span) = span {
-        headers.extend(otlp::headers(Some(span.context), span.state.as_ref()));
-    }
-    let (head, body) = actions::action(State(port.clone()), request)
-        .await
-        .into_parts();
-    let reply = match head.status {
-        StatusCode::OK => envelope::read_reply(body).await,
-        _ => {
-            let body = axum::body::to_bytes(body, usize::MAX).await;
-            Err(serde_json::from_slice(&body.unwrap_or_default()).unwrap_or_else(|_| lost()))
-        }
+    let request = wrap(port, route, &partition, parts, body).await?;
+    let call = Call {
+        trace: span.as_ref().map(|span| span.context),
+        trace_state: span.as_ref().and_then(|span| span.state.clone()),
+        ..Call::of_action(&partition, id.clone(), port.context.deadline())
     };
+    let reply = run(port, (&call, &route.name), request).await;
     match reply {
         Ok((response, rest)) => unwrap(response, rest, &parts.method).ok_or_else(lost),
         Err(problem) if problem.status == 404 => Err(unknown()),
         Err(problem) => Err(problem),
     }
+}
+
+/// Runs an endpoint in its partition's group. Returns its response, and the body if that is streamed.
+async fn run(
+    port: &ClientPort,
+    (call, name): (&Call<'_>, &str),
+    mut request: EndpointRequest,
+) -> Result<(WireResponse, Body)> {
+    let node = port.context.node()?;
+    if !node.dispatcher.is_local(call)? {
+        let mut passed = Passed {
+            api: Api::Client,
+            request: (call.request(Method::POST, ("a", name), request.envelope.clone()))
+                .with_any(BY_NAME, request.is_by_name.then_some("true"))
+                .with_any(STREAMS, request.streams.then_some("true"))
+                .with_any(UPLOAD_BYTES, request.upload_bytes),
+            exchange: Exchange::Action,
+            upload: request.upload.take(),
+        };
+        let routed = Box::pin(node.dispatcher.pass_on(call, &mut passed, None)).await;
+        match routed.result? {
+            None => request.upload = passed.upload,
+            Some(response) => return envelope::read_reply(response).await,
+        }
+    }
+    let reply = async { port.start_endpoint(&node, (call, name), request)?.await };
+    let Reply { json, body } = reply.await.inspect_err(|problem| {
+        let path = call.request(Method::POST, ("a", name), "").path;
+        observe::note_failure(&port.context.metrics, problem, &call.id, &path, false);
+    })?;
+    let response = serde_json::from_str(&json).map_err(|_| lost())?;
+    Ok((response, body.map_or_else(Body::empty, Body::from_stream)))
 }
 
 /// The request with its envelope. That holds the body, unless the endpoint takes it as a stream.
@@ -159,10 +176,9 @@ async fn wrap(
     partition: &Partition,
     parts: &Parts,
     body: Body,
-) -> Result<Request> {
+) -> Result<EndpointRequest> {
     let url = url(port, parts)?;
-    let mut request = Request::default();
-    *request.method_mut() = Method::POST;
+    let (mut upload, mut upload_bytes) = (None, None);
     let rules = match body.is_end_stream() {
         true => None,
         false => port.access.rules(partition)?,
@@ -170,10 +186,7 @@ async fn wrap(
     let body = match rules.and_then(|rules| rules.endpoints.get(&route.name)?.max_body_bytes) {
         Some(limit) if body.size_hint().lower() > limit => return Err(upload_too_large(limit)),
         Some(_) => {
-            if let Some(length) = body.size_hint().exact() {
-                request.headers_mut().insert(UPLOAD_BYTES, length.into());
-            }
-            request.extensions_mut().insert(Upload::new(body));
+            (upload_bytes, upload) = (body.size_hint().exact(), Some(body));
             Some(WireBody::Stream(0))
         }
         None => {
@@ -195,8 +208,14 @@ async fn wrap(
         "headers": wire::to_wire(&parts.headers),
         "body": body,
     });
-    *request.body_mut() = Body::from(envelope.to_string());
-    Ok(request)
+    Ok(EndpointRequest {
+        envelope: envelope.to_string(),
+        upload,
+        upload_bytes,
+        is_by_name: !mounts::is_mountable(parts.uri.path()),
+        // HTTP/1.0 ends a body by closing the connection, so a truncated one would look complete.
+        streams: parts.version > Version::HTTP_10,
+    })
 }
 
 fn url(port: &Arc<ClientPort>, parts: &Parts) -> Result<Url> {

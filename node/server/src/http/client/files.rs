@@ -12,15 +12,18 @@ use flower_api::{
     errors,
     wire::{Problem, header as own},
 };
-use flower_cluster::files::{File, FileCaller, Files, Gateway, Rows, Upload, grant};
-use flower_engine::txn::receipt::IdempotencyKey;
+use flower_cluster::{
+    calls::OwnCalls,
+    files::{File, FileCaller, Files, Rows, Upload, grant},
+};
+use flower_engine::{LogScope, txn::receipt::IdempotencyKey};
 use futures::{StreamExt, TryStreamExt};
 use http::{HeaderName, HeaderValue, Method, StatusCode, Version, header, request::Parts};
 
 use super::calls::{HandlerResult, json};
 use crate::http::{
     access::callers::Identity,
-    client::{ClientPort, actions::ActionGateway},
+    client::ClientPort,
     wire::{
         names,
         problem::{malformed, only, respond, set, set_text},
@@ -115,12 +118,13 @@ impl<'a> FileCall<'a> {
             port,
             parts,
             files: node.files.clone().ok_or_else(Files::disabled)?,
-            rows: Rows {
-                gateway: gateway(port),
-                env: port.context.env.clone(),
-                partition: flower_group::partition::parse(segment(3))?,
-                request_id: Some(id.clone()),
-            },
+            rows: Rows(OwnCalls {
+                scope: LogScope::of_request(id.clone(), None, tracing::Span::none),
+                ..OwnCalls::new(
+                    &node.dispatcher,
+                    &flower_group::partition::parse(segment(3))?,
+                )
+            }),
             kind: segment(5).to_owned(),
             id: segment(6).to_owned(),
             parameters: parameters(parts, step.parameters())?,
@@ -131,15 +135,7 @@ impl<'a> FileCall<'a> {
     async fn identify(&mut self) -> Result<Identity> {
         let identity = self.port.access.identify(self.parts).await?;
         identity.check_partition(&self.port.access, &self.rows.partition)?;
-        if let Some(issued_ms) = identity.issued_ms() {
-            let gateway = self.rows.gateway.clone();
-            self.rows.gateway = Arc::new(move |mut request| {
-                request
-                    .headers_mut()
-                    .insert(names::ISSUED_MS, issued_ms.into());
-                gateway(request)
-            });
-        }
+        self.rows.0.issued_ms = identity.issued_ms();
         Ok(identity)
     }
 
@@ -210,12 +206,7 @@ impl<'a> FileCall<'a> {
         let mut response = json(StatusCode::OK, uploaded.row.body);
         let headers = response.headers_mut();
         set(headers, own::REPLAYED, uploaded.replayed);
-        headers.extend(
-            uploaded
-                .row
-                .revision
-                .map(|revision| (names::REVISION, revision)),
-        );
+        set(headers, names::REVISION, uploaded.row.revision);
         Ok(response)
     }
 
@@ -286,7 +277,7 @@ impl<'a> FileCall<'a> {
         let range = match file.range(self.header(&header::RANGE)?.filter(|_| is_same)) {
             Ok(range) => range,
             Err(problem) => {
-                let id = self.rows.request_id.as_deref().unwrap_or_default();
+                let id = self.rows.scope.request_id().unwrap_or_default();
                 let (mut response, all) = (respond(*problem, id), format!("bytes */{}", file.size));
                 set_text(response.headers_mut(), header::CONTENT_RANGE, &all);
                 return Ok(response);
@@ -313,10 +304,4 @@ impl<'a> FileCall<'a> {
         }
         Ok(response)
     }
-}
-
-/// Lets the file store call its built-in functions.
-pub(crate) fn gateway(client: &Arc<ClientPort>) -> Gateway {
-    let gateway = ActionGateway(client.clone());
-    Arc::new(move |request| flower_actions::Gateway::call(&gateway, request))
 }

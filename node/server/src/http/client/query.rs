@@ -2,32 +2,24 @@
 //! current.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::{
     body::Body,
     extract::{Request, State},
     response::Response,
 };
-use flower_api::{
-    access::Caller,
-    logs::Kind,
-    wire::{Problem, ReadClass},
-};
-use flower_group::{
-    metrics::CallKind,
-    read::query::{Key, canonical, is_canonical, is_named},
-    workers::{FinishedCall, Observer, Report},
-};
-use flower_runtime::net::scoped::scoped;
+use flower_api::wire::ReadClass;
+use flower_cluster::calls::{Queried, Query};
+use flower_group::metrics::CallKind;
 use http::{HeaderValue, StatusCode, header as standard};
 
 use super::{
     args,
-    calls::{Call, HandlerResult, json, serve},
+    calls::{HandlerResult, Incoming, json, serve},
 };
 use crate::http::{
     client::ClientPort,
+    forward,
     wire::{
         names,
         problem::{malformed, set, set_text, set_unique},
@@ -45,109 +37,48 @@ pub(crate) fn query(
     serve(port, Some(CallKind::Query), request, run_query)
 }
 
-async fn run_query(call: Call, body: Body) -> HandlerResult {
-    let name = call.function()?;
-    let mut class = match call.header(&names::READ)? {
+async fn run_query(request: Incoming, body: Body) -> HandlerResult {
+    let name = request.function()?;
+    let class = match request.header(&names::READ)? {
         Some(text) => text.parse::<ReadClass>().map_err(malformed)?,
         None => ReadClass::default(),
     };
-    let (args, permit) = args::read(&call, body).await?;
-    let args = canonical_args(args)?;
-    let node = call.node()?;
-    if let ReadClass::Session { min } = &mut class {
-        *min = call.session_floor(&node, *min);
+    let (args, permit) = args::read(&request, body).await?;
+    let mut query = Query::new(&name, &args, class)?;
+    drop(args);
+    query.permit = permit;
+    let known = request.parts.headers.get_all(standard::IF_NONE_MATCH);
+    query.known.extend(known.iter().cloned());
+    let mut call = request.call();
+    if let Some(token) = request.identity.named_token() {
+        call.caller = token.query_caller(&name, query.args())?;
     }
-    if !call.identity.is_on_admin_port() {
-        node.group.admit_read(class, call.deadline).await?;
-    }
-    let caller = call.identity.query_caller(&name, &args)?;
-    let count = |caller: &Caller| node.group.gate().call(call.partition.name(), caller);
-    let counts_if_allowed = caller == Caller::Action && is_anonymous_file_access(&name, &args);
-    if !counts_if_allowed {
-        count(&caller)?;
-    }
-    let key = Key::new(&call.partition, &name, args).for_caller(caller);
-    let observer = node.group.workers.observer();
-    let reply = match node.group.reader.cached(&call.partition, &key, class) {
-        Some(reply) => {
-            observer.count(Kind::Query, &name, false, None, Duration::ZERO);
-            if observer.has_readers() {
-                log_hit(&call, &name, key.caller.clone(), observer);
-            }
-            reply
-        }
+    let routed = request.node.dispatcher.query(&call, &mut query).await;
+    forward::encode(routed, &request.id, |queried| encode(queried, &request.id))
+}
+
+fn encode(queried: Queried, id: &str) -> Response {
+    let mut response = match queried.result {
+        Some(result) => json(StatusCode::OK, result),
         None => {
-            let started = node.group.now();
-            let query = node
-                .group
-                .reader
-                .query_key(&key, &permit, class, call.deadline);
-            let reply = scoped(call.log_scope(), Box::pin(query).as_mut()).await;
-            let code = reply.as_ref().err().map(|problem| &*problem.code);
-            observer.count(Kind::Query, &name, false, code, node.group.now() - started);
-            let meters = node.group.workers.meters();
-            reply.inspect_err(|problem| meters.failed(call.partition.name(), problem))?
-        }
-    };
-    if counts_if_allowed && reply.result != "null" {
-        count(&Caller::Action)?;
-    }
-    // A header that is not printable text matches no result.
-    let named = call.parts.headers.get_all(standard::IF_NONE_MATCH).iter();
-    let mut named = named.filter_map(|value| value.to_str().ok());
-    let mut response = match named.any(|value| is_named(value, reply.etag)) {
-        false => json(StatusCode::OK, reply.result),
-        true => {
             let mut response = Response::new(Body::empty());
             *response.status_mut() = StatusCode::NOT_MODIFIED;
             response
         }
     };
     let headers = response.headers_mut();
-    set_unique(headers, names::REQUEST_ID, &*call.id);
-    set_unique(headers, names::REVISION, reply.revision.0);
-    set_text(headers, names::DEPLOYMENT, &reply.deployment);
-    match class {
+    set_unique(headers, names::REQUEST_ID, id);
+    set_unique(headers, names::REVISION, queried.revision.0);
+    set_text(headers, names::DEPLOYMENT, &queried.deployment);
+    match queried.class {
         ReadClass::Local => drop(headers.insert(names::READ_SERVED, LOCAL)),
         class => set(headers, names::READ_SERVED, class),
     }
-    set_unique(headers, standard::ETAG, &reply.etag.quoted()[..]);
+    if let Some(deleted_ms) = queried.predecessor_ms {
+        headers.insert(names::PREDECESSOR_MS, deleted_ms.into());
+    }
+    set_unique(headers, standard::ETAG, &queried.etag.quoted()[..]);
     headers.insert(standard::VARY, VARY);
     headers.insert(standard::CACHE_CONTROL, CACHE_CONTROL);
-    Ok(response)
-}
-
-fn canonical_args(args: String) -> Result<String, Box<Problem>> {
-    match is_canonical(&args) {
-        true => Ok(args),
-        false => {
-            canonical(&args).map_err(|why| malformed(format!("the arguments are wrong: {why}")))
-        }
-    }
-}
-
-/// Whether a query applies a file's rule to an anonymous caller. Anyone can cause that in any
-/// partition, so a refusal must not use up the tenant's calls.
-fn is_anonymous_file_access(name: &str, args: &str) -> bool {
-    matches!(name, "__files.open" | "__files.check")
-        && flower_api::plain::value(args).is_ok_and(|args| args["caller"] == "anonymous")
-}
-
-fn log_hit(call: &Call, function: &str, caller: Caller, observer: &Observer) {
-    let ended = FinishedCall {
-        kind: Kind::Query,
-        partition: call.partition.name(),
-        function,
-        scope: &call.log_scope(),
-        duration: Duration::ZERO,
-        problem: None,
-        cached: true,
-    };
-    observer.evaluated(
-        &ended,
-        Report {
-            caller,
-            ..Report::default()
-        },
-    );
+    response
 }

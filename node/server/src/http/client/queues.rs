@@ -10,9 +10,9 @@ use flower_api::{
     access::{Caller, forbidden},
     wire::Problem,
 };
-use flower_cluster::coordinator::roster;
+use flower_cluster::{calls::function_name, coordinator::roster};
 
-use super::calls::{function_name, json};
+use super::calls::json;
 use crate::http::{client::ClientPort, wire::problem::respond};
 
 pub(crate) async fn due(State(port): State<Arc<ClientPort>>, request: Request) -> Response {

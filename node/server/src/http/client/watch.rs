@@ -1,4 +1,4 @@
-//! `POST /watch` and `PATCH /watch/{id}`. Validates the requests; `flower_group::partition::read::watch`
+//! `POST /watch` and `PATCH /watch/{id}`. Validates the requests; `flower_group::read::watch`
 //! produces the events.
 
 use crate::http::wire::query;
@@ -17,26 +17,29 @@ use flower_api::{
     watch::{Change, Open, Patched, Query, WatchId},
     wire::{Problem, ReadClass, header},
 };
+use flower_cluster::calls::{Exchange, rules::UserRequest};
 use flower_group::read::{
     cache::{hub::WatchedQuery, key::Key},
     query::canonical,
     watch::{self, Allowed, WatchRequest},
 };
+use flower_runtime::net::peers::Outgoing;
+use futures::StreamExt;
 use http::{HeaderValue, Method, StatusCode, header as standard};
 
 use super::{
     args,
-    calls::{Call, HandlerResult, json, passed_on, serve},
-    reuse::ReuseCheck,
+    calls::{HandlerResult, Incoming, json, passed_on, serve},
 };
 use crate::http::{
-    access::rules,
     client::ClientPort,
+    forward,
     wire::{
         body,
         problem::{malformed, respond, set},
     },
 };
+use crate::service::Service;
 
 /// The maximum length of a query's id within a watch.
 const ID_CHARS: usize = 128;
@@ -51,31 +54,68 @@ pub(crate) async fn change(State(port): State<Arc<ClientPort>>, request: Request
     serve(port, None, request, run_change).await
 }
 
-async fn run_open(call: Call, body: Body) -> HandlerResult {
+/// The stream of another group, or `None` if this one serves the partition.
+async fn open_elsewhere(
+    call: &Incoming,
+    body: &mut Body,
+) -> Result<Option<Response>, Box<Problem>> {
+    let Service {
+        dispatcher,
+        watches,
+        group,
+        ..
+    } = &*call.node;
+    let (facts, mut denial) = (call.call(), None);
+    if facts.hides_partitions() {
+        let wanted: Open = body::json(&call.peek(body).await?)?;
+        denial = dispatcher.early_denial(&facts, &UserRequest::Watch(&wanted.queries))?;
+    }
+    if denial.is_none() && !dispatcher.is_local(&facts)? {
+        watches.proxied_used()?;
+    }
+    match call.pass_on(body, Exchange::Stream, denial).await? {
+        // A watch claims its slot once it is open, and the other group limits the rest.
+        Some(response) if response.status() == StatusCode::OK => {
+            let ended = watches.claim_proxied(&call.partition, &facts.caller)?;
+            let response = response.map(|body| {
+                let events = forward::until_silent(&group.env, body).into_data_stream();
+                Body::from_stream(events.take_until(ended))
+            });
+            Ok(Some(forward::until_closing(watches, response)))
+        }
+        other => Ok(other),
+    }
+}
+
+async fn run_open(call: Incoming, mut body: Body) -> HandlerResult {
+    if let Some(response) = Box::pin(open_elsewhere(&call, &mut body)).await? {
+        return Ok(response);
+    }
     reject_url_arguments(&call)?;
-    let node = call.node()?;
+    let node = &call.node;
     if node.watches.is_closing() {
         return Err(Box::new(watch::stopping()));
     }
     let allowed = call.identity.admit_watch(&call.port.access, &call.parts)?;
-    let from = call.session_floor(&node, last_event(&call)?);
+    let from = node.group.session_floor(last_event(&call)?);
     let (bytes, _permit) = call.body(body).await?;
+    call.check_token()?;
     let wanted: Open = body::json(&bytes)?;
     // Parsed queries take many times their size in the body, so check the count before waiting.
     node.watches.takes(wanted.queries.len())?;
     // A stream that could deliver nothing takes neither a slot nor a turn to open.
-    if let Some(denial) = call.denial(&rules::UserRequest::Watch(&wanted.queries))? {
+    let (caller, queries) = (call.identity.caller(), UserRequest::Watch(&wanted.queries));
+    if let Some(denial) = node.dispatcher.denial(&call.partition, &caller, &queries)? {
         return Err(denial);
     }
-    let caller = call.identity.caller();
     // Before the node's own rate limit, which a tenant above its quota must not use up.
     let slot = node.group.gate().watch(&call.partition, &caller)?;
-    let reuse = ReuseCheck::of(&call);
-    let port = call.port.clone();
+    let (port, partition) = (call.port.clone(), call.partition.clone());
+    let issued_ms = call.identity.issued_ms();
     let allowed: Allowed = Arc::new(move || {
         let _held = &slot;
-        if let Some(check) = &reuse {
-            check.run(&port)?;
+        if issued_ms.is_some() {
+            (port.context.node()?.dispatcher).check_reuse(&partition, issued_ms)?;
         }
         allowed()
     });
@@ -122,15 +162,22 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
     Ok(response)
 }
 
-async fn run_change(call: Call, body: Body) -> HandlerResult {
+async fn run_change(call: Incoming, mut body: Body) -> HandlerResult {
+    let node = &call.node;
+    let denial = node
+        .dispatcher
+        .early_denial(&call.call(), &UserRequest::Watch(&[]))?;
+    if let Some(response) = call.pass_on(&mut body, Exchange::Read, denial).await? {
+        return Ok(response);
+    }
     reject_url_arguments(&call)?;
     let id = call.last_segment()?;
     let id: WatchId = id.parse().map_err(|_| Box::new(watch::gone()))?;
     let (bytes, _permit) = call.body(body).await?;
-    let node = call.node()?;
+    call.check_token()?;
     // The member that serves the watch parses the request, where it blocks nothing else.
     if id.member != node.group.consensus.me().member {
-        return pass_on(&call, id, bytes).await;
+        return change_on_member(&call, id, bytes).await;
     }
     let change: Change = body::json(&bytes)?;
     let caller = call.identity.caller();
@@ -163,7 +210,7 @@ async fn run_change(call: Call, body: Body) -> HandlerResult {
     Ok(response)
 }
 
-fn wants_patches(call: &Call) -> bool {
+fn wants_patches(call: &Incoming) -> bool {
     let pairs = query::pairs(&call.parts.uri).unwrap_or_default();
     pairs
         .iter()
@@ -171,7 +218,7 @@ fn wants_patches(call: &Call) -> bool {
 }
 
 /// A watch has several queries, so arguments in the URL would apply to none of them.
-fn reject_url_arguments(call: &Call) -> Result<(), Box<Problem>> {
+fn reject_url_arguments(call: &Incoming) -> Result<(), Box<Problem>> {
     match args::parameter(call)? {
         None => Ok(()),
         Some(_) => Err(malformed(
@@ -181,21 +228,17 @@ fn reject_url_arguments(call: &Call) -> Result<(), Box<Problem>> {
 }
 
 /// Forwards the request to the member that serves the watch.
-async fn pass_on(call: &Call, id: WatchId, bytes: Bytes) -> HandlerResult {
-    let origin = call.origin();
-    let node = call.node()?;
-    if origin.forwarded {
+async fn change_on_member(call: &Incoming, id: WatchId, bytes: Bytes) -> HandlerResult {
+    let node = &call.node;
+    if call.is_forwarded {
         return Err(Box::new(watch::gone()));
     }
     let Some(address) = node.group.consensus.client_address(id.member).await else {
         return Err(Box::new(watch::gone()));
     };
-    let path = call.parts.uri.path();
-    let sent = node
-        .group
-        .router
-        .pass_on(&Method::PATCH, path, &origin, &address, bytes)
-        .await;
+    let request = Outgoing::new(Method::PATCH, call.parts.uri.path(), bytes).forwarded();
+    let origin = call.call().origin(&node.group.tokens, call.deadline);
+    let sent = node.group.peers.send(&address, request, &origin).await;
     match sent {
         Ok(response) => Ok(passed_on(response)),
         Err(_) => Err(Box::new(
@@ -212,7 +255,7 @@ async fn pass_on(call: &Call, id: WatchId, bytes: Bytes) -> HandlerResult {
 }
 
 /// The revision through which the client is up to date.
-fn last_event(call: &Call) -> Result<Revision, Box<Problem>> {
+fn last_event(call: &Incoming) -> Result<Revision, Box<Problem>> {
     let Some(text) = call.header(&http::HeaderName::from_static("last-event-id"))? else {
         return Ok(Revision(0));
     };
@@ -228,7 +271,7 @@ fn last_event(call: &Call) -> Result<Revision, Box<Problem>> {
 
 /// Validates the queries. If `placed`, a query without an id uses its position.
 fn asks(
-    call: &Call,
+    call: &Incoming,
     caller: &Caller,
     queries: &[Query],
     placed: bool,
@@ -250,7 +293,10 @@ fn asks(
         let caller = match call.identity.authorized() {
             Some(token) => {
                 token.details.lock().add_call(&query.name, &args);
-                call.identity.query_caller(&query.name, &args)?
+                match call.identity.named_token() {
+                    Some(token) => token.query_caller(&query.name, &args)?,
+                    None => caller.clone(),
+                }
             }
             None => caller.clone(),
         };

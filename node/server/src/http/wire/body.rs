@@ -13,7 +13,7 @@ use flower_engine::partition::Partition;
 use flower_runtime::{
     env::{Env, Mono},
     memory::{Owner, Reservation},
-    net::{forward::SMALL_BYTES, permit::MemoryPermit},
+    net::{peers::SMALL_BYTES, permit::MemoryPermit},
 };
 use http_body::Body as _;
 use serde::de::DeserializeOwned;
@@ -161,20 +161,6 @@ fn check_length(body: &Body, bound: &Bound) -> Result<(), Box<Problem>> {
         true => Err(too_large(bound.what, bound.bytes, bound.setting)),
         false => Ok(()),
     }
-}
-
-/// The arguments as JSON text; `{}` for an empty body.
-///
-/// # Errors
-/// `malformed`.
-pub(crate) fn arguments(body: &[u8]) -> Result<String, Box<Problem>> {
-    if body.trim_ascii().is_empty() {
-        return Ok("{}".to_owned());
-    }
-    let text = std::str::from_utf8(body).map_err(|_| malformed("the request body is not UTF-8"))?;
-    serde_json::from_str::<serde::de::IgnoredAny>(text)
-        .map_err(|e| malformed(format!("the arguments are not valid JSON: {e}")))?;
-    Ok(text.to_owned())
 }
 
 /// Parses a JSON body of the admin API.

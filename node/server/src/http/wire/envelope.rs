@@ -4,19 +4,15 @@
 //! A streamed request body follows its envelope only once the other node has answered with status
 //! 200, so that the request can be sent elsewhere until then. A failure after that is in the envelope.
 
-use std::sync::Arc;
-
-use axum::body::Body;
+use axum::{body::Body, response::Response};
 use bytes::{Bytes, BytesMut};
 use flower_actions::{endpoint::Reply, streams::Source, wire::WireResponse};
 use flower_api::wire::Problem;
 use flower_runtime::env::ResponseBody;
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use http::{HeaderName, Request};
-use parking_lot::Mutex;
+use futures::{StreamExt, TryStreamExt, stream};
+use http::HeaderName;
 use serde::Deserialize;
 use serde_json::json;
-use tokio::sync::oneshot;
 
 use super::problem::internal;
 
@@ -24,35 +20,8 @@ use super::problem::internal;
 pub(crate) const STREAMS: HeaderName = HeaderName::from_static("flower-streams");
 /// Says that the client asked for `/v1/p/{partition}/http/{name}`, and not for a mounted path.
 pub(crate) const BY_NAME: HeaderName = HeaderName::from_static("flower-by-name");
-/// The size of an envelope that a streamed request body follows.
-pub(crate) const ENVELOPE_BYTES: HeaderName = HeaderName::from_static("flower-envelope-bytes");
-/// The length of that body, if it is known.
+/// The length of a streamed request body, if it is known.
 pub(crate) const UPLOAD_BYTES: HeaderName = HeaderName::from_static("flower-upload-bytes");
-
-/// A request extension with the streamed body, which is used once.
-#[derive(Clone)]
-pub(crate) struct Upload(Arc<Mutex<Option<Body>>>);
-
-impl Upload {
-    pub fn new(body: Body) -> Self {
-        Self(Arc::new(Mutex::new(Some(body))))
-    }
-
-    pub fn take(&self) -> Option<Body> {
-        self.0.lock().take()
-    }
-}
-
-/// Makes a request for another node from its envelope. The upload follows once it is in the channel.
-pub(crate) fn with_upload(request: Request<Bytes>) -> (Request<Body>, oneshot::Sender<Body>) {
-    let (mut head, envelope) = request.into_parts();
-    head.headers.insert(ENVELOPE_BYTES, envelope.len().into());
-    let (sender, upload) = oneshot::channel::<Body>();
-    let upload = upload.into_stream().map_err(axum::Error::new);
-    let rest = upload.map_ok(Body::into_data_stream).try_flatten();
-    let body = Body::from_stream(stream::iter([Ok(envelope)]).chain(rest));
-    (Request::from_parts(head, body), sender)
-}
 
 /// Reads an envelope of this size, and leaves the upload in `body`.
 pub(crate) async fn read_request(body: &mut Body, bytes: usize) -> Option<Bytes> {
@@ -86,10 +55,15 @@ pub(crate) fn write_reply(reply: Result<Reply, Box<Problem>>) -> ResponseBody {
 }
 
 /// The endpoint's response, and the bytes that follow its envelope.
-pub(crate) async fn read_reply(body: Body) -> Result<(WireResponse, Body), Box<Problem>> {
+pub(crate) async fn read_reply(response: Response) -> Result<(WireResponse, Body), Box<Problem>> {
     #[derive(Deserialize)]
     struct Failure {
         problem: Box<Problem>,
+    }
+    let (head, body) = response.into_parts();
+    if !head.status.is_success() {
+        let body = axum::body::to_bytes(body, usize::MAX).await;
+        return Err(serde_json::from_slice(&body.unwrap_or_default()).unwrap_or_else(|_| lost()));
     }
     let (mut chunks, mut envelope, mut rest) = (body.into_data_stream().fuse(), Vec::new(), None);
     while rest.is_none()

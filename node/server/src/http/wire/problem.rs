@@ -10,7 +10,7 @@ use flower_api::{
 use http::header::{AsHeaderName, IntoHeaderName};
 use http::{HeaderValue, StatusCode, header as standard};
 
-pub(crate) use flower_runtime::net::problem::malformed;
+pub(crate) use flower_runtime::net::problem::{malformed, too_large};
 
 /// Marks a response with the code `overloaded`.
 #[derive(Clone, Copy)]
@@ -111,15 +111,6 @@ pub(crate) fn not_found(path: &str, other: &str, where_else: &str) -> Problem {
 pub(crate) fn method_not_allowed(method: &http::Method, path: &str) -> Problem {
     let path: String = path.chars().take(128).collect();
     errors::METHOD_NOT_ALLOWED.problem(format!("{path} does not support {method}"))
-}
-
-/// 413: a body over its limit.
-pub(crate) fn too_large(what: &str, limit: u64, setting: &str) -> Box<Problem> {
-    Box::new(
-        errors::TOO_LARGE
-            .problem(format!("{what} must not exceed {limit} bytes"))
-            .setting(setting),
-    )
 }
 
 /// 503: the node is starting, or its data is lost.

@@ -1,32 +1,71 @@
 //! Credentials between nodes. The node that admits a request wraps its `Authorization` header,
 //! so that the next node knows its port and source and does not count it a second time.
 
-use flower_group::users::tokens::{Api, Tokens};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use flower_api::access::Caller;
 use hmac::{Hmac, KeyInit, Mac};
 use http::HeaderValue;
 use sha2::Sha256;
 
-pub(crate) const SCHEME: &str = "Flower-Hop ";
+use super::tokens::{Api, Tokens};
+
+/// How a wrapped header begins.
+pub const SCHEME: &str = "Flower-Hop ";
 const SIGNATURE_DIGITS: usize = 64;
+/// The credentials of an action. They count only if a node has wrapped them.
+const ACTION: &str = "Action";
+/// Marks the claims, in base64, of the user as whom an action calls. None stand for an anonymous caller.
+const ACTION_AS: &str = "Action-As:";
 
 /// A request's credentials as they reached the first node.
 #[derive(Clone)]
-pub(crate) struct Credentials {
+pub struct Credentials {
+    /// The port that received them.
     pub api: Api,
     /// The client's network address, if it sent no bearer token.
     pub source: String,
     /// The original `Authorization` header; empty if there was none.
-    pub header: String,
+    pub header: HeaderValue,
 }
 
 impl Credentials {
+    /// Those of the application itself, when it calls as `caller`.
+    pub fn of_action(caller: &Caller) -> Self {
+        let claims = || STANDARD.encode(caller.claims().unwrap_or_default());
+        Self {
+            api: Api::Client,
+            source: match caller.is_end_user() {
+                true => format!("{ACTION_AS}{}", claims()),
+                false => ACTION.into(),
+            },
+            header: HeaderValue::from_static(ACTION),
+        }
+    }
+
+    /// The inverse of [`Self::of_action`]; `None` for any other credentials.
+    pub fn action_caller(&self) -> Option<Caller> {
+        if self.header != ACTION {
+            return None;
+        }
+        if self.source == ACTION {
+            return Some(Caller::Action);
+        }
+        let claims = STANDARD.decode(self.source.strip_prefix(ACTION_AS)?).ok()?;
+        Some(match str::from_utf8(&claims).ok()? {
+            "" => Caller::Anonymous,
+            claims => Caller::User(claims.into()),
+        })
+    }
+
+    /// The `Authorization` header for another node.
     pub fn wrap(&self, tokens: &Tokens) -> Option<HeaderValue> {
         let api = if self.api == Api::Admin {
             "admin"
         } else {
             "client"
         };
-        let body = format!("{api},{},{}", self.source, self.header);
+        let header = String::from_utf8_lossy(self.header.as_bytes());
+        let body = format!("{api},{},{header}", self.source);
         let signature = mac(tokens.peer_secrets().first()?, &body)?
             .finalize()
             .into_bytes();
@@ -44,8 +83,9 @@ impl Credentials {
     }
 
     /// `None` unless a node of this cluster wrapped the header.
-    pub fn unwrap(header: &str, tokens: &Tokens) -> Option<Self> {
-        let (signature, body) = header.strip_prefix(SCHEME)?.split_once(',')?;
+    pub fn unwrap(header: &[u8], tokens: &Tokens) -> Option<Self> {
+        let signed = str::from_utf8(header.trim_ascii().strip_prefix(SCHEME.as_bytes())?).ok()?;
+        let (signature, body) = signed.split_once(',')?;
         let signature = hex::decode(signature).ok()?;
         tokens
             .peer_secrets()
@@ -61,7 +101,7 @@ impl Credentials {
         Some(Self {
             api,
             source: source.into(),
-            header: header.into(),
+            header: header.parse().ok()?,
         })
     }
 }

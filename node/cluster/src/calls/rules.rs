@@ -17,25 +17,28 @@ use flower_engine::{
     Deployment, View, ViewError, deploy,
     partition::{Partition, catalog},
 };
+use flower_group::workers::problems::no_application;
 use parking_lot::Mutex;
 
-use crate::http::access::Access;
+use super::{Denial, Dispatcher};
+use crate::protocol::Result;
 
 /// Bundles whose declarations stay in memory.
 const BUNDLES: usize = 8;
 
-type Result<T> = std::result::Result<T, Box<Problem>>;
-
 /// The declarations of one bundle that end users can reach.
-pub(crate) struct Rules {
+pub struct Rules {
     /// The functions that have an access rule.
     functions: BTreeMap<String, Function>,
+    /// The endpoints, by name.
     pub endpoints: BTreeMap<String, Action>,
+    /// Whether the application revokes tokens.
     pub has_revocations: bool,
 }
 
 /// The request of an end user.
-pub(crate) enum UserRequest<'a> {
+pub enum UserRequest<'a> {
+    /// A call of this function.
     Function(&'a str),
     /// At least one of these queries, or any query if the list is empty.
     Watch(&'a [Query]),
@@ -66,7 +69,7 @@ impl Rules {
         }
     }
 
-    pub fn denial(&self, caller: &Caller, wanted: &UserRequest<'_>) -> Option<Problem> {
+    fn denial(&self, caller: &Caller, wanted: &UserRequest<'_>) -> Option<Problem> {
         let query = |name: &str| {
             let declared = self.functions.get(name);
             caller.denial(name, declared.filter(|f| f.kind == FunctionKind::Query))
@@ -91,7 +94,7 @@ impl Rules {
 
 /// The rules of recently used bundles, by hash.
 #[derive(Default)]
-pub(crate) struct RuleCache(Mutex<VecDeque<(String, Arc<Rules>)>>);
+pub(super) struct RuleCache(Mutex<VecDeque<(String, Arc<Rules>)>>);
 
 impl RuleCache {
     fn get(
@@ -133,10 +136,28 @@ impl RuleCache {
     }
 }
 
-impl Access {
+impl Dispatcher {
     /// The declarations that apply to a partition, as far as this node knows.
-    pub(crate) fn rules(&self, partition: &Partition) -> Result<Option<Arc<Rules>>> {
-        let group = &self.context.node()?.group;
-        group.stored((self.callers.rules).applicable(&*group.consensus.view(), partition))
+    pub fn rules(&self, partition: &Partition) -> Result<Option<Arc<Rules>>> {
+        let group = &self.group;
+        group.stored(self.rules.applicable(&*group.consensus.view(), partition))
+    }
+
+    /// Why the declarations deny this to an end user. Other callers are never denied here.
+    pub fn denial(
+        &self,
+        partition: &Partition,
+        caller: &Caller,
+        wanted: &UserRequest<'_>,
+    ) -> Result<Denial> {
+        if !caller.is_end_user() {
+            return Ok(None);
+        }
+        self.group.takes_part()?;
+        let denial = match self.rules(partition)? {
+            Some(rules) => rules.denial(caller, wanted),
+            None => Some(no_application()),
+        };
+        Ok(denial.map(Box::new))
     }
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use flower_api::wire::ReadClass;
-use flower_group::write::route::Origin;
 use flower_runtime::env::Fut;
+use flower_runtime::net::peers::Origin;
 use flower_store::StateView;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! The handler of each request between groups.
 
 pub mod changes;
-pub(crate) mod handler;
+pub(crate) mod route;
 
 use std::sync::Arc;
 
@@ -9,8 +9,9 @@ use flower_engine::{
     admin::files::inventory::FileInventory,
     partition::{Change, Command, catalog::List, restore::History},
 };
-use flower_group::{group::Group, users::revocations, write::route::Origin};
+use flower_group::{group::Group, users::revocations};
 use flower_runtime::env::{Fut, Mono};
+use flower_runtime::net::peers::Origin;
 use futures::FutureExt;
 
 use flower_backup::Backups;
@@ -27,7 +28,7 @@ use crate::{
         requests, undecodable,
     },
 };
-use handler::{
+use route::{
     Serve,
     Served::{Always, Registered, RegisteredIf},
     Server, on_any, on_leader, read,
@@ -40,13 +41,13 @@ const HISTORY_PAGE: usize = 8;
 pub fn start(group: &Arc<Group>, backups: &Arc<Backups>) -> Arc<Coordinator> {
     Arc::new_cyclic(|this| {
         let restorer = Restorer::new(group.clone(), backups.clone(), this.clone());
-        Coordinator::new(group, Box::new(Dispatcher(Arc::new(restorer))))
+        Coordinator::new(group, Box::new(GroupHandlers(Arc::new(restorer))))
     })
 }
 
-struct Dispatcher(Arc<Restorer>);
+struct GroupHandlers(Arc<Restorer>);
 
-impl Handlers for Dispatcher {
+impl Handlers for GroupHandlers {
     fn serve<'a>(
         &'a self,
         cluster: &'a Coordinator,
