@@ -101,12 +101,13 @@ impl Consensus {
         settings: ConsensusSettings,
         me: Arc<LocalMember>,
         log: flower_store::Log,
-        state: flower_store::State,
+        mut state: flower_store::State,
         full_repairs: u64,
     ) -> Result<Self, Fatal> {
         let (listener, listening) = listen(env, settings.listen).await?;
         let log = FlushedLog::new(env, me.member, log);
         log.start_journal();
+        state.stagger_commits(me.member.0);
         let state = StateStore::new(env, state, log.clone(), settings.recent_bytes)
             .await
             .map_err(|e| Fatal::new(format!("cannot load the state: {e}")))?;

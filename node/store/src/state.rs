@@ -139,6 +139,7 @@ pub struct State {
     /// Shared with the checkpoint in progress.
     checkpointing: Arc<()>,
     buffer: Buffer,
+    buffer_limit: u64,
     failed: Option<Fatal>,
 }
 
@@ -181,6 +182,7 @@ impl State {
             synced: true,
             checkpointing: Arc::default(),
             buffer: Buffer::default(),
+            buffer_limit: commit::BUFFER_LIMIT,
             failed: None,
         };
         let report = OpenReport {

@@ -18,9 +18,13 @@ use crate::{
     view::{StateView, Totals},
 };
 
-/// Limits of the write buffer while no checkpoint runs.
-const BUFFER_ENTRIES: usize = 256;
-const BUFFER_BYTES: u64 = 256 << 10;
+/// The usual limit of the write buffer while no checkpoint runs, both in entries and in KiB.
+pub(super) const BUFFER_LIMIT: u64 = 256;
+
+/// A member's limit, within a quarter of the usual one. Consecutive ids get distant limits.
+fn staggered_limit(member: u64) -> u64 {
+    BUFFER_LIMIT * 3 / 4 + member.wrapping_mul(37) % (BUFFER_LIMIT / 2)
+}
 
 /// The entries applied since the last commit began.
 #[derive(Default)]
@@ -140,10 +144,16 @@ struct Tally {
 }
 
 impl State {
+    /// Gives the write buffer a limit of this member's own. With equal limits, all members would
+    /// commit at the same entry, and be slow together.
+    pub fn stagger_commits(&mut self, member: u64) {
+        self.buffer_limit = staggered_limit(member);
+    }
+
     /// Whether the write buffer is due for a commit.
     pub fn is_full(&self) -> bool {
-        (self.buffer.patches.len() >= BUFFER_ENTRIES || self.buffer.bytes >= BUFFER_BYTES)
-            && !self.is_checkpointing()
+        let Buffer { patches, bytes, .. } = &self.buffer;
+        (patches.len() as u64).max(bytes >> 10) >= self.buffer_limit && !self.is_checkpointing()
     }
 
     /// Begins a commit if the write buffer is full. Does no I/O.
@@ -181,5 +191,20 @@ impl State {
         self.views
             .publish(committed.with_patches(patches, &self.metadata, membership));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_members_of_a_group_commit_at_different_entries() {
+        for first in [0, 1, 1000, u64::MAX - 5] {
+            let mut limits = [0, 1, 2, 3, 4].map(|n| staggered_limit(first + n));
+            limits.sort_unstable();
+            assert!(limits[0] >= 192 && limits[4] < 320, "{limits:?}");
+            assert!(limits.is_sorted_by(|a, b| a + 16 < *b), "{limits:?}");
+        }
     }
 }
