@@ -3,7 +3,8 @@
 //!
 //! A call that misses a page is *parked*: its evaluation is dropped while the page is read, and
 //! repeated afterwards. Long scans would be repeated too often, so they keep their worker instead,
-//! and take turns for the workers that the other calls can spare.
+//! and take turns for the workers that the other calls can spare. While reads take less time than
+//! a repetition would, one call at a time waits on its worker, even if others are queued.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,6 +24,9 @@ const SHORT_CALL: Duration = Duration::from_millis(2);
 const LONG_WAITS: Duration = Duration::from_millis(4);
 /// A single wait of this length is the disk's fault, whatever the call reads.
 const STALL: Duration = Duration::from_secs(1);
+/// A shorter read costs less than parking its call. The disk counts as quick for a few more reads.
+const QUICK_READ: Duration = Duration::from_micros(250);
+const QUICK_READS: u8 = 4;
 /// The most calls that are parked at once. A log flush may queue behind their reads.
 const MAX_PARKED: u64 = 64;
 
@@ -44,7 +48,7 @@ struct Miss {
     class: Class,
     /// Whether repeating it costs little, and there is room for another read in flight.
     can_park: bool,
-    /// Whether no other call is queued, or waits on a worker.
+    /// Whether no other call waits on a worker, and none is queued unless the disk is quick.
     is_alone: bool,
     has_waited_long: bool,
     /// Whether queries have a worker without this one.
@@ -102,6 +106,17 @@ impl DiskWaits {
 pub(super) struct Reads {
     begun: u64,
     ended: u64,
+    /// The slow reads, of any call, after which the disk no longer counts as quick.
+    quick: u8,
+}
+
+impl Reads {
+    fn note(&mut self, time: Duration) {
+        self.quick = match time < QUICK_READ {
+            true => QUICK_READS,
+            false => self.quick.saturating_sub(1),
+        };
+    }
 }
 
 impl Pool {
@@ -142,7 +157,7 @@ impl Pool {
                 can_park: call.waits.parks < MAX_PARKS
                     && now - call.started < SHORT_CALL + call.waits.waited
                     && self.reads.begun - self.reads.ended < MAX_PARKED,
-                is_alone: self.jobs(call.class).is_empty()
+                is_alone: (self.reads.quick > 0 || self.jobs(call.class).is_empty())
                     && !self.running().any(|other| other.waits.blocks_worker()),
                 has_waited_long: call.waits.waited >= LONG_WAITS,
                 can_spare_worker: self.can_spare_reader(),
@@ -155,6 +170,15 @@ impl Pool {
             waits.since = waits_now.then_some(now);
         }
         waits_now
+    }
+
+    fn end_wait(&mut self, worker: usize, now: Mono) {
+        if let Some(Running { waits, .. }) = &mut self.workers[worker].running
+            && let Some(since) = waits.since.take()
+        {
+            waits.waited += now - since;
+            self.reads.note(now - since);
+        }
     }
 }
 
@@ -180,14 +204,6 @@ impl WorkerScheduler {
         let is_current = pool.workers[self.worker].generation == self.generation;
         is_current.then(|| (pool, self.workers.0.env.clock.mono()))
     }
-
-    fn update(&self, change: impl FnOnce(&mut DiskWaits, Mono)) {
-        if let Some((mut pool, now)) = self.pool()
-            && let Some(call) = &mut pool.workers[self.worker].running
-        {
-            change(&mut call.waits, now);
-        }
-    }
 }
 
 impl Scheduler for WorkerScheduler {
@@ -201,14 +217,17 @@ impl Scheduler for WorkerScheduler {
     }
 
     fn end_wait(&self) {
-        self.update(|waits, now| {
-            waits.waited = waits.total(now);
-            waits.since = None;
-        });
+        if let Some((mut pool, now)) = self.pool() {
+            pool.end_wait(self.worker, now);
+        }
     }
 
     fn add_wait(&self, time: Duration) {
-        self.update(|waits, _| waits.waited += time);
+        if let Some((mut pool, _)) = self.pool()
+            && let Some(call) = &mut pool.workers[self.worker].running
+        {
+            call.waits.waited += time;
+        }
     }
 }
 
@@ -218,11 +237,13 @@ impl Workers {
     pub(super) fn park(&self, pool: &mut Pool, waits: &DiskWaits, read: PendingRead) -> DiskWaits {
         let waits = pool.begin_read(waits);
         let (workers, number) = (self.clone(), waits.read);
+        let parked = self.0.env.clock.mono();
         let wait = move |_: &mut ThreadLocal| {
             read.wait();
-            let mut pool = workers.0.pool.lock();
+            let (mut pool, now) = (workers.0.pool.lock(), workers.0.env.clock.mono());
             pool.reads.ended = number;
-            workers.reschedule(pool, None, workers.0.env.clock.mono());
+            pool.reads.note(now - parked);
+            workers.reschedule(pool, None, now);
         };
         if let Err(error) = self
             .0
@@ -272,6 +293,26 @@ mod tests {
         assert!(pool.start(2, now).is_none(), "the second scan needs a turn");
         assert!(pool.finish(1, 0, now).is_some());
         assert!(pool.start(1, now).is_some());
+    }
+
+    #[test]
+    fn one_call_at_a_time_waits_for_a_quick_disk_while_others_are_queued() {
+        let mut pool = Pool::new(3);
+        (0..2).for_each(|_| push_with(&mut pool, Class::Query, DiskWaits::default()));
+        pool.reads.note(QUICK_READ / 2);
+        assert!(miss(&mut pool, 1, Duration::ZERO));
+        assert!(
+            !miss(&mut pool, 2, Duration::ZERO),
+            "the disk may have stalled"
+        );
+        for _ in 1..QUICK_READS {
+            pool.reads.note(QUICK_READ);
+        }
+        pool.end_wait(1, Mono(QUICK_READ));
+        assert!(
+            !pool.begin_wait(1, true, Mono(QUICK_READ)),
+            "it is slow now"
+        );
     }
 
     #[test]
