@@ -454,7 +454,7 @@ export interface User {
   readonly partition?: string;
 }
 
-/** The origin of a call. `service` covers the client token, the admin token, timers and actions. */
+/** The origin of a call. `service` covers the client token, the admin token, timers and scheduled actions. */
 export type Caller =
   | User
   | { readonly kind: "anonymous" | "service"; readonly id: null; readonly claims: User["claims"] };

@@ -3,7 +3,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
-use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, Value, object::Property};
+use rquickjs::{Ctx, Error, Exception, Function, Object, object::Property};
 
 use super::{
     callee,
@@ -84,18 +84,6 @@ fn limit(number: f64) -> Option<u64> {
     (number >= 0.0).then_some(number as u64)
 }
 
-/// An end user's claims, which arrive like a row, or else the kind of caller.
-struct CallerValue(String);
-
-impl<'js> IntoJs<'js> for CallerValue {
-    fn into_js(self, ctx: &Ctx<'js>) -> Result<Value<'js>, Error> {
-        match self.0.starts_with('{') {
-            true => Row(self.0).into_js(ctx),
-            false => self.0.into_js(ctx),
-        }
-    }
-}
-
 /// Adds a function that acts on the transaction.
 macro_rules! acts {
     ($object:expr, $ctx:expr, $slot:expr, $name:literal, |$db:ident $(, $arg:ident: $ty:ty)*| $act:expr) => {{
@@ -127,9 +115,12 @@ pub(super) fn functions<'js>(
             db.job(&name, &method, &value, &options)
         }
     );
-    acts!(host, ctx, slot, "caller", |db, is_known: bool| {
-        let caller = db.read_caller()?;
-        Ok((!is_known).then_some(CallerValue(caller)))
+    acts!(host, ctx, slot, "caller", |db| db.read_caller_kind());
+    acts!(host, ctx, slot, "callerId", |db| {
+        Ok(db.read_claims()?.id().map(str::to_owned))
+    });
+    acts!(host, ctx, slot, "claims", |db| {
+        Ok(Row(db.read_claims()?.to_string()))
     });
     acts!(host, ctx, slot, "partition", |db| db.read_partition());
     let is_guest = |claims: String| flower_api::access::is_guest(&claims);

@@ -128,10 +128,9 @@ impl Encoder {
 
     fn quote(&mut self, text: &[u8]) -> Option<()> {
         (self.out.len() + text.len() <= MAX_BYTES).then_some(())?;
-        if text
-            .iter()
-            .any(|byte| matches!(byte, ..b' ' | b'"' | b'\\'))
-        {
+        // Without an early exit, the compiler tests many bytes at once.
+        let is_special = |byte: &u8| matches!(byte, ..b' ' | b'"' | b'\\');
+        if text.iter().fold(false, |any, byte| any | is_special(byte)) {
             return serde_json::to_writer(&mut self.out, str::from_utf8(text).ok()?).ok();
         }
         self.out.push(b'"');

@@ -315,15 +315,22 @@
   const partition = { get: () => host.partition() };
   const inPartition = (user) => Object.defineProperty(user, "partition", partition);
 
-  // Cleared before every call.
-  let knownCaller;
+  // Cleared before every call. Most calls read only the id, so the claims are built on first use.
+  let knownClaims, actingAs;
+  const nobody = (kind) => freeze({ kind, id: null, claims: freeze({}) });
+  const user = {
+    kind: "user",
+    get id() {
+      return host.callerId() ?? user.claims.sub;
+    },
+    get claims() {
+      return (knownClaims ??= fromRow(host.claims()));
+    },
+  };
+  const callers = [nobody("service"), nobody("anonymous"), freeze(inPartition(user))];
   function caller() {
-    const who = host.caller(knownCaller !== undefined);
-    if (knownCaller === undefined) {
-      const claims = typeof who === "string" && who[0] !== "{" ? undefined : fromRow(who);
-      knownCaller = freeze(claims ? inPartition({ kind: "user", id: claims.sub, claims }) : { kind: who, id: null, claims: freeze({}) });
-    }
-    return knownCaller;
+    const kind = host.caller();
+    return actingAs ?? callers[kind];
   }
 
   // A library that makes rules returns an error for one that was made but never called, since it was last asked.
@@ -346,7 +353,7 @@
   // See files.js. Its functions apply the rules of the user on whose behalf the node calls them.
   let files;
   function actAs(who) {
-    knownCaller = deepFreeze(who.kind === "user" ? inPartition(who) : who);
+    actingAs = deepFreeze(who.kind === "user" ? inPartition(who) : who);
     return databases.query;
   }
 
@@ -560,7 +567,7 @@
     },
     // Answers with a letter and JSON: r result, f fault, e error.
     invoke(kind, name, argsText) {
-      knownCaller = undefined;
+      knownClaims = actingAs = undefined;
       writable = kind === "mutation";
       try {
         input = parse(argsText);

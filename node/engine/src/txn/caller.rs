@@ -1,7 +1,7 @@
 //! A handler's access to its caller.
 
 use flower_api::{
-    access::{Caller, forbidden},
+    access::{Caller, Claims, forbidden},
     errors,
     wire::Problem,
 };
@@ -10,24 +10,34 @@ use super::transaction::{DbError, Transaction};
 use crate::CallError;
 
 impl Transaction {
-    /// The claims of an end user as JSON, or else the kind of caller.
-    pub(crate) fn read_caller(&mut self) -> Result<String, DbError> {
+    /// The kind of caller, as an index into `callers` in `runtime.js`.
+    pub(crate) fn read_caller_kind(&mut self) -> Result<u8, DbError> {
         if self.evaluating().is_some() {
             let why = "a derived value cannot read the caller; put the user's id in its key";
             return Err(DbError::Wrong(why.into()));
         }
         self.has_read_caller = true;
         match &self.caller {
-            Caller::Service | Caller::Admin | Caller::Action => Ok("service".into()),
-            Caller::Anonymous => Ok("anonymous".into()),
-            Caller::User(claims) => Ok(claims.to_string()),
+            Caller::Service | Caller::Admin | Caller::Action => Ok(0),
+            Caller::Anonymous => Ok(1),
+            Caller::User(_) => Ok(2),
             Caller::AnyUser => Err(stop(errors::IDENTITY_NEEDED.problem(""))),
+        }
+    }
+
+    pub(crate) fn read_claims(&mut self) -> Result<&Claims, DbError> {
+        self.read_caller_kind()?;
+        match &self.caller {
+            Caller::User(claims) => Ok(claims),
+            _ => Err(DbError::Wrong(
+                "this is the caller of an earlier call; read db.caller again".into(),
+            )),
         }
     }
 
     /// The name of the partition that the caller has called.
     pub(crate) fn read_partition(&mut self) -> Result<String, DbError> {
-        self.read_caller()?;
+        self.read_caller_kind()?;
         Ok(self.view.partition().to_string())
     }
 

@@ -277,3 +277,26 @@ fn gaps_in_a_loaded_heap_do_not_spread_a_calls_writes() {
     let (packed, fragmented) = (written(20_000), written(200));
     assert!(fragmented <= packed + packed / 4, "{packed} {fragmented}");
 }
+
+#[test]
+fn each_call_sees_its_own_caller_whole() {
+    let mut db = database(
+        "import { mutation } from '@flower/sdk';
+         export const f = mutation({ allow: 'anyone' }, (tx) => {
+           const { caller } = tx;
+           return [caller, { ...caller }, caller.claims === tx.caller.claims,
+             Object.isFrozen(caller) && Object.isFrozen(caller.claims)];
+         });",
+    );
+    let of_user = |id| json!({ "kind": "user", "id": id, "claims": { "sub": id } });
+    let of_other = |kind| json!({ "kind": kind, "id": null, "claims": {} });
+    for (caller, seen) in [
+        (user("ann"), of_user("ann")),
+        (Caller::Service, of_other("service")),
+        (user("bea"), of_user("bea")),
+        (Caller::Anonymous, of_other("anonymous")),
+    ] {
+        db.isolate.set_caller(caller);
+        assert_eq!(db.f(), json!([seen, seen, true, true]));
+    }
+}
