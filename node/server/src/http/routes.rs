@@ -113,15 +113,8 @@ fn router(api: Api, admin: &Arc<AdminPort>) -> Router {
 }
 
 fn client_router(admin: &Arc<AdminPort>) -> Router {
-    let origins = admin.client.context.settings.cors.clone();
     let leaving = middleware::from_fn_with_state(admin.client.clone(), calls::last_response);
-    let routes = router(Api::Client, admin).layer(leaving);
-    match origins.is_none() {
-        true => routes,
-        false => routes.layer(middleware::from_fn(move |request, next| {
-            cors::apply(origins.clone(), request, next)
-        })),
-    }
+    router(Api::Client, admin).layer(leaving)
 }
 
 /// Serves the requests of the port of `api`, which listens on `bound`.
@@ -137,7 +130,6 @@ pub(super) fn handler(admin: &Arc<AdminPort>, api: Api, bound: SocketAddr) -> Ha
         origins: client.context.settings.cors.clone(),
         loopback: bound.ip().to_canonical().is_loopback(),
     });
-    let plain = api == Api::Client && client.context.settings.cors.is_none();
     Arc::new(move |mut request, peer| {
         let ClientPort {
             context, access, ..
@@ -159,15 +151,20 @@ pub(super) fn handler(admin: &Arc<AdminPort>, api: Api, bound: SocketAddr) -> Ha
             let id = context.request_id(&request.into_parts().0);
             return Box::pin(std::future::ready(respond(*problem, &id)));
         }
-        let serve = |request| dispatch(plain.then_some(&client), &router, request);
+        let serve = |request| match api {
+            Api::Client => cors::apply(&context.settings.cors, request, |request| {
+                dispatch(&client, &router, request)
+            }),
+            Api::Admin => route(&router, request),
+        };
         match &admin_calls {
             Some(routes) if callers::rewrite_admin_call(&mut request) => {
-                let serve = |request| dispatch(None, routes, request);
+                let serve = |request| route(routes, request);
                 access.guard(Api::Client, request, peer, serve)
             }
             Some(_) => access.guard(api, request, peer, serve),
-            None if let Some(route) = endpoint => {
-                Box::pin(endpoints::serve(client.clone(), route, request, peer))
+            None if let Some(endpoint) = endpoint => {
+                Box::pin(endpoints::serve(client.clone(), endpoint, request, peer))
             }
             None => {
                 let header = request.headers().get(http::header::AUTHORIZATION);
@@ -185,26 +182,21 @@ pub(super) fn handler(admin: &Arc<AdminPort>, api: Api, bound: SocketAddr) -> Ha
     })
 }
 
-/// Routes a request. On a port without middleware, given as `plain`, queries and mutations go
-/// straight to their handlers: the router costs as much as a cache hit.
-fn dispatch(
-    plain: Option<&Arc<ClientPort>>,
-    router: &Router,
-    request: Request,
-) -> Fut<'static, Response> {
-    let route = kind_of_call(request.uri().path());
-    let version = request.version();
-    match (plain.cloned(), route, request.method()) {
-        (Some(port), Some("q"), &Method::GET | &Method::POST) => {
-            let response = query(State(port.clone()), request);
-            Box::pin(response.map(move |response| close_if_last(&port, version, response)))
-        }
-        (Some(port), Some("m"), &Method::POST) => {
-            let response = mutation(State(port.clone()), request);
-            Box::pin(response.map(move |response| close_if_last(&port, version, response)))
-        }
-        _ => Box::pin(router.clone().oneshot(request).map(|Ok(response)| response)),
+/// Routes a request on the client port. Queries and mutations go straight to their handlers: the
+/// router costs as much as a cache hit.
+fn dispatch(port: &Arc<ClientPort>, router: &Router, request: Request) -> Fut<'static, Response> {
+    let (state, version) = (State(port.clone()), request.version());
+    let port = port.clone();
+    let finish = move |response| close_if_last(&port, version, response);
+    match (kind_of_call(request.uri().path()), request.method()) {
+        (Some("q"), &Method::GET | &Method::POST) => Box::pin(query(state, request).map(finish)),
+        (Some("m"), &Method::POST) => Box::pin(mutation(state, request).map(finish)),
+        _ => route(router, request),
     }
+}
+
+fn route(router: &Router, request: Request) -> Fut<'static, Response> {
+    Box::pin(router.clone().oneshot(request).map(|Ok(response)| response))
 }
 
 async fn wrong_method(State(context): State<Arc<Context>>, parts: Parts) -> Response {
