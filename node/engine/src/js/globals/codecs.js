@@ -3,17 +3,81 @@
 (/** @type {import("./tools").Tools} */ { actions }) => {
   const { bytesOf, choice, expose } = actions.interfaces;
 
+  /**
+   * Turns each chunk, and then the end, into a chunk of the output. An empty one is left out.
+   * @typedef {{ convert(chunk: unknown): string | Uint8Array, end(): string | Uint8Array }} Conversion
+   */
+
+  /** @type {(output: string | Uint8Array, controller: { enqueue(chunk: unknown): void }) => boolean} */
+  function emit(output, controller) {
+    if (output.length === 0) return false;
+    controller.enqueue(output);
+    return true;
+  }
+
+  /** @type {(conversion: Conversion) => ReadableWritablePair} */
+  const pushing = ({ convert, end }) =>
+    new TransformStream({
+      transform: (chunk, controller) => void emit(convert(chunk), controller),
+      flush: (controller) => void emit(end(), controller),
+    });
+
+  /**
+   * Acts like `pushing` with `source` piped to it, and also reads one chunk ahead. A chunk passes
+   * one queue instead of three.
+   * @type {(conversion: Conversion, source: ReadableStream) => ReadableWritablePair}
+   */
+  function pulling({ convert, end }, source) {
+    const [reader, writable] = [source.getReader(), new WritableStream()];
+    writable.getWriter();
+    /** @param {unknown} reason */
+    const cancel = (reason) => reader.cancel(reason).catch(() => {}).finally(() => reader.releaseLock());
+    /** @param {ReadableStreamDefaultController} controller */
+    async function pull(controller) {
+      try {
+        for (let next = await reader.read(); !next.done; next = await reader.read()) {
+          if (emit(convert(next.value), controller)) return;
+        }
+        emit(end(), controller);
+        controller.close();
+        reader.releaseLock();
+      } catch (error) {
+        void cancel(error);
+        throw error;
+      }
+    }
+    return { readable: new ReadableStream({ pull, cancel }), writable };
+  }
+
   class Codec {
-    #pair;
-    /** @param {ReadableWritablePair} pair */
-    constructor(pair) {
-      this.#pair = pair;
+    /** @type {Conversion | ReadableWritablePair} A conversion gets its streams at its first use. */
+    #state;
+    /** @param {Conversion | ReadableWritablePair} state */
+    constructor(state) {
+      this.#state = state;
+    }
+    /** @param {ReadableStream} [source] */
+    #streams(source) {
+      const state = this.#state;
+      if (!("convert" in state)) return state;
+      const streams = source ? pulling(state, source) : pushing(state);
+      this.#state = streams;
+      return streams;
     }
     get readable() {
-      return this.#pair.readable;
+      return this.#streams().readable;
     }
     get writable() {
-      return this.#pair.writable;
+      return this.#streams().writable;
+    }
+    static {
+      actions.pullThrough = (source, pair) => {
+        if (typeof pair !== "object" || pair === null || !(#state in pair) || !("convert" in pair.#state)) return undefined;
+        // A subclass may have other streams.
+        /** @type {unknown[]} */
+        const builtIn = [TextEncoderStream, TextDecoderStream];
+        return builtIn.includes(pair.constructor) ? pair.#streams(source).readable : undefined;
+      };
     }
   }
 
@@ -22,18 +86,14 @@
       const encoder = new TextEncoder();
       /** The first half of a surrogate pair that ended the last chunk. */
       let held = "";
-      /** @type {Transformer} */
-      const transformer = {
-        transform(chunk, controller) {
+      super({
+        convert(chunk) {
           const text = `${held}${chunk}`;
           held = (text.charCodeAt(text.length - 1) & 0xfc00) === 0xd800 ? text.slice(-1) : "";
-          if (text.length > held.length) controller.enqueue(encoder.encode(text.slice(0, text.length - held.length)));
+          return encoder.encode(held ? text.slice(0, -1) : text);
         },
-        flush(controller) {
-          if (held) controller.enqueue(encoder.encode(held));
-        },
-      };
-      super(new TransformStream(transformer));
+        end: () => encoder.encode(held),
+      });
     }
     get encoding() {
       return "utf-8";
@@ -52,14 +112,7 @@
     /** @param {TextDecoderOptions} [options] */
     constructor(label = "utf-8", options = undefined) {
       const decoder = new TextDecoder(label, options);
-      /** @type {(text: string, controller: TransformStreamDefaultController) => void} */
-      const emit = (text, controller) => void (text && controller.enqueue(text));
-      super(
-        new TransformStream({
-          transform: (chunk, controller) => emit(decoder.decode(binary(chunk), { stream: true }), controller),
-          flush: (controller) => emit(decoder.decode(), controller),
-        }),
-      );
+      super({ convert: (chunk) => decoder.decode(binary(chunk), { stream: true }), end: () => decoder.decode() });
       this.#decoder = decoder;
     }
     get encoding() {

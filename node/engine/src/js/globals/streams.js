@@ -12,6 +12,15 @@
   const WRITE_COST = 7 / 6;
   const READ_COST = 2;
 
+  const readable = /** @type {ReadableStream} */ (actions.streams.ReadableStream.prototype);
+  const { pipeThrough } = readable;
+  readable.pipeThrough = {
+    /** @type {(this: ReadableStream, pair: ReadableWritablePair, options?: StreamPipeOptions) => ReadableStream} */
+    pipeThrough(pair, options = undefined) {
+      return (options === undefined && actions.pullThrough(this, pair)) || pipeThrough.call(this, pair, options);
+    },
+  }.pipeThrough;
+
   for (const [name, type] of Object.entries(actions.streams)) {
     actions.interfaces.overridable(type);
     hide(globalThis, name, type);
@@ -48,7 +57,7 @@
       // The producer may reuse its buffer.
       const copy = new Uint8Array(bytes);
       for (let at = 0; at === 0 || at < copy.length; at += CHUNK_BYTES) {
-        const chunk = copy.subarray(at, at + CHUNK_BYTES);
+        const chunk = copy.length > CHUNK_BYTES ? copy.subarray(at, at + CHUNK_BYTES) : copy;
         if (this.#chunks.push(chunk) === 1) actions.defer(() => this.#flush());
         this.#bytes += chunk.length + CHUNK_OVERHEAD;
         if (this.#bytes < CHUNK_BYTES) continue;

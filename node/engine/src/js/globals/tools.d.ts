@@ -240,6 +240,8 @@ export interface Actions {
   /** The exports of web-streams-polyfill. */
   streams: Record<string, { prototype: object }>;
   pipes: Pipes;
+  /** The output of a text codec that reads `source` itself, if `pair` is one that nothing else uses. */
+  pullThrough(source: ReadableStream, pair: unknown): ReadableStream | undefined;
   blobBytes(blob: unknown): Uint8Array<ArrayBuffer>;
   forms: {
     encode(form: FormData): { bytes: Uint8Array; type: string };

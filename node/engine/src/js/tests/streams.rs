@@ -67,3 +67,71 @@ fn a_replay_repeats_no_chunk_and_compares_the_written_bytes() {
         .unwrap_err();
     assert!(failed.thrown.unwrap().contains("did not repeat its steps"));
 }
+
+/// Pipes sources through the text codecs. With options, a pipe takes the general path.
+const CODECS: &str = r#"
+import { action } from "@flower/sdk";
+async function observe(Codec, chunks, options, most) {
+  const seen = [];
+  const pull = (controller) => {
+    const chunk = chunks.shift();
+    if (chunk instanceof Error) controller.error(chunk);
+    else if (chunk === undefined) controller.close();
+    else controller.enqueue(chunk);
+  };
+  const source = new ReadableStream({ pull, cancel: (why) => void seen.push(`cancelled: ${why.name ?? why}`) }, { highWaterMark: 0 });
+  const codec = new Codec();
+  const output = source.pipeThrough(codec, options);
+  seen.push(output === codec.readable, source.locked, codec.writable.locked);
+  const [reader, read] = [output.getReader(), []];
+  try {
+    for (let next; read.length < most && !(next = await reader.read()).done; ) read.push(String(next.value));
+    await reader.cancel("enough");
+  } catch (error) {
+    read.push(error.name);
+  }
+  for (let turn = 0; turn < 50; turn++) await null;
+  return [read, seen, source.locked];
+}
+async function firstWrite(options) {
+  const { readable, writable } = new TransformStream();
+  const output = readable.pipeThrough(new TextEncoderStream(), options);
+  await writable.getWriter().write("a");
+  return String((await output.getReader().read()).value);
+}
+const all = async (options) => [
+  await observe(TextEncoderStream, ["a", "", "\ud83d", "\ude00", 7, "\ud83d"], options, 9),
+  await observe(TextEncoderStream, ["a", "b", "c", "d", "e"], options, 1),
+  await observe(TextEncoderStream, [new RangeError()], options, 9),
+  await observe(TextDecoderStream, [Uint8Array.of(195), Uint8Array.of(169, 195)], options, 9),
+  await observe(TextDecoderStream, ["text", "more", "more"], options, 9),
+  await firstWrite(options),
+];
+export const compare = action(async () => [await all(undefined), await all({})]);
+"#;
+
+#[test]
+fn a_text_codec_that_reads_its_source_acts_like_a_pipe() {
+    let limits = Limits::default();
+    let mut isolate = Isolate::for_actions(database(CODECS).deployment, &limits).unwrap();
+    let start = Start {
+        name: "compare",
+        partition: "_",
+        caller: &Caller::Service,
+        input: "{}",
+        endpoint: false,
+        variables: Default::default(),
+        job: None,
+        now_ms: 1,
+        entropy: [1; 32],
+    };
+    let mut run = Run::new(&isolate.deployment().manifest, &limits, start).unwrap();
+    let outcome = isolate.act(&mut run, false, &Deadline::never()).outcome;
+    let [pulled, piped]: [serde_json::Value; 2] =
+        serde_json::from_str(&outcome.unwrap().unwrap()).unwrap();
+    assert_eq!(
+        pulled[0][0],
+        json!(["97", "240,159,152,128", "55", "239,191,189"])
+    );
+    assert_eq!(pulled, piped);
+}
