@@ -284,6 +284,8 @@ pub fn sweep_with(
     sweep::sweep(view, most, loaded)
 }
 
+pub use record::hash;
+
 mod active;
 mod backfill;
 mod batch;

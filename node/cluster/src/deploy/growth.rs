@@ -12,7 +12,6 @@ use flower_api::{
 use flower_engine::{
     Deadline, Stamp, ViewError,
     deploy::growth::{Predicted, Prediction},
-    js,
 };
 use flower_group::{
     group::Group, read::cache::evaluation::read_stamp, workers::Isolates,
@@ -34,10 +33,9 @@ impl Deployer {
     /// Unlike a deployment, it needs neither free space nor the bundle's variables.
     pub async fn predict_growth(&self, call: PredictGrowth, deadline: Mono) -> Result<Growth> {
         self.admit_bundle_size(&call.source)?;
-        let (source, limits) = (call.source.clone(), *self.group.workers.limits());
-        let inspect = move |_: &mut Isolates, deadline: &_| {
-            js::inspect(&source, &limits, deadline, js::Origin::Stored).map(|found| found.manifest)
-        };
+        let source = call.source.clone();
+        let inspect =
+            move |isolates: &mut Isolates, deadline: &_| isolates.inspect(&source, deadline);
         let inspected = self.group.workers.load(deadline, inspect).await?;
         let manifest = inspected.map_err(|why| bad_bundle(&why.problems.join("; ")))?;
         let manifest = serde_json::to_string(&manifest).unwrap_or_default();

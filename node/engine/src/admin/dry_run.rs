@@ -23,6 +23,9 @@ const ROWS: usize = 1_000;
 /// Changed rows, and failed rows, that a page shows.
 const SAMPLES: u64 = 3;
 
+/// What a page does with the loaded bundle.
+pub type Work<'a> = dyn FnMut(&mut Isolate) -> Result<(), CallError> + 'a;
+
 /// A dry run of a bundle over one state.
 pub struct DryRun<'a> {
     /// The state.
@@ -35,12 +38,11 @@ pub struct DryRun<'a> {
     pub limits: &'a Limits,
     /// The stamp of the deployment. Its revision must be later than the state's.
     pub stamp: Stamp,
-    /// Seeds `crypto`.
-    pub entropy: [u8; 32],
 }
 
 impl DryRun<'_> {
-    /// Evaluates the rows from a position on.
+    /// Evaluates the rows from a position on. `with_isolate` runs its second argument with the
+    /// bundle loaded, and may keep it loaded for other pages and partitions.
     ///
     /// # Errors
     /// If the bundle cannot be deployed, or the state cannot be read.
@@ -48,6 +50,7 @@ impl DryRun<'_> {
         &self,
         from: Option<Position>,
         deadline: &Deadline,
+        with_isolate: impl FnOnce(&Arc<Deployment>, &mut Work) -> Result<(), CallError>,
     ) -> Result<DryRunPage, CallError> {
         let pending = self.pending()?;
         let at = from.as_ref().map_or(Some(0), |from| {
@@ -73,18 +76,21 @@ impl DryRun<'_> {
             name: Some(name.clone()),
             ..DryRunPage::default()
         };
-        let (mut isolate, mut gas, mut reads) = (self.load(&deployment)?, 0, 0);
-        for row in &rows.found {
-            let written =
-                isolate.try_migration((&name, &after), view.clone(), self.stamp, deadline);
-            after = record::id_of_row_key(&row.0).unwrap_or_default().to_owned();
-            note(&mut page, row, written)?;
-            (gas, reads) = (gas + isolate.gas(), reads + isolate.rows_read());
-            if isolate.must_recycle() || gas > self.limits.gas / 4 || reads > self.limits.rows_read
-            {
-                break;
+        let (mut gas, mut reads) = (0, 0);
+        with_isolate(&deployment, &mut |isolate| {
+            for row in &rows.found {
+                let written =
+                    isolate.try_migration((&name, &after), view.clone(), self.stamp, deadline);
+                after = record::id_of_row_key(&row.0).unwrap_or_default().to_owned();
+                note(&mut page, row, written)?;
+                (gas, reads) = (gas + isolate.gas(), reads + isolate.rows_read());
+                let is_spent = gas > self.limits.gas / 4 || reads > self.limits.rows_read;
+                if is_spent || isolate.must_recycle() {
+                    break;
+                }
             }
-        }
+            Ok(())
+        })?;
         page.next = match rows.end && page.rows == rows.found.len() as u64 {
             true => (pending.get(at + 1)).map(|(next, _)| Position {
                 name: next.name.clone(),
@@ -138,16 +144,10 @@ impl DryRun<'_> {
             vec![Arc::new(patch.seal())],
         ));
         let missing = || ViewError(format!("the bundle {} is missing", planned.hash));
-        let deployment = deploy::load(&*view, &planned.hash)?.ok_or_else(missing)?;
+        let mut deployment = deploy::load(&*view, &planned.hash)?.ok_or_else(missing)?;
+        // Its isolate must not serve calls: a rollback gives the same bundle other declarations.
+        Arc::make_mut(&mut deployment).hash += " (dry run)";
         Ok((view, deployment))
-    }
-
-    fn load(&self, deployment: &Arc<Deployment>) -> Result<Isolate, CallError> {
-        let refused =
-            |why: crate::BundleError| CallError::Refused(problem::invalid_args(why.to_string()));
-        let mut isolate = Isolate::new(deployment.clone(), self.limits).map_err(refused)?;
-        isolate.seed_crypto(self.entropy);
-        Ok(isolate)
     }
 }
 

@@ -41,8 +41,8 @@ struct Stored {
     source: String,
 }
 
-/// The hash under which a source is stored.
-pub(super) fn hash(source: &str) -> String {
+/// The name of a bundle: the SHA-256 of its source, in hex.
+pub fn hash(source: &str) -> String {
     hex::encode(Sha256::digest(source.as_bytes()))
 }
 

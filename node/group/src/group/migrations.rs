@@ -57,16 +57,16 @@ impl Tenant<'_> {
             let manifest = isolates.inspect(&call.source, deadline);
             let manifest =
                 manifest.map_err(|why| CallError::Refused(bad_bundle(&why.problems.join("; "))))?;
-            let (source, limits, entropy) = (&call.source, &limits, isolates.entropy());
-            dry_run::DryRun {
+            let run = dry_run::DryRun {
                 view,
-                source,
+                source: &call.source,
                 manifest,
-                limits,
+                limits: &limits,
                 stamp,
-                entropy,
-            }
-            .page(call.from, deadline)
+            };
+            run.page(call.from, deadline, |deployment, work| {
+                isolates.with_next(deployment, deadline, work)
+            })
         };
         let page = self
             .group

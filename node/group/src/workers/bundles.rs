@@ -5,6 +5,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
+use flower_api::manifest::Manifest;
 use flower_engine::Deployment;
 use parking_lot::Mutex;
 
@@ -17,6 +18,9 @@ pub struct Bundles {
     /// The source text by hash. Each isolate holds a reference to that of its bundle.
     sources: Mutex<BTreeMap<String, Arc<str>>>,
     is_replaced: OnceLock<ReplacementTest>,
+    /// The hash and the declarations of the bundle that was inspected last. A dry run sends it
+    /// again for each page of each partition.
+    pub(super) inspected: Mutex<Option<(String, Manifest)>>,
     /// Held by the thread that loads a bundle while memory is short.
     pub(super) load_turn: Mutex<()>,
 }

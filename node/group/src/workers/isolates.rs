@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use flower_api::{Revision, access::Caller, wire::code};
+use flower_api::{Revision, access::Caller, manifest::Manifest, wire::code};
 use flower_engine::{
     BundleError, CallError, Cost, Deadline, Deployment, Evaluated, Isolate, Limits, PatchBuilder,
     ReadSet, Stamp, View, ViewError,
@@ -412,13 +412,20 @@ impl Isolates {
         self.kept.as_ref()?.failed_cost()
     }
 
-    /// Reads the declarations of a bundle that was deployed before.
-    pub(crate) fn inspect(
-        &self,
-        source: &str,
-        deadline: &Deadline,
-    ) -> Result<flower_api::manifest::Manifest, BundleError> {
-        Ok(js::inspect(source, &self.limits, deadline, js::Origin::Stored)?.manifest)
+    /// Reads the declarations of a bundle, by the rules for one that was deployed before.
+    ///
+    /// # Errors
+    /// If it does not load.
+    pub fn inspect(&self, source: &str, deadline: &Deadline) -> Result<Manifest, BundleError> {
+        let hash = deploy::hash(source);
+        if let Some((known, manifest)) = &*self.bundles.inspected.lock()
+            && *known == hash
+        {
+            return Ok(manifest.clone());
+        }
+        let manifest = js::inspect(source, &self.limits, deadline, js::Origin::Stored)?.manifest;
+        *self.bundles.inspected.lock() = Some((hash, manifest.clone()));
+        Ok(manifest)
     }
 
     /// The active deployment of `view`, if this worker has loaded its bundle.
