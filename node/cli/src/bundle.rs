@@ -80,14 +80,17 @@ fn source(input: impl Read) -> io::Result<String> {
     flower_runtime::host::text::decode(&bytes)
 }
 
-/// A bundle's declarations, and the problems found in it even though it loads. A gas limit ensures
-/// termination.
+/// A bundle's declarations, if it loads. A gas limit ensures termination.
+pub(crate) fn manifest(source: &str, limits: &CallLimits) -> Option<Manifest> {
+    let deadline = js::Deadline::never();
+    let inspected = js::inspect(source, &limits.engine(), &deadline, js::Origin::New);
+    Some(inspected.ok()?.manifest)
+}
+
+/// A bundle's declarations, and the problems found in it even though it loads.
 pub(crate) fn inspect_bundle(source: &str, limits: &CallLimits) -> Option<(Manifest, LintReport)> {
-    let (limits, deadline) = (limits.engine(), js::Deadline::never());
-    let manifest = js::inspect(source, &limits, &deadline, js::Origin::New)
-        .ok()?
-        .manifest;
-    let found = lint::run(source, &manifest, &limits).ok()?;
+    let manifest = manifest(source, limits)?;
+    let found = lint::run(source, &manifest, &limits.engine()).ok()?;
     Some((manifest, found))
 }
 

@@ -79,7 +79,7 @@ pub(crate) async fn warn_of_edits(
             None
         });
     if let Some(active) = active
-        && let Some((before, _)) = bundle::inspect_bundle(&active, &limits)
+        && let Some(before) = bundle::manifest(&active, &limits)
     {
         versions.deployed(&active, &before, &limits);
         let warnings = versions.deployed(source, manifest, &limits);
@@ -102,7 +102,7 @@ mod tests {
                  derived('d', {{ k: t.int() }}, t.int(), () => {result}, {{ version: {version} }});
                  export const q = query(() => 0);"
             );
-            let (manifest, _) = crate::bundle::inspect_bundle(&source, &limits).unwrap();
+            let manifest = bundle::manifest(&source, &limits).unwrap();
             assert_eq!(
                 versions.deployed(&source, &manifest, &limits).len(),
                 warnings

@@ -21,6 +21,8 @@ pub(super) struct Builds {
     app: PathBuf,
     /// Absent after a failed build, whose inputs are unknown. It is then retried every second.
     changes: Option<Changes>,
+    /// Whether the last build may have read files that are not watched.
+    is_unlisted: bool,
     last: Option<Result<String, String>>,
     /// The version of the `.env` file at the last build. A deployment may have failed for lack of a
     /// value in it.
@@ -32,6 +34,7 @@ impl Builds {
         Self {
             app: app.to_owned(),
             changes: None,
+            is_unlisted: false,
             last: None,
             variables: Vec::new(),
         }
@@ -40,26 +43,43 @@ impl Builds {
     /// Waits for a bundle or an error that differs from the last one.
     pub(super) async fn next(&mut self) -> Result<String, String> {
         loop {
-            match &mut self.changes {
-                Some(changes) => changes.next().await,
-                None if self.last.is_some() => tokio::time::sleep(LOOK).await,
-                None => {}
+            let env_file = [super::env_file(&self.app)];
+            let was_watching = self.changes.is_some();
+            if !was_watching && self.last.is_some() {
+                tokio::time::sleep(LOOK).await;
             }
-            let app = self.app.clone();
-            // Watching starts first, so that an edit during the build is not missed.
-            let env_file = [super::env_file(&app)];
-            let variables = versions(&env_file);
-            let watch = move |inputs: Vec<PathBuf>| Changes::of([inputs, env_file.into()].concat());
-            let build = move || (bundle::inputs(&app).map(watch), bundle::read(&app));
-            let (changes, built) = spawn_blocking(build)
-                .await
-                .unwrap_or_else(|e| (None, Err(e.to_string())));
-            self.changes = changes.filter(|_| built.is_ok());
+            // Listing the inputs takes as long as a build, so it follows the build that an edit
+            // waits for. Newly watched files may have changed before, so they cause another.
+            let has_new_files = (self.is_unlisted || !was_watching) && self.watch(&env_file).await;
+            if let Some(changes) = self.changes.as_mut().filter(|_| !has_new_files) {
+                changes.next().await;
+                self.is_unlisted = true;
+            }
+            let (app, variables) = (self.app.clone(), versions(&env_file));
+            let built = spawn_blocking(move || bundle::read(&app)).await;
+            let built = built.unwrap_or_else(|e| Err(e.to_string()));
+            self.changes.take_if(|_| built.is_err());
             if self.last.as_ref() != Some(&built) || self.variables != variables {
                 self.variables = variables;
                 return self.last.insert(built).clone();
             }
         }
+    }
+
+    /// Watches the application's inputs and `others`. Returns whether those are other files than before.
+    async fn watch(&mut self, others: &[PathBuf]) -> bool {
+        let app = self.app.clone();
+        let inputs = spawn_blocking(move || bundle::inputs(&app)).await;
+        let files = inputs
+            .ok()
+            .flatten()
+            .map(|inputs| [&inputs, others].concat());
+        self.is_unlisted = false;
+        if files.as_ref() == self.changes.as_ref().map(|changes| &changes.files) {
+            return false;
+        }
+        self.changes = files.map(Changes::of);
+        true
     }
 }
 

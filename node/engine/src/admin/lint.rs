@@ -6,6 +6,7 @@
 //! value once. It only reports; callers decide what to reject.
 
 use flower_api::manifest::Manifest;
+use memchr::memmem;
 use serde::Serialize;
 
 use crate::js::{
@@ -261,10 +262,12 @@ pub fn run(source: &str, manifest: &Manifest, limits: &Limits) -> Result<LintRep
 
 /// The offset of a derived function in the source: after its name, unless it is defined earlier.
 fn place(source: &str, derived: &str, text: &str) -> Option<usize> {
-    let named = ['"', '\'', '`'].map(|quote| source.find(&format!("{quote}{derived}{quote}")));
+    let find = |from: usize, text: &str| {
+        memmem::find(&source.as_bytes()[from..], text.as_bytes()).map(|at| from + at)
+    };
+    let named = ['"', '\'', '`'].map(|quote| find(0, &format!("{quote}{derived}{quote}")));
     let named = named.into_iter().flatten().min().unwrap_or_default();
-    let after = source[named..].find(text).map(|at| named + at);
-    after.or_else(|| source.find(text))
+    find(named, text).or_else(|| find(0, text))
 }
 
 /// Warns about functions that are not exported.

@@ -30,6 +30,9 @@ pub(super) fn run(
     manifest: &Manifest,
     limits: &Limits,
 ) -> Result<Vec<(String, String)>, BundleError> {
+    if manifest.derived.is_empty() {
+        return Ok(Vec::new());
+    }
     let mut plain = manifest.clone();
     for declared in plain.derived.values_mut() {
         // Store every cell, including its error.
