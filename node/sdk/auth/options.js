@@ -37,6 +37,8 @@ const ADDRESS_RULES = {
   "/get-session": false,
   "/token": false,
 };
+/** The routes that every open page calls. */
+const SESSION_ROUTES = ["/get-session", "/token"];
 /** A page under development is served from another local port. */
 const DEV_ORIGINS = ["http://localhost:*", "http://127.0.0.1:*"];
 /** The routes, and the methods of the server API, that use an OAuth provider. */
@@ -110,6 +112,21 @@ function isNeeded({ id, options }, route) {
 }
 
 /**
+ * Hides the endpoints that cannot match a path from better-auth, which builds its router for every
+ * request. A hook can still look them up by name.
+ * @type {(plugin: BetterAuthPlugin, route: string) => BetterAuthPlugin}
+ */
+function narrowed(plugin, route) {
+  if (!plugin.endpoints || !SESSION_ROUTES.includes(route)) return plugin;
+  const endpoints = Object.create(plugin.endpoints);
+  for (const [name, endpoint] of Object.entries(plugin.endpoints)) {
+    const { path = "" } = endpoint;
+    if (name === "getSession" || path.startsWith(route) || /[:*]/.test(path)) Object.defineProperty(endpoints, name, { value: endpoint, enumerable: true });
+  }
+  return { ...plugin, endpoints };
+}
+
+/**
  * better-auth's options for one request.
  * @param {ReturnType<typeof parseOptions>} options
  * @param {object} request
@@ -167,7 +184,7 @@ export async function optionsFor(options, { ctx, route, secrets, node }) {
     secret: secrets.secret,
     secrets: own.secrets ?? secrets.versions,
     database: flowerAdapter(memberRules?.store ?? node),
-    plugins: [node.plugin, ...[...plugins.values()].filter((plugin) => isNeeded(plugin, route)), ...ownPlugins],
+    plugins: [node.plugin, ...[...plugins.values()].filter((plugin) => isNeeded(plugin, route)), ...ownPlugins].map((plugin) => narrowed(plugin, route)),
     trustedOrigins: secrets.isDev && Array.isArray(trustedOrigins) ? [...trustedOrigins, ...DEV_ORIGINS] : trustedOrigins,
     emailAndPassword: {
       enabled: emailAndPassword?.enabled ?? false,
