@@ -14,6 +14,8 @@
 ) => {
   /** The rows that one page of a filtered table examines. */
   const SCANNED = 2_000;
+  /** It ends sooner after this many characters of rows, to stay within the limit on bytes read. */
+  const SCANNED_CHARS = 4 << 20;
   /** @type {(rows: Database[string], id: string, changes: unknown) => void} Removes the fields that are undefined. */
   const patchRemoving = (rows, id, changes) => Reflect.apply(rows.patch, rows, [id, changes, Symbol.for("flower.removes")]);
   /** A library marks one of its functions to carry out an administrator's changes of existing rows. */
@@ -40,6 +42,14 @@
     return id;
   }
 
+  /** @type {(a: unknown, b: unknown) => boolean} Compares JSON values, whatever the order of their keys. */
+  function isEqual(a, b) {
+    if (typeof a !== "object" || typeof b !== "object" || a === null || b === null) return a === b;
+    const [entries, other] = [Object.entries(a), new Map(Object.entries(b))];
+    const isAlike = Array.isArray(a) === Array.isArray(b) && entries.length === other.size;
+    return isAlike && entries.every(([key, one]) => isEqual(one, other.get(key)));
+  }
+
   /**
    * @param {Database} db
    * @param {Record<string, unknown>} row
@@ -48,11 +58,12 @@
   function holds(db, row, { field, op, value = null }) {
     const actual = row[field] ?? null;
     if (op === "missingFrom") return [actual ?? []].flat().some((id) => open(db, String(value)).get(String(id)) === null);
-    const equals = (/** @type {unknown} */ one) => JSON.stringify(one) === JSON.stringify(value);
+    const equals = (/** @type {unknown} */ one) => isEqual(one, value);
     if (op === "eq" || op === "ne") return equals(actual) === (op === "eq");
     if (op === "contains") {
       if (Array.isArray(actual)) return actual.some(equals);
-      return typeof actual === "string" && actual.toLowerCase().includes(String(value).toLowerCase());
+      const text = typeof actual === "string" ? actual : JSON.stringify(actual);
+      return actual !== null && text.toLowerCase().includes(String(value).toLowerCase());
     }
     if (actual === null || value === null || value === undefined || typeof actual !== typeof value) return false;
     if (equals(actual)) return op.endsWith("e");
@@ -68,13 +79,17 @@
     const all = open(db, table).range();
     const range = desc ? all.desc() : all;
     if (!where?.length) return range.page({ cursor, size });
+    const matches = (/** @type {Record<string, unknown> | null} */ row) => row !== null && where.every((condition) => holds(db, row, condition));
+    const id = where.find(({ field, op }) => field === "id" && op === "eq")?.value;
+    if (typeof id === "string") return { rows: [db[table].get(id)].filter(matches), cursor: null };
     const rows = [];
     /** @type {string | null | undefined} */
     let next = cursor;
-    for (let scanned = 0; scanned < SCANNED && rows.length < size && next !== null; ) {
+    for (let scanned = 0, chars = 0; scanned < SCANNED && chars < SCANNED_CHARS && rows.length < size && next !== null; ) {
       /** @type {{ rows: readonly Record<string, unknown>[], cursor: string | null }} */
       const chunk = range.page({ cursor: next, size: size - rows.length });
-      rows.push(...chunk.rows.filter((row) => where.every((condition) => holds(db, row, condition))));
+      rows.push(...chunk.rows.filter(matches));
+      chars += JSON.stringify(chunk.rows).length;
       scanned += chunk.rows.length;
       next = chunk.cursor;
     }

@@ -183,3 +183,36 @@ fn new_declarations_are_validated() {
         assert!(error.contains(why), "{error}");
     }
 }
+
+#[test]
+fn table_filters_find_ids_and_objects_among_large_rows() {
+    let mut db = database(
+        "import { mutation, t, table } from '@flower/sdk';
+         table('docs', { n: t.int(), text: t.text(10000), meta: t.json() });
+         export const add = mutation({}, (tx, { from }) => Array.from({ length: 100 }, (_, i) =>
+           tx.docs.insert({ n: from + i, text: 'x'.repeat(10000), meta: { city: 'Oslo', zip: [from + i] } })));",
+    );
+    let batches = (0..20).map(|batch| db.mutate("add", json!({ "from": 100 * batch })));
+    let last_id = Vec::from_iter(batches)[19][99].clone();
+    // The numbers of the rows that match, and of the pages that it took.
+    let mut find = |field: &str, op: &str, value: Value| {
+        let filter = json!([{ "field": field, "op": op, "value": value }]);
+        let (mut args, mut found) = (json!({ "table": "docs", "where": filter }), Vec::new());
+        for pages in 1.. {
+            db.isolate.set_caller(Caller::Admin);
+            let page = db.query("__tables.page", args.clone());
+            let rows = page["rows"].as_array().unwrap().iter();
+            found.extend(rows.map(|row| row["n"].as_u64().unwrap()));
+            if page["cursor"].is_null() {
+                return (found, pages);
+            }
+            args["cursor"] = page["cursor"].clone();
+        }
+        unreachable!()
+    };
+    assert_eq!(find("id", "eq", last_id), (vec![1999], 1));
+    assert_eq!(find("id", "eq", json!("no id")), (vec![], 1));
+    let reordered = serde_json::from_str(r#"{ "zip": [1500], "city": "Oslo" }"#).unwrap();
+    assert_eq!(find("meta", "eq", reordered).0, [1500]);
+    assert_eq!(find("meta", "contains", json!("[1234]")).0, [1234]);
+}
