@@ -4,7 +4,7 @@ use std::{io, time::Duration};
 
 use axum::{body::Body, response::Response};
 use bytes::Bytes;
-use flower_api::{GroupId, actions::MAX_TIMEOUT_MS, wire::Outcome};
+use flower_api::{GroupId, actions::MAX_TIMEOUT_MS, errors, wire::Outcome};
 use flower_group::users::tokens::Api;
 use flower_runtime::net::{
     dial::BufferedResponse,
@@ -20,7 +20,6 @@ use super::{
     Attempt, Attempts, Call, Denial, Dispatcher, Operation, Routed,
     remote::{Sent, problem_of},
 };
-use crate::groups::unavailable;
 
 /// A request for the group of a partition.
 pub struct Passed {
@@ -114,10 +113,13 @@ impl Operation for Passed {
             },
         };
         if self.exchange == Exchange::Action && matches!(sent, Err(NoAnswer::Broken)) {
-            let mut lost = unavailable(group, "the connection broke while the action was running");
+            let mut lost = errors::GROUP_UNAVAILABLE.problem(format!(
+                "the connection to group {group} broke while the action was running; it may have \
+                 had some effects, so check those before you run it again"
+            ));
             (lost.retryable, lost.outcome) = (false, Outcome::Unknown);
             attempts.dispatcher.cluster.groups.avoid(&contact);
-            return Err(lost.into());
+            return Err(Box::new(lost).into());
         }
         let response = attempts.judge(&contact, sent, self.exchange == Exchange::Change)?;
         // The dispatcher may have to reword these errors. Others keep their headers.
