@@ -817,8 +817,6 @@ tests:
         values: 0x10
       - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="SidecarsHealthy", reason="ContainerFailing"}
         values: 0x10
-      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="BackupsSuspended", reason="UpgradeRequired"}
-        values: 0x10
       - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="fine", condition="BackupsSuspended", reason="Suspended"}
         values: 1x10
     alert_rule_test:
@@ -839,11 +837,6 @@ tests:
             exp_annotations:
               summary: shop/orders reports ContainerFailing
               description: The message of the condition SidecarsHealthy names the object to correct.
-              runbook_url: RUNBOOKS/operator.md#flowermisconfigured
-          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, condition: BackupsSuspended, reason: UpgradeRequired }
-            exp_annotations:
-              summary: shop/orders reports UpgradeRequired
-              description: The message of the condition BackupsSuspended names the object to correct.
               runbook_url: RUNBOOKS/operator.md#flowermisconfigured
   - name: Misconfigured by exposed plaintext or an ignored restore, and not by another wait for Ready
     interval: 1m

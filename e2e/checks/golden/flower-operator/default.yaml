@@ -1102,8 +1102,6 @@ spec:
             max by (cluster, namespace, flower_cluster, condition, reason) (
               flower:cluster_condition{condition=~"Accepted|ReferencesResolved|CertificateValid|VolumesExpandable|RouteAccepted|SidecarsHealthy"} == 0
               or
-              flower:cluster_condition{condition="BackupsSuspended", reason="UpgradeRequired"} == 0
-              or
               flower:cluster_condition{condition="AppDeployed", reason=~"BundleRefused|BundleTooLarge|PartitionsRejected"} == 0
               or
               flower:cluster_condition{condition="Ready", reason="RestoreIgnored"} == 0
