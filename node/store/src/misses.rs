@@ -38,7 +38,8 @@ pub(crate) enum Mode {
 /// The scheduler of a call, which decides how the call waits for the disk.
 pub trait Scheduler {
     /// The call has missed a page. Returns whether it waits now; if `can_defer`, it need not.
-    fn begin_wait(&self, can_defer: bool) -> bool;
+    /// `is_quick` tells that recent reads took less time than repeating a call would.
+    fn begin_wait(&self, can_defer: bool, is_quick: bool) -> bool;
     /// The page has arrived.
     fn end_wait(&self);
     /// The call has waited, on a file system that could not tell in advance.
@@ -59,6 +60,10 @@ struct Request {
 impl PendingRead {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    fn is_quick(&self) -> bool {
+        self.0.iter().all(|request| request.cache.is_quick())
     }
 
     fn start(&mut self, cache: &Arc<dyn FileCache>, bytes: Range<u64>) {
@@ -208,7 +213,7 @@ pub(crate) fn on_miss<T>(page: &Range<u64>, pending: PendingRead, wait: impl FnO
     let can_defer = CAN_DEFER.get();
     let waits = match &scheduler {
         _ if can_defer && is_deferred() => false,
-        Some(scheduler) => scheduler.begin_wait(can_defer),
+        Some(scheduler) => scheduler.begin_wait(can_defer, pending.is_quick()),
         None => true,
     };
     if can_defer && !waits {

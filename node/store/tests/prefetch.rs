@@ -189,7 +189,7 @@ fn a_short_scan_reads_little_more_than_it_needs() {
 struct Always(bool);
 
 impl Scheduler for Always {
-    fn begin_wait(&self, can_defer: bool) -> bool {
+    fn begin_wait(&self, can_defer: bool, _: bool) -> bool {
         !(self.0 && can_defer)
     }
     fn end_wait(&self) {}

@@ -24,9 +24,6 @@ const SHORT_CALL: Duration = Duration::from_millis(2);
 const LONG_WAITS: Duration = Duration::from_millis(4);
 /// A single wait of this length is the disk's fault, whatever the call reads.
 const STALL: Duration = Duration::from_secs(1);
-/// A shorter read costs less than parking its call. The disk counts as quick for a few more reads.
-const QUICK_READ: Duration = Duration::from_micros(250);
-const QUICK_READS: u8 = 4;
 /// The most calls that are parked at once. A log flush may queue behind their reads.
 const MAX_PARKED: u64 = 64;
 
@@ -106,17 +103,6 @@ impl DiskWaits {
 pub(super) struct Reads {
     begun: u64,
     ended: u64,
-    /// The slow reads, of any call, after which the disk no longer counts as quick.
-    quick: u8,
-}
-
-impl Reads {
-    fn note(&mut self, time: Duration) {
-        self.quick = match time < QUICK_READ {
-            true => QUICK_READS,
-            false => self.quick.saturating_sub(1),
-        };
-    }
 }
 
 impl Pool {
@@ -146,7 +132,7 @@ impl Pool {
     }
 
     /// Returns whether the call waits on its worker.
-    fn begin_wait(&mut self, worker: usize, can_defer: bool, now: Mono) -> bool {
+    fn begin_wait(&mut self, worker: usize, can_defer: bool, is_quick: bool, now: Mono) -> bool {
         let Some(call) = &self.workers[worker].running else {
             return true;
         };
@@ -157,7 +143,7 @@ impl Pool {
                 can_park: call.waits.parks < MAX_PARKS
                     && now - call.started < SHORT_CALL + call.waits.waited
                     && self.reads.begun - self.reads.ended < MAX_PARKED,
-                is_alone: (self.reads.quick > 0 || self.jobs(call.class).is_empty())
+                is_alone: (is_quick || self.jobs(call.class).is_empty())
                     && !self.running().any(|other| other.waits.blocks_worker()),
                 has_waited_long: call.waits.waited >= LONG_WAITS,
                 can_spare_worker: self.can_spare_reader(),
@@ -170,15 +156,6 @@ impl Pool {
             waits.since = waits_now.then_some(now);
         }
         waits_now
-    }
-
-    fn end_wait(&mut self, worker: usize, now: Mono) {
-        if let Some(Running { waits, .. }) = &mut self.workers[worker].running
-            && let Some(since) = waits.since.take()
-        {
-            waits.waited += now - since;
-            self.reads.note(now - since);
-        }
     }
 }
 
@@ -204,30 +181,35 @@ impl WorkerScheduler {
         let is_current = pool.workers[self.worker].generation == self.generation;
         is_current.then(|| (pool, self.workers.0.env.clock.mono()))
     }
+
+    fn update(&self, change: impl FnOnce(&mut DiskWaits, Mono)) {
+        if let Some((mut pool, now)) = self.pool()
+            && let Some(call) = &mut pool.workers[self.worker].running
+        {
+            change(&mut call.waits, now);
+        }
+    }
 }
 
 impl Scheduler for WorkerScheduler {
-    fn begin_wait(&self, can_defer: bool) -> bool {
+    fn begin_wait(&self, can_defer: bool, is_quick: bool) -> bool {
         let Some((mut pool, now)) = self.pool() else {
             return true;
         };
-        let waits_now = pool.begin_wait(self.worker, can_defer, now);
+        let waits_now = pool.begin_wait(self.worker, can_defer, is_quick, now);
         self.workers.reschedule(pool, None, now);
         waits_now
     }
 
     fn end_wait(&self) {
-        if let Some((mut pool, now)) = self.pool() {
-            pool.end_wait(self.worker, now);
-        }
+        self.update(|waits, now| {
+            waits.waited = waits.total(now);
+            waits.since = None;
+        });
     }
 
     fn add_wait(&self, time: Duration) {
-        if let Some((mut pool, _)) = self.pool()
-            && let Some(call) = &mut pool.workers[self.worker].running
-        {
-            call.waits.waited += time;
-        }
+        self.update(|waits, _| waits.waited += time);
     }
 }
 
@@ -237,13 +219,11 @@ impl Workers {
     pub(super) fn park(&self, pool: &mut Pool, waits: &DiskWaits, read: PendingRead) -> DiskWaits {
         let waits = pool.begin_read(waits);
         let (workers, number) = (self.clone(), waits.read);
-        let parked = self.0.env.clock.mono();
         let wait = move |_: &mut ThreadLocal| {
             read.wait();
-            let (mut pool, now) = (workers.0.pool.lock(), workers.0.env.clock.mono());
+            let mut pool = workers.0.pool.lock();
             pool.reads.ended = number;
-            pool.reads.note(now - parked);
-            workers.reschedule(pool, None, now);
+            workers.reschedule(pool, None, workers.0.env.clock.mono());
         };
         if let Err(error) = self
             .0
@@ -266,7 +246,7 @@ mod tests {
         push_with(pool, Class::Query, DiskWaits::default());
         assert!(pool.start(worker, Mono::default()).is_some());
         pool.workers[worker].running.as_mut().unwrap().waits.waited = waited;
-        pool.begin_wait(worker, true, Mono(2 * waited))
+        pool.begin_wait(worker, true, false, Mono(2 * waited))
     }
 
     fn park(pool: &mut Pool, worker: usize) {
@@ -297,21 +277,14 @@ mod tests {
 
     #[test]
     fn one_call_at_a_time_waits_for_a_quick_disk_while_others_are_queued() {
-        let mut pool = Pool::new(3);
-        (0..2).for_each(|_| push_with(&mut pool, Class::Query, DiskWaits::default()));
-        pool.reads.note(QUICK_READ / 2);
-        assert!(miss(&mut pool, 1, Duration::ZERO));
+        let (mut pool, now) = (Pool::new(3), Mono::default());
+        (0..3).for_each(|_| push_with(&mut pool, Class::Query, DiskWaits::default()));
+        assert!(pool.start(1, now).is_some() && pool.start(2, now).is_some());
+        assert!(!pool.begin_wait(1, true, false, now));
+        assert!(pool.begin_wait(1, true, true, now));
         assert!(
-            !miss(&mut pool, 2, Duration::ZERO),
+            !pool.begin_wait(2, true, true, now),
             "the disk may have stalled"
-        );
-        for _ in 1..QUICK_READS {
-            pool.reads.note(QUICK_READ);
-        }
-        pool.end_wait(1, Mono(QUICK_READ));
-        assert!(
-            !pool.begin_wait(1, true, Mono(QUICK_READ)),
-            "it is slow now"
         );
     }
 

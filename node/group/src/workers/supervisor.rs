@@ -321,7 +321,7 @@ impl Workers {
     /// Keeps a call on its worker while a simulated thread waits for the call's reads.
     fn finish_after_wait(&self, worker: usize, generation: u64, evaluated: Evaluated) {
         let (workers, scheduler) = (self.clone(), WorkerScheduler::new(self, worker, generation));
-        scheduler.begin_wait(false);
+        scheduler.begin_wait(false, false);
         let rest = move |local: &mut ThreadLocal| {
             scheduler.end_wait();
             if workers.finish(worker, generation, local, evaluated) {

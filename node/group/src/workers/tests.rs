@@ -345,7 +345,7 @@ async fn waits_for_the_disk_count_toward_the_deadline_but_not_the_time_limit() {
             disk_waits::WorkerScheduler::new(&workers, 1, 0),
         );
         move |_: &mut Isolates, deadline: &Deadline| {
-            disk.begin_wait(false);
+            disk.begin_wait(false, false);
             clock.spend(wait);
             disk.end_wait();
             clock.spend(time);

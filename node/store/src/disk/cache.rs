@@ -12,7 +12,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU32, Ordering},
     },
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use super::{
@@ -25,6 +25,10 @@ use super::{
 
 /// Linux reads no more than its readahead window for one request.
 const REQUEST_BYTES: u64 = 128 << 10;
+/// A shorter read costs less than dropping a call and repeating it.
+pub(crate) const QUICK_READ: Duration = Duration::from_micros(250);
+/// After such a read, the disk counts as quick for this many slower ones.
+const QUICK_READS: u32 = 4;
 
 /// XFS refuses to read without waiting while the file is being written, so such a read is repeated.
 const TRIES_BESIDE_WRITES: u32 = 16;
@@ -57,6 +61,9 @@ pub trait FileCache: fmt::Debug + Send + Sync {
     /// Waits for bytes that were requested at this time.
     fn wait(&self, bytes: Range<u64>, requested: Instant);
 
+    /// Whether recent reads have taken less time than repeating a call would.
+    fn is_quick(&self) -> bool;
+
     /// About how many written bytes have yet to reach the disk.
     fn unwritten_bytes(&self) -> u64 {
         0
@@ -84,6 +91,8 @@ pub(super) struct KernelCache {
     can_try: AtomicBool,
     /// The writes in progress.
     writes: AtomicU32,
+    /// The slow reads after which the disk no longer counts as quick.
+    quick_reads: AtomicU32,
     pub writeback: Writeback,
     pub call_reads: Option<Arc<CallReads>>,
     pending: Arc<PendingIo>,
@@ -101,10 +110,21 @@ impl KernelCache {
             lookups: readahead::open_without(path)?,
             can_try: AtomicBool::new(true),
             writes: AtomicU32::new(0),
+            quick_reads: AtomicU32::new(0),
             writeback: Writeback::new(file.try_clone()?),
             call_reads,
             pending: pending.clone(),
         })
+    }
+
+    /// Records how long a requested page took to arrive.
+    fn note_wait(&self, time: Duration) {
+        let left = match time < QUICK_READ {
+            true => QUICK_READS,
+            false => self.quick_reads.load(Ordering::Relaxed).saturating_sub(1),
+        };
+        self.quick_reads.store(left, Ordering::Relaxed);
+        (self.call_reads.iter()).for_each(|reads| reads.add_wait(time));
     }
 
     /// Runs a write to the file.
@@ -173,17 +193,19 @@ impl FileCache for KernelCache {
         let _pending = self.pending.begin(FileName::State, Access::Read);
         let started = Instant::now();
         let result = self.file().read_exact_at(out, offset);
-        if let Some(reads) = &self.call_reads {
-            reads.add_wait(started.elapsed());
-            reads.record_read(offset, out.len());
-        }
+        self.note_wait(started.elapsed());
+        (self.call_reads.iter()).for_each(|reads| reads.record_read(offset, out.len()));
         result
     }
 
     fn wait(&self, bytes: Range<u64>, requested: Instant) {
         let _pending = self.pending.begin(FileName::State, Access::Read);
         let _ = self.lookups.read_at(&mut [0], bytes.end - 1);
-        (self.call_reads.iter()).for_each(|reads| reads.add_wait(requested.elapsed()));
+        self.note_wait(requested.elapsed());
+    }
+
+    fn is_quick(&self) -> bool {
+        self.quick_reads.load(Ordering::Relaxed) > 0
     }
 
     fn unwritten_bytes(&self) -> u64 {

@@ -12,7 +12,7 @@ use redb::StorageBackend;
 
 use super::{BLOCK, Device, SimDisk, SimFile};
 use crate::disk::{
-    cache::{Cached, FileCache},
+    cache::{Cached, FileCache, QUICK_READ},
     pending::Access,
 };
 
@@ -179,6 +179,10 @@ impl FileCache for SimFile {
         if let Some(cache) = &mut self.device.lock().cache {
             cache.request(self.id, &bytes);
         }
+    }
+
+    fn is_quick(&self) -> bool {
+        (self.device.lock().cache.as_ref()).is_some_and(|cache| cache.latency.read < QUICK_READ)
     }
 
     fn wait(&self, bytes: Range<u64>, _: Instant) {
