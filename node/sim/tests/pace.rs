@@ -43,8 +43,6 @@ struct Period {
     longest_pause: Duration,
     /// The longest time that a slow follower would have needed for its backlog.
     largest_backlog: Duration,
-    /// The same for the part that it has not reported as applied, which is all that the leader sees.
-    largest_known_backlog: Duration,
 }
 
 /// A group with a client that writes without a pause.
@@ -131,8 +129,6 @@ impl Run {
                 let missing = self.revision(&self.leader).saturating_sub(revision);
                 let backlog = applier.busy_until - now + applier.cost * missing as u32;
                 period.largest_backlog = period.largest_backlog.max(backlog);
-                let known = applier.cost * missing as u32;
-                period.largest_known_backlog = period.largest_known_backlog.max(known);
             }
         }
         self.appliers = appliers;
@@ -162,10 +158,7 @@ fn a_leader_slows_to_the_pace_of_a_slow_majority_until_it_recovers() {
         let applied = (run.revision(&followers[0]) - before) as u32;
         // Without a limit, it would grow by a second every second.
         println!("{steady:?}");
-        assert!(steady.largest_known_backlog < 4 * SECOND, "{steady:?}");
-        // A simulated thread cannot be slow within a job. So these followers report a batch, of up
-        // to 128 entries or 3.8 s, before they pay for it.
-        assert!(steady.largest_backlog < 8 * SECOND, "{steady:?}");
+        assert!(steady.largest_backlog < 4 * SECOND, "{steady:?}");
         // The followers stay busy. The leader writes less than that while their backlog shrinks.
         assert!(SLOW * applied > 12 * SECOND, "{applied} {steady:?}");
         let pause = first.longest_pause.max(steady.longest_pause);

@@ -38,8 +38,9 @@ use crate::types::{
 
 /// Entries applied before their callers are notified.
 const APPLY_AT_ONCE: usize = 128;
-/// Fewer are, once they have this size.
-const APPLY_BYTES: u64 = 4 << 20;
+/// Fewer are, once they fill a write buffer. A slow member then reports its progress after each
+/// commit, and its leader can follow its pace.
+const APPLY_BYTES: u64 = 256 << 10;
 /// Larger batches are applied on the state thread, so that they do not stall the async runtime.
 const INLINE_BYTES: u64 = 64 << 10;
 /// How long a status request waits for the state thread.
