@@ -118,6 +118,11 @@ impl Dispatcher {
     /// Whether a call runs in this group.
     pub fn is_local(&self, call: &Call<'_>) -> Result<bool> {
         self.group.takes_part()?;
+        self.belongs_here(call)
+    }
+
+    /// The same on a node that takes no calls. An administrator may still salvage its data.
+    pub fn belongs_here(&self, call: &Call<'_>) -> Result<bool> {
         let partition = call.partition;
         match self.cluster.serves(partition)? {
             true => Ok(true),

@@ -113,7 +113,7 @@ impl AdminCall {
             is_forwarded: headers.contains_key(names::FORWARDED_BY),
             ..Call::of_action(partition, self.id.clone(), self.deadline)
         };
-        if node.dispatcher.is_local(&call)? {
+        if node.dispatcher.belongs_here(&call)? {
             return Ok(None);
         }
         let exchange = match self.parts.method.is_safe() {
