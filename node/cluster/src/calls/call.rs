@@ -36,7 +36,7 @@ pub struct Call<'a> {
     pub caller: Caller,
     /// The scope of its receipts.
     pub subject: &'a str,
-    /// What convinces another node of the caller.
+    /// The credentials that identify the caller to another node.
     pub proof: Proof<'a>,
     /// The issue time of the end user's token.
     pub issued_ms: Option<u64>,

@@ -51,7 +51,7 @@ impl Attempts<'_> {
     }
 }
 
-/// What an error of the leader means for the call.
+/// Classifies an error from the leader, for the decision to retry.
 pub(super) fn setback(problem: Box<Problem>) -> Setback {
     let is_lost = problem.status >= 500 && problem.outcome == Outcome::Unknown;
     match is_lost || problem.code == admin::code::NOT_LEADER {

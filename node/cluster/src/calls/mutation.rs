@@ -50,7 +50,7 @@ pub struct Mutation<'a> {
 
 /// The outcome of a mutation, which has a receipt.
 pub struct Mutated {
-    /// What the function has returned.
+    /// The function's result.
     pub returned: Returned,
     /// The mutation's revision.
     pub revision: Revision,
@@ -62,7 +62,7 @@ pub struct Mutated {
     pub deployment: Option<String>,
 }
 
-/// What a mutation has returned.
+/// The result of a mutation.
 pub enum Returned {
     /// This JSON.
     Result(Bytes),

@@ -1,4 +1,4 @@
-//! What a call leaves in the node's log, metrics and traces.
+//! Records calls in the node's log, metrics and traces.
 
 use flower_api::wire::{Problem, code};
 use flower_group::metrics::Metrics;

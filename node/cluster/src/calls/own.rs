@@ -94,7 +94,7 @@ impl OwnCalls {
         })
     }
 
-    /// Looks up a mutation. Receipts are the application's own, whoever its caller was.
+    /// Looks up a mutation's receipt as the application, not as the action's caller.
     pub async fn receipt(&self, key: &str, persistence: Persistence) -> Result<Lookup> {
         let call = Call {
             caller: Caller::Action,

@@ -25,7 +25,7 @@ use super::{
 pub struct Passed {
     /// The port that serves it.
     pub api: Api,
-    /// What is sent.
+    /// The request to send.
     pub request: Outgoing,
     /// How it is sent.
     pub exchange: Exchange,

@@ -168,7 +168,7 @@ impl Identity {
         }
     }
 
-    /// What convinces another node of it.
+    /// The credentials that identify the caller to another node.
     pub fn proof<'a>(&'a self, parts: &'a Parts) -> Proof<'a> {
         match self.0.as_deref() {
             None => Proof::Header(parts.headers.get(AUTHORIZATION)),
